@@ -1,4 +1,4 @@
-//! Passes the commit to the program, which writes it into its results.
+//! Embeds the git commit hash, which the load generator writes into its reports.
 
 use std::process::Command;
 

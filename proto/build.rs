@@ -4,8 +4,7 @@ use std::error::Error;
 use std::path::Path;
 use std::{env, fs};
 
-/// The schemas that reflection serves.
-const SERVED: [&str; 9] = [
+const REFLECTION_SCHEMAS: [&str; 9] = [
     "google/rpc/error_details.proto",
     "nacos_grpc_service.proto",
     "grpc/health/v1/health.proto",
@@ -17,13 +16,13 @@ const SERVED: [&str; 9] = [
     "nacre/naming/v1/naming.proto",
 ];
 
-/// Served schemas without generated types: the Nacos envelope has a zero-copy codec
+/// Reflection schemas without generated types: the Nacos envelope has a zero-copy codec
 /// (`src/payload.rs`), and reflection v1alpha has the same messages as v1.
 const NOT_GENERATED: [&str; 2] =
     ["nacos_grpc_service.proto", "grpc/reflection/v1alpha/reflection.proto"];
 
 /// Subsets of the schemas of other projects.
-const EXTERNAL: [&str; 7] = [
+const EXTERNAL_SCHEMAS: [&str; 7] = [
     "external/authorization.proto",
     "external/common.proto",
     "external/descriptor.proto",
@@ -48,13 +47,16 @@ const SORTED_MAPS: [&str; 7] = [
 const SHARED_BYTES: [&str; 2] = [".external.common.Any", ".external.istio.Resources"];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    for file in SERVED.iter().chain(&EXTERNAL) {
+    for file in REFLECTION_SCHEMAS.iter().chain(&EXTERNAL_SCHEMAS) {
         println!("cargo::rerun-if-changed={file}");
     }
-    let descriptors = compile(SERVED)?.encode_file_descriptor_set();
+    let descriptors = compile(REFLECTION_SCHEMAS)?.encode_file_descriptor_set();
     fs::write(Path::new(&env::var("OUT_DIR")?).join("descriptors.bin"), descriptors)?;
 
-    let files = SERVED.into_iter().filter(|file| !NOT_GENERATED.contains(file)).chain(EXTERNAL);
+    let files = REFLECTION_SCHEMAS
+        .into_iter()
+        .filter(|file| !NOT_GENERATED.contains(file))
+        .chain(EXTERNAL_SCHEMAS);
     prost_build::Config::new()
         .btree_map(SORTED_MAPS)
         .bytes(SHARED_BYTES)

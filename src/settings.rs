@@ -1,8 +1,7 @@
-//! All settings of a node, with their types and checks. An invalid value stops the start with a
-//! message.
+//! All settings of a node, with their types and checks. An invalid value aborts startup.
 
 use crate::settings::source::{Layers, NOT_SHOWN, Origin, SettingError};
-use inventory::{Ignored, Inventory};
+use inventory::{IgnoredSetting, Inventory};
 use keys::{Key, ValueType};
 use nacre_node::hooks::Plugins;
 use nacre_node::kms::Kms;
@@ -52,8 +51,7 @@ pub use memory::MemorySettings;
 pub use tls::TlsSettings;
 pub use xds::XdsSettings;
 
-/// Difference between the HTTP port and the gRPC port. Clients compute it themselves (`http-api.md`
-/// 1.1).
+/// The gRPC port minus the HTTP port. Clients compute it themselves (`http-api.md` 1.1).
 pub const GRPC_PORT_OFFSET: u16 = 1_000;
 
 /// Largest number of cores. The queues between cores grow with its square: 128 cores need 128 MiB.
@@ -74,7 +72,7 @@ pub struct Sources {
     /// `cluster.conf` files at the paths that Nacos reads, or the address server's response.
     pub member_files: Vec<(PathBuf, String)>,
     /// Files that Nacos would read but nacre ignores.
-    pub unread_files: Vec<Ignored>,
+    pub unread_files: Vec<IgnoredSetting>,
     /// CPUs this process may run on.
     pub cpus: Vec<u16>,
     /// The number of CPUs that the process's CPU quota can keep busy.
@@ -102,7 +100,7 @@ pub struct Settings {
     pub log: LogSettings,
     pub transport: TransportSettings,
     pub naming: NamingSettings,
-    pub open: HttpApiSettings,
+    pub http_api: HttpApiSettings,
     /// The console's own port; `None` if it has none.
     pub console: Option<ConsoleSettings>,
     pub auth: AuthSettings,
@@ -150,8 +148,7 @@ pub struct EngineSettings {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LogSettings {
-    /// `tracing_subscriber::EnvFilter` directives; `None` is the default: warnings and the line at
-    /// the start.
+    /// `EnvFilter` directives; `None` for the default, which logs warnings and the startup lines.
     pub filter: Option<String>,
     pub json: bool,
 }
@@ -219,8 +216,7 @@ pub struct NamingSettings {
     /// The share of a service's instances that may be removed immediately when a member is lost.
     pub sudden_loss_percent: u32,
     pub redirect_grace_ms: u32,
-    /// Loopback addresses that health checks may connect to although the server does not listen on
-    /// one.
+    /// Loopback addresses that health checks may reach even if the server does not listen on one.
     pub probe_targets: Vec<Network>,
 }
 
@@ -278,8 +274,7 @@ impl Settings {
         &[]
     }
 
-    /// Reads and checks all settings. Reports all errors together, so that an operator can fix them
-    /// at once.
+    /// Reads and checks all settings, and reports all errors together.
     pub fn read(sources: &Sources) -> Result<Settings, Vec<SettingError>> {
         let mut layers = Layers::default();
         if let Some((path, bytes)) = &sources.file {
@@ -332,8 +327,7 @@ impl Settings {
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
     }
 
-    /// The data directory. It must be known before the properties file, which may be in it, is
-    /// read.
+    /// The data directory, which is needed to find the properties file.
     ///
     /// # Errors
     /// A placeholder in the value cannot be resolved.
@@ -384,7 +378,7 @@ impl Reader<'_> {
             Some(path) => Some(Kms::new(path.into())),
             None if text.is_empty() => None,
             None => {
-                let reason = keys::DATA_KMS.value_type.invalid();
+                let reason = keys::DATA_KMS.value_type.error_message();
                 self.reject(&keys::DATA_KMS, &text, origin, reason);
                 None
             }
@@ -414,7 +408,7 @@ impl Reader<'_> {
             },
             transport: self.transport(),
             naming: self.naming(),
-            open: self.http_api(),
+            http_api: self.http_api(),
             auth: AuthSettings::default(),
             config: self.config(),
             plugins: Plugins::default(),
@@ -552,22 +546,21 @@ impl Reader<'_> {
     fn configured(&mut self, key: &Key) -> Option<(String, Origin)> {
         let is_path = matches!(key.value_type, ValueType::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
-            // Reject inline PEM early: a file error would print the value as a path, leaking a
-            // private key.
+            // Reject inline PEM early: a file error would print the private key as a path.
             Ok(Some((value, origin))) if is_path && value.contains("-----BEGIN") => {
                 let reason = "inline PEM is not supported; allowed: the path of a file".to_owned();
                 self.reject(key, &value, origin, reason);
                 None
             }
-            Ok(Some((value, origin))) if key.value_type.fits(&value) => Some((value, origin)),
+            Ok(Some((value, origin))) if key.value_type.accepts(&value) => Some((value, origin)),
             Ok(Some((value, origin))) => {
-                let reason = key.value_type.invalid();
+                let reason = key.value_type.error_message();
                 self.reject(key, &value, origin, reason);
                 None
             }
             Ok(None) => None,
             Err(error) => {
-                self.push(error);
+                self.push_error(error);
                 None
             }
         }
@@ -592,7 +585,7 @@ impl Reader<'_> {
 
     fn reject(&mut self, key: &Key, value: &str, origin: Origin, reason: String) {
         let value = if key.is_sensitive(value) { NOT_SHOWN } else { value };
-        self.push(SettingError {
+        self.push_error(SettingError {
             key: key.name.to_owned(),
             value: value.to_owned(),
             origin,
@@ -600,7 +593,7 @@ impl Reader<'_> {
         });
     }
 
-    fn push(&mut self, mut error: SettingError) {
+    fn push_error(&mut self, mut error: SettingError) {
         if self.layers.is_joined(&error.origin) {
             error.value = NOT_SHOWN.to_owned();
             error.reason = "invalid value: a trailing backslash joins the next setting".to_owned();
@@ -610,8 +603,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Resolves a list of hosts to socket addresses; `None` if the key has neither a value nor a
-    /// default.
+    /// Resolves a list of hosts to socket addresses; `None` if the key has no value or default.
     fn addresses(&mut self, key: &Key, port: u16) -> Option<Vec<SocketAddr>> {
         let (value, origin) = self.text(key);
         if value.is_empty() {
@@ -691,7 +683,7 @@ impl Reader<'_> {
         let Some((value, origin)) = self.configured(&keys::CORES) else {
             return cpus.iter().copied().take(CORES_MAX).collect();
         };
-        match cpu_list(&value) {
+        match parse_cpu_list(&value) {
             Some(list) if list.iter().all(|cpu| cpus.contains(cpu)) => list,
             Some(_) => {
                 let reason =
@@ -719,8 +711,7 @@ impl Reader<'_> {
     }
 }
 
-/// Parses an IP address, or resolves a host name with the system's resolver. Only used at the
-/// start.
+/// Parses an IP address, or resolves a host name with the system's resolver. For startup only.
 pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
     let bare = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
     if let Ok(ip) = bare.parse() {
@@ -731,7 +722,7 @@ pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
 }
 
 /// Parses `0,1`, `0-3` or `0,2-3`: ascending, without duplicates, at most [`CORES_MAX`].
-fn cpu_list(text: &str) -> Option<Vec<u16>> {
+fn parse_cpu_list(text: &str) -> Option<Vec<u16>> {
     let mut list: Vec<u16> = Vec::new();
     for part in text.split([',', '，']) {
         let (first, last) = part.split_once('-').unwrap_or((part, part));

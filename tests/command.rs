@@ -186,8 +186,7 @@ fn second_process_cannot_share_directory_or_address() {
     assert_fails(&output.expect("it runs"), 6, "another process listens on this port");
     let (status, _) = server.stop("INT");
     assert_eq!(status.code(), Some(0));
-    // The directory and the address are reusable immediately, although old connections are in
-    // TIME_WAIT.
+    // The directory and the address are reusable immediately, despite TIME_WAIT.
     let (status, _) = sandbox.serve(&[]).stop("TERM");
     assert_eq!(status.code(), Some(0));
 }

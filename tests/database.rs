@@ -6,8 +6,7 @@ mod support;
 
 use nacre_testkit::database::{Engine, Kind};
 
-/// Runs a test on an empty database with Nacos' tables. Skips it if this database kind is not
-/// installed.
+/// Runs a test on an empty database with Nacos' tables, or skips it if that kind is not installed.
 fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
     if let Some(mut engine) = Engine::start(kind) {
         engine.create_tables();

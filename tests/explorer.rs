@@ -19,8 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// The default seeds. None of them includes an upgrade, which would need a build of an earlier
-/// release.
+/// None of these seeds includes an upgrade, which would need a build of an earlier release.
 const DEFAULT_SEEDS: &str = "1,2,4,11";
 const DEFAULT_OPERATIONS: usize = 3;
 const DEFAULT_JOBS: usize = 3;

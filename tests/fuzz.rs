@@ -1,5 +1,4 @@
-//! Fuzzes the server's parsers that have no fuzz target next to their code. No input may cause a
-//! panic.
+//! Fuzzes the parsers that have no fuzz target next to their code. No input may cause a panic.
 
 use bytes::Bytes;
 use nacre_mutator::fuzz;
@@ -31,7 +30,7 @@ use std::sync::Arc;
 const BINARY_TOKENS: [&str; 5] =
     ["\0", "\u{1}", "\u{7f}", "\u{10ffff}\u{10ffff}", "\0\0\0\0\0\0\0\0"];
 
-/// 10.0.0.1:80 with metadata. No test here connects to it.
+/// An encoded instance, 10.0.0.1:80 with metadata. No test connects to it.
 const INSTANCE: &[u8] = b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x09{\"a\":\"b\"}";
 
 fn peer_messages() -> Vec<Vec<u8>> {
@@ -109,8 +108,7 @@ fn commands() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Admits and applies a command, then loads the resulting records, both intact and with the command
-/// spliced into their values.
+/// Applies a command, then loads its records, both intact and with the command spliced in.
 #[test]
 fn fuzz_commands_and_records() {
     thread_local! {

@@ -13,7 +13,7 @@ use std::process::{Command, Output};
 /// Exit code of the `prepare` script if a required tool is not installed.
 const EXIT_MISSING_TOOL: i32 = 3;
 
-fn repository(path: &str) -> PathBuf {
+fn repo_path(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
@@ -45,11 +45,11 @@ fn can_run(programs: &[&str]) -> bool {
 }
 
 /// Runs a script of `tuning/packages` with the binary under test; returns the path it prints.
-fn package(script: &str, dir: &Directory) -> PathBuf {
+fn build_package(script: &str, dir: &Directory) -> PathBuf {
     // Strip the binary, because a debug build consists mostly of symbols.
     let binary = dir.path().join("nacre");
     run(Command::new("strip").arg("-o").arg(&binary).arg(nacre_testkit::server::binary()));
-    let mut command = Command::new(repository("tuning/packages").join(script));
+    let mut command = Command::new(repo_path("tuning/packages").join(script));
     // Save time: skip the static archives, which need a compilation, and disable compression.
     command.env("STATIC", "").env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
     let printed = run(command.arg(dir.path().join("out")).env("NACRE_BIN", &binary));
@@ -73,16 +73,16 @@ fn debian_package_installs_upgrades_and_uninstalls() {
         return;
     }
     let dir = Directory::new("debian");
-    let package = package("deb", &dir);
+    let package = build_package("deb", &dir);
     repack_as_older(&package, dir.path());
     let inputs = dir.path().join("given");
     fs::create_dir(&inputs).expect("a folder");
     fs::rename(package, inputs.join("new.deb")).expect("moved");
     fs::rename(dir.path().join("old.deb"), inputs.join("old.deb")).expect("moved");
-    fs::copy(repository("tests/packages/debian_steps"), inputs.join("steps")).expect("copied");
+    fs::copy(repo_path("tests/packages/debian_steps"), inputs.join("steps")).expect("copied");
     let output = Command::new("timeout")
         .arg("300")
-        .arg(repository("tests/packages/machine"))
+        .arg(repo_path("tests/packages/machine"))
         .arg(&inputs)
         .output()
         .expect("it runs");
@@ -94,7 +94,7 @@ fn debian_package_installs_upgrades_and_uninstalls() {
 fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "timeout", "300"]).arg(python);
-    run(command.arg(repository("tests/packages").join(script)).args(arguments));
+    run(command.arg(repo_path("tests/packages").join(script)).args(arguments));
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn image_accepts_nacos_environment_variables() {
         return;
     }
     let dir = Directory::new("image");
-    let image = package("image", &dir);
+    let image = build_package("image", &dir);
     for kind in ["oci-archive", "docker-archive"] {
         let config = run(Command::new("skopeo")
             .args(["inspect", "--config"])
@@ -114,8 +114,8 @@ fn image_accepts_nacos_environment_variables() {
 }
 
 /// Returns the directory with helm and the manifest validator, or `None` if the test is skipped.
-fn tools() -> Option<PathBuf> {
-    let output = Command::new(repository("tests/packages/prepare")).output().expect("it runs");
+fn prepare_tools() -> Option<PathBuf> {
+    let output = Command::new(repo_path("tests/packages/prepare")).output().expect("it runs");
     let printed = text(&output.stdout);
     let last = printed.lines().last().unwrap_or_default();
     match output.status.code() {
@@ -130,14 +130,14 @@ fn tools() -> Option<PathBuf> {
 
 fn render_chart(tools: &Path, arguments: &[&str]) -> String {
     let mut helm = Command::new(tools.join("helm/bin/helm"));
-    run(helm.args(["template", "nacre"]).arg(repository("tuning/packages/chart")).args(arguments))
+    run(helm.args(["template", "nacre"]).arg(repo_path("tuning/packages/chart")).args(arguments))
 }
 
 #[test]
 fn agent_pod_manifest_is_valid() {
-    let Some(tools) = tools() else { return };
+    let Some(tools) = prepare_tools() else { return };
     let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
-    run(validate.args(["--strict", "-k", "1.25"]).arg(repository("tuning/agent/pod.yaml")));
+    run(validate.args(["--strict", "-k", "1.25"]).arg(repo_path("tuning/agent/pod.yaml")));
 }
 
 #[test]
@@ -145,8 +145,8 @@ fn the_manifests_are_valid_and_form_a_cluster() {
     if !can_run(&["unshare", "ip"]) {
         return;
     }
-    let Some(tools) = tools() else { return };
-    let plain = fs::read_to_string(repository("tuning/packages/kubernetes.yaml")).expect("it");
+    let Some(tools) = prepare_tools() else { return };
+    let plain = fs::read_to_string(repo_path("tuning/packages/kubernetes.yaml")).expect("it");
     let (comment, plain) = plain.split_once("---\n").expect("manifests");
     assert!(comment.starts_with('#'));
     let as_shipped = render_chart(&tools, &[]);
@@ -167,9 +167,9 @@ fn the_manifests_are_valid_and_form_a_cluster() {
             run(validate.args(["--strict", "-k", version]).arg(&path));
         }
     }
-    let image = package("image", &dir);
+    let image = build_package("image", &dir);
     let (python, helm) = (tools.join("python/bin/python"), tools.join("helm/bin/helm"));
-    run_in_netns(&python, "containers.py", &[Path::new("cluster"), &image, &helm, &repository("")]);
+    run_in_netns(&python, "containers.py", &[Path::new("cluster"), &image, &helm, &repo_path("")]);
 }
 
 #[test]
@@ -177,10 +177,10 @@ fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
     if !can_run(&["unshare", "ip"]) {
         return;
     }
-    let Some(tools) = tools() else { return };
+    let Some(tools) = prepare_tools() else { return };
     let dir = Directory::new("compose");
-    let image = package("image", &dir);
-    run_in_netns(&tools.join("python/bin/python"), "compose.py", &[&image, &repository("")]);
+    let image = build_package("image", &dir);
+    run_in_netns(&tools.join("python/bin/python"), "compose.py", &[&image, &repo_path("")]);
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
         return;
     }
     let dir = Directory::new("release");
-    let checksums = package("release", &dir);
+    let checksums = build_package("release", &dir);
     let release = checksums.parent().expect("a directory");
     let shell = |script: &str| {
         run(Command::new("bash").args(["-eo", "pipefail", "-c", script]).current_dir(release))
@@ -231,7 +231,7 @@ fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
     for (script, options, expected) in
         [("tarball", &["--static"][..], "is not a static binary"), ("release", &[], "is not empty")]
     {
-        let mut command = Command::new(repository("tuning/packages").join(script));
+        let mut command = Command::new(repo_path("tuning/packages").join(script));
         command.args(options).arg(dir.path()).env("NACRE_BIN", "/bin/sh");
         let output = command.output().expect("it runs");
         let message = text(&output.stderr);
@@ -241,13 +241,13 @@ fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
 
 #[test]
 fn notices_script_evaluates_licence_expressions() {
-    let script = repository("tuning/packages/notices.py");
+    let script = repo_path("tuning/packages/notices.py");
     run(Command::new("python3").args(["-B", "-m", "doctest"]).arg(script));
 }
 
 #[test]
 fn the_chart_supports_all_namespaces_and_dns() {
-    let Some(tools) = tools() else { return };
+    let Some(tools) = prepare_tools() else { return };
     let values = "kubernetes.import=true,kubernetes.namespaces={shop=prod,*=public},\
                   dns.enabled=true,dns.networks={10.0.0.0/8},dns.namespaces={public}";
     let manifests = render_chart(&tools, &["--set", values]);

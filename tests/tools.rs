@@ -27,13 +27,12 @@ use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::Value;
 
-/// Requests per load run: few enough to take only seconds on a slow server. Every response is
-/// checked.
+/// Requests per load run: few enough to take only seconds. Every response is checked.
 const REQUESTS: u64 = 5_000;
 /// Number of test cases in h2spec 2.2.1 with `--strict` (one fewer without).
 const H2SPEC_CASES: u64 = 146;
 
-fn proto() -> &'static str {
+fn proto_path() -> &'static str {
     concat!(env!("CARGO_MANIFEST_DIR"), "/proto/nacos_grpc_service.proto")
 }
 
@@ -151,7 +150,7 @@ fn h2load_health_and_grpc_requests_all_succeed() {
 /// without a type URL.
 fn grpcurl(server: &Server, method: &str, request: &str) -> (bool, String) {
     let address = server.grpc_address().to_string();
-    let proto = proto();
+    let proto = proto_path();
     let (dir, file) = proto.rsplit_once('/').expect("a path with a folder");
     let schema = ["-plaintext", "-max-time", "20", "-import-path", dir, "-proto", file];
     let call = ["-format", "text", "-d", request, &address, method];
@@ -251,7 +250,7 @@ fn ghz_load_run_has_no_errors() {
     let (requests, address) = (REQUESTS.to_string(), server.grpc_address().to_string());
     let file = file.to_string_lossy();
     let load = ["--insecure", "-n", &requests, "-c", "32", "--connections", "4", "-O", "json"];
-    let call = ["--proto", proto(), "--call", "Request.request", "-B", &file, &address];
+    let call = ["--proto", proto_path(), "--call", "Request.request", "-B", &file, &address];
     let (is_ok, output) = run("ghz", &[&load[..], &call].concat());
     let report: Value = serde_json::from_str(&output).unwrap_or_else(|_| panic!("{output}"));
     assert!(is_ok, "{report}");
@@ -270,8 +269,7 @@ fn openapi_document_is_valid_and_its_generated_client_works() {
     let directory = Directory::new("openapi");
     let file = directory.path().join("openapi.json");
     fs::write(&file, document).expect("write the document");
-    // Register a persistent instance, because no heartbeats are sent while the client is generated,
-    // which may take a minute.
+    // Use a persistent instance: generating the client may take a minute, without heartbeats.
     let instance = "serviceName=generated&ip=10.0.0.1&port=8080&ephemeral=false";
     send_ok(port, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
     let base = format!("http://127.0.0.1:{port}/nacos");

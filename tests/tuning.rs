@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 const BACKGROUND_NICE: &str = "10";
 
 /// Maximum number of config exports to run until a thread with `BACKGROUND_NICE` appears.
-const EXPORTS: usize = 100;
+const EXPORTS_MAX: usize = 100;
 
 /// System calls that container engines block by default and `seccomp/nacre.json` allows.
 const IO_URING_CALLS: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_uring_setup"];
@@ -22,18 +22,18 @@ const IO_URING_CALLS: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_ur
 /// The exit code when the host lacks something that the server needs.
 const EXIT_UNSUPPORTED_HOST: i32 = 4;
 
-fn tuning(file: &str) -> PathBuf {
+fn tuning_file(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tuning").join(file)
 }
 
 /// A temporary path that no other process uses.
-fn target_file(name: &str) -> PathBuf {
+fn temp_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()))
 }
 
 /// All values of a setting in the systemd unit, in order.
 fn unit_values(setting: &str) -> Vec<String> {
-    let unit = fs::read_to_string(tuning("systemd/nacre.service")).expect("the unit");
+    let unit = fs::read_to_string(tuning_file("systemd/nacre.service")).expect("the unit");
     let values = unit.lines().filter_map(|line| line.strip_prefix(setting)?.strip_prefix('='));
     values.map(str::to_owned).collect()
 }
@@ -53,7 +53,7 @@ impl ConfinedServer {
         let data = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("tuning-{pid}-{number}"));
         let [_, _, high, low] = pid.to_be_bytes();
         let host = format!("127.{}.{high}.{low}", 120 + number);
-        let mut child = Command::new(tuning("seccomp/try"))
+        let mut child = Command::new(tuning_file("seccomp/try"))
             .arg(profile)
             .arg(env!("CARGO_BIN_EXE_nacre"))
             .args(["--host", &host, "--data"])
@@ -69,7 +69,7 @@ impl ConfinedServer {
         Self { child, host, data, log: lines }
     }
 
-    /// Exports configs, which a background thread packs.
+    /// Exports configs, which starts a background thread to build the archive.
     fn export(&self) {
         let address = SocketAddr::new(self.host.parse().expect("an IP address"), 8848);
         send_ok(address, "GET", "/nacos/v3/admin/cs/config/export");
@@ -96,7 +96,7 @@ impl Drop for ConfinedServer {
 
 fn assert_priority_is_lowered(profile: &Path, number: u8) {
     let server = ConfinedServer::start(profile, number);
-    let is_lowered = (0..EXPORTS).any(|_| {
+    let is_lowered = (0..EXPORTS_MAX).any(|_| {
         server.export();
         server.has_low_priority_thread()
     });
@@ -106,23 +106,22 @@ fn assert_priority_is_lowered(profile: &Path, number: u8) {
 #[test]
 fn seccomp_profile_allows_lowering_thread_priority() {
     if has_programs(&["python3", "cc"]) {
-        assert_priority_is_lowered(&tuning("seccomp/nacre.json"), 0);
+        assert_priority_is_lowered(&tuning_file("seccomp/nacre.json"), 0);
     }
 }
 
-/// With io_uring blocked, as under a container engine's default profile, the server uses epoll. If
-/// io_uring is configured, it refuses to start.
+/// Container engines block io_uring by default. The server fails only if io_uring is configured.
 #[test]
 fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     if !has_programs(&["python3", "cc"]) {
         return;
     }
-    let mut text = fs::read_to_string(tuning("seccomp/nacre.json")).expect("the profile");
+    let mut text = fs::read_to_string(tuning_file("seccomp/nacre.json")).expect("the profile");
     for call in IO_URING_CALLS {
         assert!(text.contains(call));
         text = text.replace(call, "read");
     }
-    let profile = target_file("without-io_uring");
+    let profile = temp_path("without-io_uring");
     fs::write(&profile, text).expect("written");
 
     let server = ConfinedServer::start(&profile, 2);
@@ -133,11 +132,11 @@ fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     let output = String::from_utf8_lossy(&status.stdout);
     assert!(output.contains("epoll: io_uring is blocked by a seccomp profile"), "{output}");
 
-    let rejected = Command::new(tuning("seccomp/try"))
+    let rejected = Command::new(tuning_file("seccomp/try"))
         .arg(&profile)
         .arg(env!("CARGO_BIN_EXE_nacre"))
         .args(["-D", "nacre.engine=io_uring", "--data"])
-        .arg(target_file("refused"))
+        .arg(temp_path("refused"))
         .output()
         .expect("it starts");
     let output = String::from_utf8_lossy(&rejected.stderr);
@@ -161,9 +160,9 @@ fn syscall_sets() -> HashMap<String, Vec<String>> {
     sets
 }
 
-fn calls(name: &str, sets: &HashMap<String, Vec<String>>) -> BTreeSet<String> {
+fn expand_syscalls(name: &str, sets: &HashMap<String, Vec<String>>) -> BTreeSet<String> {
     match sets.get(name) {
-        Some(members) => members.iter().flat_map(|member| calls(member, sets)).collect(),
+        Some(members) => members.iter().flat_map(|member| expand_syscalls(member, sets)).collect(),
         None => BTreeSet::from([name.to_owned()]),
     }
 }
@@ -176,13 +175,13 @@ fn systemd_filter_allows_lowering_thread_priority() {
         return;
     }
     let sets = syscall_sets();
-    let mut allowed = calls("@default", &sets);
+    let mut allowed = expand_syscalls("@default", &sets);
     for line in unit_values("SystemCallFilter") {
         let (names, is_denied) = match line.strip_prefix('~') {
             Some(names) => (names, true),
             None => (line.as_str(), false),
         };
-        for call in names.split_whitespace().flat_map(|name| calls(name, &sets)) {
+        for call in names.split_whitespace().flat_map(|name| expand_syscalls(name, &sets)) {
             if is_denied {
                 allowed.remove(&call)
             } else {
@@ -192,14 +191,14 @@ fn systemd_filter_allows_lowering_thread_priority() {
     }
     let names: Vec<String> = allowed.iter().map(|name| format!("\"{name}\"")).collect();
     let profile = format!("{{\"syscalls\": [{{\"names\": [{}]}}]}}", names.join(", "));
-    let path = target_file("unit");
+    let path = temp_path("unit");
     fs::write(&path, profile).expect("the profile");
     assert_priority_is_lowered(&path, 1);
     fs::remove_file(&path).expect("it was there");
 }
 
 #[test]
-fn the_unit_starts_when_the_network_is_up_and_the_clock_is_set() {
+fn systemd_unit_waits_for_network_and_time_sync() {
     for setting in ["Wants", "After"] {
         let targets = unit_values(setting).join(" ");
         for target in ["network-online.target", "time-sync.target"] {

@@ -11,11 +11,10 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::sync::Arc;
 
-/// A state machine that keeps a list of its commands.
 #[derive(Default)]
-struct List(Vec<Bytes>);
+struct CommandList(Vec<Bytes>);
 
-impl Machine for List {
+impl Machine for CommandList {
     type Output = usize;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> usize {
@@ -25,7 +24,7 @@ impl Machine for List {
         self.0.len()
     }
 
-    fn settle(&mut self) {}
+    fn publish_applied(&mut self) {}
 
     fn clear(&mut self) {
         self.0.clear();
@@ -36,7 +35,7 @@ impl Machine for List {
         Ok(())
     }
 
-    fn loaded(&mut self) {}
+    fn finish_load(&mut self) {}
 }
 
 /// A data directory, removed on drop.
@@ -49,11 +48,12 @@ impl DataDir {
         DataDir(path)
     }
 
-    /// Runs a Raft group with 100 commands in it, and stops the group.
+    /// Starts a Raft group, commits 100 commands, and stops it.
     fn run_node(&self) {
         let disk = Disk::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();
         CoreRuntime::new(1).block_on(async {
-            let group = Group::open(disk, Settings::default(), List::default()).await.unwrap();
+            let group =
+                Group::open(disk, Settings::default(), CommandList::default()).await.unwrap();
             for number in 0..100 {
                 group.put(Bytes::from(vec![number; 2_000])).await.unwrap();
             }
@@ -74,7 +74,7 @@ impl Drop for DataDir {
     }
 }
 
-fn text(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
@@ -85,15 +85,15 @@ fn intact_directory_verifies_and_is_not_modified() {
     let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.0.join(DIR).join(name)));
     let before = read().map(Result::unwrap);
     let verified = data.tool(&["verify"]);
-    assert_eq!(verified.status.code(), Some(0), "{}", text(&verified));
-    assert!(text(&verified).contains("100 records"), "{}", text(&verified));
+    assert_eq!(verified.status.code(), Some(0), "{}", output_text(&verified));
+    assert!(output_text(&verified).contains("100 records"), "{}", output_text(&verified));
     let inspected = data.tool(&["inspect", "--json"]);
-    assert_eq!(inspected.status.code(), Some(0), "{}", text(&inspected));
+    assert_eq!(inspected.status.code(), Some(0), "{}", output_text(&inspected));
     let report: serde_json::Value = serde_json::from_slice(&inspected.stdout).unwrap();
     assert_eq!(report["log"]["commands"], 100);
     assert_eq!(report["state"]["families"]["config"]["records"], 100);
     assert_eq!(report["state"]["applied"], report["log"]["last"]);
-    assert!(text(&data.tool(&["inspect"])).contains("commands: 100"));
+    assert!(output_text(&data.tool(&["inspect"])).contains("commands: 100"));
     assert_eq!(read().map(Result::unwrap), before, "looking changes nothing");
 }
 
@@ -111,9 +111,9 @@ fn corrupt_byte_is_reported_with_its_file() {
         flipped[at + 100] ^= 4;
         fs::write(&path, &flipped).unwrap();
         let verified = data.tool(&["verify"]);
-        assert_eq!(verified.status.code(), Some(1), "{}", text(&verified));
-        assert!(text(&verified).contains(name), "{}", text(&verified));
-        assert!(text(&verified).contains("What to do"), "{}", text(&verified));
+        assert_eq!(verified.status.code(), Some(1), "{}", output_text(&verified));
+        assert!(output_text(&verified).contains(name), "{}", output_text(&verified));
+        assert!(output_text(&verified).contains("What to do"), "{}", output_text(&verified));
         fs::write(&path, &original).unwrap();
     }
     assert_eq!(data.tool(&["verify"]).status.code(), Some(0));
@@ -131,8 +131,8 @@ fn garbage_is_reported_without_a_crash() {
     for bytes in [&noise[..], &half, &original[..original.len() / 2], &original[..100], b""] {
         fs::write(&path, bytes).unwrap();
         let verified = data.tool(&["verify"]);
-        assert_eq!(verified.status.code(), Some(1), "{}", text(&verified));
-        assert!(text(&verified).contains("state.redb"), "{}", text(&verified));
+        assert_eq!(verified.status.code(), Some(1), "{}", output_text(&verified));
+        assert!(output_text(&verified).contains("state.redb"), "{}", output_text(&verified));
     }
 }
 
@@ -147,7 +147,7 @@ fn missing_or_locked_directory_exits_with_2() {
     let lock = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
     let rejected = data.tool(&["inspect"]);
     assert_eq!(rejected.status.code(), Some(2));
-    assert!(text(&rejected).contains("in use"), "{}", text(&rejected));
+    assert!(output_text(&rejected).contains("in use"), "{}", output_text(&rejected));
     drop(lock);
     assert_eq!(data.tool(&["inspect"]).status.code(), Some(0));
 }

@@ -1,5 +1,4 @@
-//! Tests of the real server over its network protocols, with one module per topic. See
-//! `wire/README.md`.
+//! Tests of the real server over its network protocols, one module per topic (`wire/README.md`).
 
 mod abuse;
 mod address_server;

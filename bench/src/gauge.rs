@@ -1,8 +1,7 @@
 //! Measures a function: CPU time of this thread and allocations per call, compared with a budget.
 //!
-//! CPU time is less sensitive to a busy machine than wall-clock time. The output has the median of
-//! the repeats with minimum and maximum, which show a disturbance. On hosts without performance
-//! counters valgrind can count instructions when `TIMES` fixes the number of calls.
+//! CPU time is less sensitive to a busy machine than wall-clock time. Prints the median, minimum
+//! and maximum of the repeats. To count instructions with valgrind, set `NACRE_BENCH_TIMES`.
 
 use crate::alloc::allocations;
 use std::fs;
@@ -14,7 +13,7 @@ const REPEAT_NS: u64 = 200_000_000;
 
 /// Environment variable that fixes the number of calls, which then run once, untimed. Subtracting
 /// two such runs under `valgrind --tool=callgrind` gives the instruction count of the extra calls.
-const TIMES: &str = "NACRE_BENCH_TIMES";
+const TIMES_ENV_VAR: &str = "NACRE_BENCH_TIMES";
 
 pub fn cpu_ns() -> u64 {
     let stat = fs::read_to_string("/proc/thread-self/schedstat").expect("Linux");
@@ -50,7 +49,8 @@ impl Gauge {
         if !self.filters.is_empty() && !self.filters.iter().any(|word| name.contains(word)) {
             return;
         }
-        if let Some(fixed) = std::env::var(TIMES).ok().and_then(|times| times.parse().ok()) {
+        if let Some(fixed) = std::env::var(TIMES_ENV_VAR).ok().and_then(|times| times.parse().ok())
+        {
             (0..fixed).for_each(&mut run);
             return println!("{name:34} run {fixed} times");
         }

@@ -6,11 +6,10 @@
 use nacre_client::envelope;
 use nacre_proto::client::response::Response;
 
-/// Maximum number of cached valid responses, most recent first: one per service or page in
-/// rotation.
+/// Maximum number of cached valid responses: one for each service or page that is requested.
 const CACHED_MAX: usize = 64;
 
-/// Size above which a response is cached only until the next such response.
+/// Of the responses larger than this, only the latest is cached.
 const CACHED_BYTES_MAX: usize = 16 << 10;
 
 /// An additional check of the body of a successful response.
@@ -20,11 +19,11 @@ pub type BodyCheck = Box<dyn Fn(&[u8]) -> Result<(), String>>;
 pub struct ResponseChecker {
     /// Expected response type; `None` if the responses are not a `Payload`.
     kind: Option<&'static str>,
-    test: BodyCheck,
+    check_body: BodyCheck,
     cached: Vec<Vec<u8>>,
-    cached_long: Option<Vec<u8>>,
-    wrong: u64,
-    first_wrong: Option<String>,
+    cached_large: Option<Vec<u8>>,
+    wrong_count: u64,
+    first_error: Option<String>,
 }
 
 impl ResponseChecker {
@@ -37,19 +36,19 @@ impl ResponseChecker {
     pub fn raw(test: BodyCheck) -> Self {
         Self {
             kind: None,
-            test,
+            check_body: test,
             cached: Vec::new(),
-            cached_long: None,
-            wrong: 0,
-            first_wrong: None,
+            cached_large: None,
+            wrong_count: 0,
+            first_error: None,
         }
     }
 
-    pub fn success(kind: &'static str) -> Self {
+    pub fn any_success(kind: &'static str) -> Self {
         Self::new(kind, Box::new(|_| Ok(())))
     }
 
-    /// Checks one `Payload`.
+    /// Returns whether the response is valid, and counts it as wrong if not.
     pub fn check(&mut self, message: &[u8]) -> bool {
         if let Some(at) = self.cached.iter().position(|cached| cached == message) {
             if at > 0 {
@@ -57,7 +56,7 @@ impl ResponseChecker {
             }
             return true;
         }
-        if self.cached_long.as_deref() == Some(message) {
+        if self.cached_large.as_deref() == Some(message) {
             return true;
         }
         match self.decode(message) {
@@ -66,20 +65,20 @@ impl ResponseChecker {
                     self.cached.truncate(CACHED_MAX - 1);
                     self.cached.push(message.to_vec());
                 } else {
-                    self.cached_long = Some(message.to_vec());
+                    self.cached_large = Some(message.to_vec());
                 }
                 true
             }
             Err(reason) => {
-                self.wrong += 1;
-                self.first_wrong.get_or_insert(reason);
+                self.wrong_count += 1;
+                self.first_error.get_or_insert(reason);
                 false
             }
         }
     }
 
     fn decode(&self, message: &[u8]) -> Result<(), String> {
-        let Some(kind) = self.kind else { return (self.test)(message) };
+        let Some(kind) = self.kind else { return (self.check_body)(message) };
         let payload = envelope::decode(message).map_err(|error| error.to_string())?;
         let show = || format!("{} {}", payload.kind, String::from_utf8_lossy(payload.body));
         let outcome: Response = serde_json::from_slice(payload.body)
@@ -87,18 +86,18 @@ impl ResponseChecker {
         if payload.kind != kind || outcome.result_code != 200 {
             return Err(format!("wanted a successful {kind}, got {}", show()));
         }
-        (self.test)(payload.body).map_err(|reason| format!("{reason} in {}", show()))
+        (self.check_body)(payload.body).map_err(|reason| format!("{reason} in {}", show()))
     }
 
     /// Returns the number of wrong responses so far, and resets it.
     pub fn take_wrong(&mut self) -> u64 {
-        self.first_wrong = None;
-        std::mem::take(&mut self.wrong)
+        self.first_error = None;
+        std::mem::take(&mut self.wrong_count)
     }
 
     /// The number of wrong responses, and the reason of the first.
     pub fn wrong(&self) -> (u64, Option<&str>) {
-        (self.wrong, self.first_wrong.as_deref())
+        (self.wrong_count, self.first_error.as_deref())
     }
 }
 
@@ -115,7 +114,7 @@ mod tests {
 
     #[test]
     fn accepts_only_successful_responses_of_expected_type() {
-        let mut checker = ResponseChecker::success("HealthCheckResponse");
+        let mut checker = ResponseChecker::any_success("HealthCheckResponse");
         let good = payload("HealthCheckResponse", r#"{"resultCode":200}"#);
         assert!(checker.check(&good) && checker.check(&good));
         assert_eq!(checker.wrong(), (0, None));

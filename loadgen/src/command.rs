@@ -15,7 +15,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Difference between the gRPC port and the HTTP port (`grpc-protocol.md` 1.2).
+/// A node's gRPC port is its HTTP port plus this offset.
 const GRPC_OFFSET: u16 = 1_000;
 
 /// Sends load to a Nacos-compatible server, checks every response, and reports
@@ -35,17 +35,17 @@ pub struct Arguments {
 enum Task {
     /// Sends one kind of unary request, in a closed or open loop
     Unary(loads::Unary),
-    /// Connects clients that stay idle: what each costs the server
+    /// Connects idle clients and measures the server's cost per client
     Idle(loads::Idle),
     /// One service with many subscribers: how long a change takes to reach each of them
     Fanout(loads::Fanout),
-    /// Complete clients: one instance, one subscription, keep-alives; checks their lists at the end
+    /// Full clients (one instance, one subscription, keep-alives); verifies their final lists
     Fleet(fleets::Fleet),
     /// Clients with several registrations and subscriptions, whose metadata changes
     Churn(fleets::Churn),
-    /// Opens and closes connections: what the kernel still holds of them afterwards
+    /// Opens and closes connections, then checks for leaked kernel resources
     Closes(loads::Closes),
-    /// The server restarts: how long it takes until the last client is complete again
+    /// Measures how long clients take to register and subscribe again after a server restart
     Reconnect(fleets::Reconnect),
     /// A cluster loses a node: whether live instances stay listed while its clients fail over
     NodeLoss(fleets::NodeLoss),
@@ -83,14 +83,13 @@ struct CommonArgs {
     /// clients on loopback, else chosen by the system]
     #[arg(long, value_delimiter = ',')]
     bind: Vec<IpAddr>,
-    /// Encrypt. The server's certificate must have its address, and be by an authority in this PEM
-    /// file
+    /// Use TLS. The server's certificate must name its IP and be signed by a CA in this PEM file
     #[arg(long, value_name = "AUTHORITY")]
     tls: Option<PathBuf>,
-    /// Folder for the result files, one per run
+    /// Directory for the result files, one per run
     #[arg(long)]
     out: Option<PathBuf>,
-    /// How often to run
+    /// Number of runs per target
     #[arg(long, default_value_t = 1)]
     rounds: usize,
 }
@@ -169,9 +168,8 @@ fn print(text: &str) -> io::Result<()> {
 }
 
 impl CommonArgs {
-    /// Runs a scenario against each target, as often as requested, then prints and stores the
-    /// reports. Every second round runs the targets in reverse order, so that none always profits
-    /// from a warm machine.
+    /// Runs a scenario against each target in every round, and prints and stores the reports.
+    /// Odd rounds reverse the target order, so that no target always profits from a warm machine.
     fn run_rounds(
         &self,
         scenario: &str,

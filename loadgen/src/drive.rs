@@ -1,8 +1,7 @@
-//! The event loop of one thread: connects sessions with sockets and passes events to a
-//! scenario.
+//! The event loop of one thread: connects sessions to sockets and passes events to a scenario.
 //!
-//! Each turn submits everything that the previous one produced to the kernel, waits once, reads the
-//! clock once, and dispatches all events. A client's id is the index of its socket.
+//! Each iteration submits the previous one's output to the kernel, waits once, reads the clock
+//! once, and dispatches all events. A client's id is the index of its socket.
 
 pub(crate) mod sources;
 
@@ -27,11 +26,10 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum distinct disconnect reasons in the report.
 const REASONS_MAX: usize = 16;
 
-/// The connection that an event belongs to. A scenario may send calls and acknowledgements on it
-/// while handling the event.
+/// The connection that an event belongs to. Handlers may send calls and acknowledgements on it.
 pub struct EventContext<'a> {
     pub client: u32,
-    /// Nanoseconds since the start of the run, when the events of this turn were read.
+    /// When this iteration's events were read, in nanoseconds since the start of the run.
     pub now_ns: u64,
     /// Time since the previous read of the sockets: an upper bound on how long the event waited.
     pub poll_gap_ns: u64,
@@ -55,8 +53,7 @@ impl EventContext<'_> {
 pub trait Scenario {
     fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>);
 
-    /// A client's connection is closed or could not be opened. [`EventLoop::reopen`] opens it
-    /// again, but not from within this call.
+    /// Called when a connection closes or fails. Call [`EventLoop::reopen`] only after it returns.
     fn on_lost(&mut self, client: u32, now_ns: u64) {
         let _ = (client, now_ns);
     }
@@ -85,7 +82,7 @@ pub struct EventLoop {
     engine: Engine,
     script: Script,
     sessions: Vec<Session>,
-    layer: TlsLayer,
+    tls: TlsLayer,
     links: Vec<SocketState>,
     dirty: Vec<u32>,
     epoch: Instant,
@@ -96,7 +93,7 @@ pub struct EventLoop {
     connecting: usize,
     ready: usize,
     sending: usize,
-    lost: BTreeMap<String, u64>,
+    loss_reasons: BTreeMap<String, u64>,
     lost_count: u64,
     traffic: Traffic,
     longest_turn_ns: u64,
@@ -113,7 +110,7 @@ impl EventLoop {
             engine: Engine::new(clients)?,
             script: Script::new(&target.address.to_string(), module),
             sessions: Vec::with_capacity(clients),
-            layer: TlsLayer::new(target.tls.clone(), clients),
+            tls: TlsLayer::new(target.tls.clone(), clients),
             links: Vec::with_capacity(clients),
             dirty: Vec::new(),
             epoch: target.team.epoch(),
@@ -124,7 +121,7 @@ impl EventLoop {
             connecting: 0,
             ready: 0,
             sending: 0,
-            lost: BTreeMap::new(),
+            loss_reasons: BTreeMap::new(),
             lost_count: 0,
             traffic: Traffic::default(),
             longest_turn_ns: 0,
@@ -133,21 +130,19 @@ impl EventLoop {
         })
     }
 
-    /// Limits the sends between two reads of the sockets. Responses that arrive during a send are
-    /// read late by its duration (some 10 µs each, because on loopback the kernel delivers within
-    /// the send). That matters when many clients respond at once. The server also gets less work at
-    /// a time.
+    /// Limits the sends between two socket reads. Each send delays the reading of responses by
+    /// about 10 µs (on loopback the kernel delivers within the send), which matters when many
+    /// clients respond at once. The limit also gives the server less work at a time.
     pub fn limit_sends(&mut self, sends: usize) {
         self.sends_per_turn = sends.max(1);
     }
 
-    /// Nanoseconds since the start of the run, as of the last turn.
+    /// Nanoseconds since the start of the run, as of the last iteration.
     pub fn now_ns(&self) -> u64 {
         self.now_ns
     }
 
-    /// Number of clients that completed their setup.
-    pub fn ready(&self) -> usize {
+    pub fn ready_count(&self) -> usize {
         self.ready
     }
 
@@ -162,12 +157,12 @@ impl EventLoop {
 
     /// Connections that were closed by the server or failed: the total, and the count per reason.
     pub fn lost(&self) -> (u64, &BTreeMap<String, u64>) {
-        (self.lost_count, &self.lost)
+        (self.lost_count, &self.loss_reasons)
     }
 
     /// Returns the losses so far and resets their count, for scenarios that expect them.
     pub fn take_losses(&mut self) -> (u64, BTreeMap<String, u64>) {
-        (std::mem::take(&mut self.lost_count), std::mem::take(&mut self.lost))
+        (std::mem::take(&mut self.lost_count), std::mem::take(&mut self.loss_reasons))
     }
 
     pub fn traffic(&self) -> Traffic {
@@ -196,8 +191,7 @@ impl EventLoop {
         interrupt::is_interrupted()
     }
 
-    /// Starts a call on one client; false when its windows or buffers are full, or its connection
-    /// is closed.
+    /// Starts a call; false if the client's windows or buffers are full, or it is not connected.
     #[must_use]
     pub fn call(&mut self, client: u32, message: &[u8], tag: u32, intended_ns: u64) -> bool {
         if !self.is_ready(client) {
@@ -222,7 +216,7 @@ impl EventLoop {
                 return Ok(());
             }
             self.connect_more(until);
-            self.turn(Duration::from_millis(100), scenario)?;
+            self.run_once(Duration::from_millis(100), scenario)?;
             progress.update(self.ready as u64, self.now_ns);
             if (self.ready, self.lost_count) != (last_change.0, last_change.1) {
                 last_change = (self.ready, self.lost_count, self.now_ns);
@@ -233,8 +227,7 @@ impl EventLoop {
         }
     }
 
-    /// Starts to connect new clients, up to `until` in all, within the limit of simultaneous
-    /// setups.
+    /// Starts connecting new clients, up to `until` in total and `CONNECTING_MAX` at a time.
     pub fn connect_more(&mut self, until: usize) {
         while self.opened < until && self.connecting < CONNECTING_MAX {
             self.sessions.push(Session::new(&mut self.script));
@@ -259,7 +252,7 @@ impl EventLoop {
         let candidates =
             (1..=count).map(|step| ((usize::from(self.links[at].node) + step) % count) as u8);
         let is_named = |node: &u8| {
-            let address = self.target.node(*node);
+            let address = self.target.node_address(*node);
             redirect.is_some_and(|(ip, port)| {
                 ip == address.ip() && port.is_none_or(|port| port == address.port())
             })
@@ -276,19 +269,19 @@ impl EventLoop {
     fn connect(&mut self, at: usize) {
         self.connecting += 1;
         let (node, team) = (self.links[at].node, &self.target.team);
-        let address = self.target.node(node);
-        self.layer.begin(at, (node > 0).then_some(address.ip()));
+        let address = self.target.node_address(node);
+        self.tls.begin(at, (node > 0).then_some(address.ip()));
         let source = self.sources.get(at * team.size() + team.index());
         self.engine.connect(at as u32, address.into(), source);
     }
 
     /// Serves the clients until the other threads have reached the same point.
     pub fn barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
-        self.target.team.clone().barrier(|| self.turn(team::POLL_INTERVAL, scenario))
+        self.target.team.clone().barrier(|| self.run_once(team::POLL_INTERVAL, scenario))
     }
 
-    /// One turn: sends, waits at most `wait`, reads the clock, handles the events.
-    pub fn turn(&mut self, wait: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
+    /// Runs one iteration: sends, waits at most `wait`, reads the clock, handles the events.
+    pub fn run_once(&mut self, wait: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
         let sends = self.send();
         let wait = if self.dirty.is_empty() { wait } else { Duration::ZERO };
         let busy_ns = self.epoch.elapsed().as_nanos() as u64 - self.now_ns;
@@ -296,7 +289,7 @@ impl EventLoop {
         let polled_ns = self.now_ns;
         self.engine.wait(wait)?;
         self.now_ns = self.epoch.elapsed().as_nanos() as u64;
-        // A send completes immediately and ends the wait, so the whole turn was busy time.
+        // A send completes immediately and ends the wait, so such an iteration never sleeps.
         let slept = sends == 0 && !wait.is_zero();
         self.poll_gap_ns = if slept { busy_ns } else { self.now_ns - polled_ns };
         let mut closing = Vec::new();
@@ -308,8 +301,7 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Submits the output of clients, one send each, up to the limit of sends per turn. Returns the
-    /// number of sends.
+    /// Submits one send per client with output, up to `sends_per_turn`. Returns how many.
     fn send(&mut self) -> usize {
         let mut sends = 0;
         for _ in 0..self.sends_per_turn {
@@ -317,9 +309,9 @@ impl EventLoop {
             let link = &mut self.links[client as usize];
             link.dirty = false;
             let session = &mut self.sessions[client as usize];
-            let has_output = session.has_output() || self.layer.has_output(client);
+            let has_output = session.has_output() || self.tls.has_records_to_send(client);
             if link.connected && !link.sending && !link.closed && has_output {
-                let output = self.layer.encrypt(client, session.take_output());
+                let output = self.tls.encrypt(client, session.take_output());
                 if output.is_empty() {
                     self.script.recycle(output);
                     continue;
@@ -335,8 +327,18 @@ impl EventLoop {
     }
 
     fn reap(&mut self, scenario: &mut impl Scenario, closing: &mut Vec<u32>) {
-        let Self { engine, script, sessions, layer, links, dirty, lost, traffic, now_ns, .. } =
-            self;
+        let Self {
+            engine,
+            script,
+            sessions,
+            tls: layer,
+            links,
+            dirty,
+            loss_reasons: lost,
+            traffic,
+            now_ns,
+            ..
+        } = self;
         let (now_ns, ready, connecting) = (*now_ns, &mut self.ready, &mut self.connecting);
         let poll_gap_ns = self.poll_gap_ns;
         let (sending, lost_count) = (&mut self.sending, &mut self.lost_count);
@@ -386,7 +388,7 @@ impl EventLoop {
                     count_reason(lost, reason);
                     closing.push(client);
                 }
-            } else if session.has_output() || layer.has_output(client) {
+            } else if session.has_output() || layer.has_records_to_send(client) {
                 mark_dirty(links, dirty, client);
             }
         });
@@ -423,11 +425,11 @@ impl EventLoop {
         at < self.links.len() && !self.links[at].closed && self.sessions[at].is_ready()
     }
 
-    /// Runs turns for this time, or until Ctrl-C.
+    /// Runs the event loop for `time`, or until Ctrl-C.
     pub fn run_for(&mut self, time: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
         let end_ns = self.now_ns + time.as_nanos() as u64;
         while self.now_ns < end_ns && !self.is_interrupted() {
-            self.turn(Duration::from_nanos(end_ns - self.now_ns), scenario)?;
+            self.run_once(Duration::from_nanos(end_ns - self.now_ns), scenario)?;
         }
         Ok(())
     }
@@ -441,7 +443,7 @@ fn mark_dirty(links: &mut [SocketState], dirty: &mut Vec<u32>, client: u32) {
     }
 }
 
-/// Counts a loss under its reason. Reasons beyond the limit are counted together.
+/// Counts a lost connection under its reason, or under "other" beyond `REASONS_MAX` reasons.
 pub(crate) fn count_reason(lost: &mut BTreeMap<String, u64>, reason: String) {
     if lost.len() < REASONS_MAX || lost.contains_key(&reason) {
         *lost.entry(reason).or_default() += 1;

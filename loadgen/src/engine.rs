@@ -1,5 +1,4 @@
-//! Many sockets on a few io_uring instances: sends and receives bytes by socket number. No
-//! protocol.
+//! Many sockets on a few io_uring instances: sends and receives raw bytes by socket number.
 //!
 //! One thread has one [`Engine`]. Sockets are direct descriptors. Each ring's table of them may
 //! have RLIMIT_NOFILE entries, so several rings can hold more connections than the process may have
@@ -37,8 +36,7 @@ pub enum Event<'a> {
     Connected,
     /// Received bytes, valid only during the call.
     Received(&'a [u8]),
-    /// The kernel has accepted the whole buffer given to [`Engine::send`], which is returned for
-    /// reuse.
+    /// The kernel accepted the whole buffer of [`Engine::send`]; it is returned for reuse.
     Sent(Vec<u8>),
     /// The socket is closed: `None` if the peer closed it gracefully.
     Lost(Option<io::Error>),
@@ -94,8 +92,7 @@ impl Engine {
         self.rings[ring].send(slot, bytes);
     }
 
-    /// Closes a socket (FIN). No further event follows for it, except possibly a late
-    /// [`Event::Lost`].
+    /// Closes a socket (FIN). Only a late [`Event::Lost`] may still follow for it.
     pub fn close(&mut self, socket: u32) {
         let (ring, slot) = self.locate(socket);
         self.rings[ring].close(slot);
@@ -119,8 +116,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Calls `on_event` with every event that has arrived. The buffers of [`Event::Received`] are
-    /// reused afterwards.
+    /// Calls `on_event` for each pending event, then reuses the buffers of [`Event::Received`].
     pub fn reap(&mut self, mut on_event: impl FnMut(u32, Event<'_>)) {
         for (at, ring) in self.rings.iter_mut().enumerate() {
             let base = (at * self.ring_sockets) as u32;
@@ -183,7 +179,7 @@ mod tests {
     use std::net::TcpListener;
 
     /// Much longer than a few connects take.
-    const LONG: Duration = Duration::from_secs(20);
+    const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
     /// A connect has five steps. The kernel runs only some of them per call and does not signal the
     /// rest, so the engine must not sleep on them.
@@ -200,8 +196,8 @@ mod tests {
         let mut connected = 0;
         while connected < 128 {
             let started = clock::now();
-            engine.wait(LONG).unwrap();
-            assert!(started.elapsed() < LONG, "slept with {connected} of 128 connected");
+            engine.wait(STALL_TIMEOUT).unwrap();
+            assert!(started.elapsed() < STALL_TIMEOUT, "slept with {connected} of 128 connected");
             engine.reap(|_, event| match event {
                 Event::Connected => connected += 1,
                 other => panic!("{other:?}"),

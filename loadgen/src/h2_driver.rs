@@ -32,13 +32,13 @@ use std::time::Duration;
 pub const UNARY_PATH: &str = "/Request/request";
 const STREAM_PATH: &str = "/BiRequestStream/requestBiStream";
 
-/// The receive window per stream and per connection, as in Java.
+/// The receive window per stream and per connection, as in the Java SDK.
 const WINDOW_BYTES: u32 = 1 << 20;
 
 /// Maximum size of a response or push: Nacos' own limit.
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
-/// Entries of each of the executor's rings.
+/// Number of entries in each io_uring of the executor.
 const RING_DEPTH: usize = 1_024;
 
 /// glommio 0.9 parks with runnable tasks if its preemption timer expires just before it would run
@@ -126,8 +126,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Connects and sets up a naming client, which passes each push to `on_push` and acknowledges
-    /// it.
+    /// Connects and sets up a naming client that passes pushes to `on_push` and acknowledges them.
     pub async fn open_nacos(
         address: SocketAddr,
         on_push: impl FnMut(&Envelope<'_>) + 'static,
@@ -188,7 +187,7 @@ impl Connection {
         self.call_uri(self.uri.clone(), message).await
     }
 
-    /// Like [`Connection::call`], for another method.
+    /// Like [`Connection::call`], but calls the gRPC method at `path`.
     pub async fn call_method(&self, path: &str, message: Bytes) -> io::Result<Bytes> {
         self.call_uri(uri(self.address, path)?, message).await
     }

@@ -9,7 +9,7 @@ const INITIAL_STATE: [u32; 4] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5
 const BLOCK_BYTES: usize = 64;
 const LENGTH_BYTES: usize = 8;
 
-/// Computes MD5 sums; contains the table of sines.
+/// Computes MD5 digests. Holds the precomputed sine table of RFC 1321.
 #[derive(Debug, Clone)]
 pub struct Md5([u32; BLOCK_BYTES]);
 
@@ -20,7 +20,7 @@ impl Default for Md5 {
 }
 
 impl Md5 {
-    /// The sum in lower-case hexadecimal, as Nacos writes it.
+    /// The digest in lower-case hexadecimal, as Nacos writes it.
     pub fn hex(&self, text: &[u8]) -> String {
         let mut state = INITIAL_STATE;
         let whole = text.len() / BLOCK_BYTES * BLOCK_BYTES;

@@ -1,5 +1,4 @@
-//! CPU time and memory of a process, read from `/proc`. Needs no privileges beyond those of the
-//! process's owner.
+//! CPU time and memory of a process, read from `/proc`. Needs only the process owner's privileges.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -10,9 +9,9 @@ pub struct Probe(Source);
 
 #[derive(Debug, Clone)]
 enum Source {
-    Dir(String),
+    ProcDir(String),
     /// A file with the current process id, read at each measurement.
-    File(PathBuf),
+    PidFile(PathBuf),
     /// The nodes of a cluster, whose values are added.
     Cluster(Vec<Probe>),
     /// The calling thread, and the memory of its process.
@@ -22,7 +21,7 @@ enum Source {
 impl Probe {
     /// Creates a probe for a process id. Fails if the process does not exist.
     pub fn from_pid(pid: u32) -> io::Result<Self> {
-        let probe = Self(Source::Dir(format!("/proc/{pid}")));
+        let probe = Self(Source::ProcDir(format!("/proc/{pid}")));
         let context = |error| io::Error::other(format!("process {pid}: {error}"));
         probe.cpu_ns().map_err(context)?;
         Ok(probe)
@@ -36,7 +35,7 @@ impl Probe {
             return Ok(Self(Source::Cluster(probes)));
         }
         if let Some(path) = text.strip_prefix('@') {
-            let probe = Self(Source::File(path.into()));
+            let probe = Self(Source::PidFile(path.into()));
             probe.cpu_ns()?;
             return Ok(probe);
         }
@@ -45,7 +44,7 @@ impl Probe {
     }
 
     pub fn current_process() -> Self {
-        Self(Source::Dir("/proc/self".to_owned()))
+        Self(Source::ProcDir("/proc/self".to_owned()))
     }
 
     pub fn current_thread() -> Self {
@@ -54,8 +53,8 @@ impl Probe {
 
     fn proc_dir(&self) -> io::Result<String> {
         match &self.0 {
-            Source::Dir(dir) => Ok(dir.clone()),
-            Source::File(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
+            Source::ProcDir(dir) => Ok(dir.clone()),
+            Source::PidFile(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
             Source::Thread => Ok("/proc/thread-self".to_owned()),
             Source::Cluster(_) => Err(io::Error::other("several processes have no one folder")),
         }
@@ -81,7 +80,7 @@ impl Probe {
             Source::Thread => {
                 return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
             }
-            Source::Dir(_) | Source::File(_) => {}
+            Source::ProcDir(_) | Source::PidFile(_) => {}
         }
         let mut sum = 0;
         for task in fs::read_dir(format!("{}/task", self.proc_dir()?))? {
@@ -108,8 +107,7 @@ impl Probe {
     }
 }
 
-/// Whether reading a task failed because the task has ended: its file is missing, or reading the
-/// open file returns ESRCH.
+/// Whether a read failed because the thread has exited: its file is missing or returns ESRCH.
 fn is_task_exited(error: &io::Error) -> bool {
     const ESRCH: i32 = 3;
     error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(ESRCH)

@@ -1,13 +1,12 @@
-//! Shows the progress of long work: a bar with rate and estimate on a terminal, otherwise plain
-//! lines.
+//! Shows progress: a bar with rate and remaining time on a terminal, otherwise plain lines.
 
 use std::io::{self, IsTerminal, Write};
 
 /// Interval between updates on a terminal.
-const REDRAW_NS: u64 = 200_000_000;
+const REDRAW_INTERVAL_NS: u64 = 200_000_000;
 
 /// Interval between plain lines, and the time before the first.
-const LINE_NS: u64 = 5_000_000_000;
+const LOG_INTERVAL_NS: u64 = 5_000_000_000;
 
 const BAR_COLUMNS: u64 = 30;
 
@@ -18,7 +17,7 @@ pub struct Progress {
     total: u64,
     start: (u64, u64),
     last_shown: (u64, u64),
-    terminal: bool,
+    is_terminal: bool,
     drawn: bool,
 }
 
@@ -27,21 +26,21 @@ impl Progress {
     pub fn new(label: &'static str, done: u64, total: u64, now_ns: u64) -> Self {
         let terminal = io::stderr().is_terminal();
         let (start, last_shown) = ((now_ns, done), (now_ns, done));
-        Self { label, total, start, last_shown, terminal, drawn: false }
+        Self { label, total, start, last_shown, is_terminal: terminal, drawn: false }
     }
 
     /// Shows the progress if the interval has passed.
     pub fn update(&mut self, done: u64, now_ns: u64) {
-        let every_ns = if self.terminal { REDRAW_NS } else { LINE_NS };
+        let every_ns = if self.is_terminal { REDRAW_INTERVAL_NS } else { LOG_INTERVAL_NS };
         if now_ns.saturating_sub(self.last_shown.0) < every_ns {
             return;
         }
-        let line = self.line(done, now_ns);
+        let line = self.status_line(done, now_ns);
         self.last_shown = (now_ns, done);
         self.drawn = true;
         let mut out = io::stderr().lock();
         // A failed write to standard error must not end the run.
-        let _ = if self.terminal {
+        let _ = if self.is_terminal {
             write!(out, "\r\x1b[K{} {line}", self.bar(done)).and_then(|()| out.flush())
         } else {
             writeln!(out, "{line}")
@@ -53,7 +52,7 @@ impl Progress {
         (0..BAR_COLUMNS).map(|at| if at < full { '#' } else { '.' }).collect()
     }
 
-    fn line(&self, done: u64, now_ns: u64) -> String {
+    fn status_line(&self, done: u64, now_ns: u64) -> String {
         let rate = |(then_ns, then): (u64, u64)| {
             let seconds = now_ns.saturating_sub(then_ns).max(1) as f64 / 1e9;
             done.saturating_sub(then) as f64 / seconds
@@ -75,7 +74,7 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if self.terminal && self.drawn {
+        if self.is_terminal && self.drawn {
             let _ = write!(io::stderr(), "\r\x1b[K");
         }
     }
@@ -86,12 +85,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rate_is_recent_and_estimate_uses_the_mean() {
+    fn shows_recent_rate_and_estimates_time_left_from_mean_rate() {
         let mut progress = Progress::new("clients", 0, 1_000, 0);
         progress.last_shown = (1_000_000_000, 100);
-        let line = progress.line(500, 2_000_000_000);
+        let line = progress.status_line(500, 2_000_000_000);
         assert_eq!(line, " 50 %  500 of 1000 clients, 400/s, 2 s left");
         assert_eq!(progress.bar(500), format!("{}{}", "#".repeat(15), ".".repeat(15)));
-        assert_eq!(progress.line(1_000, 3_000_000_000), "100 %  1000 of 1000 clients, 450/s");
+        assert_eq!(
+            progress.status_line(1_000, 3_000_000_000),
+            "100 %  1000 of 1000 clients, 450/s"
+        );
     }
 }

@@ -1,12 +1,10 @@
-//! Extracts from pushes the fields needed for acknowledgements and latencies, without decoding the
-//! instance list.
+//! Extracts the fields for acknowledgements and latencies from pushes, without parsing the JSON.
 
 use crate::drive::EventContext;
 use nacre_client::envelope::Envelope;
 
-/// `requestId` is first searched for within this many bytes of each end of the body, where servers
-/// write it.
-const NEAR_BYTES: usize = 96;
+/// Bytes at each end of the body that are searched first for `requestId`; servers write it there.
+const ID_SEARCH_BYTES: usize = 96;
 
 /// The `requestId` of a push, found by text search instead of JSON parsing. That is safe because
 /// the pushed lists contain our own instances, whose metadata has no such key.
@@ -26,8 +24,8 @@ pub fn split_around_id(body: &[u8]) -> (&[u8], &[u8]) {
 /// The position of the id's characters. Ids have no escapes.
 fn id_range(body: &[u8]) -> Option<(usize, usize)> {
     const KEY: &[u8] = br#""requestId":"#;
-    let head = &body[..body.len().min(NEAR_BYTES)];
-    let tail_at = body.len().saturating_sub(NEAR_BYTES);
+    let head = &body[..body.len().min(ID_SEARCH_BYTES)];
+    let tail_at = body.len().saturating_sub(ID_SEARCH_BYTES);
     let at = find(head, KEY)
         .or_else(|| find(&body[tail_at..], KEY).map(|at| at + tail_at))
         .or_else(|| find(body, KEY))?;

@@ -1,5 +1,4 @@
-//! The results of a run: a human-readable table, and one file with all figures and complete
-//! histograms.
+//! The results of a run: a human-readable table, and a file with all figures and full histograms.
 
 pub mod compare;
 pub mod curve;
@@ -21,24 +20,23 @@ pub struct Report {
     target: String,
     scenario: String,
     workload: String,
-    lines: Vec<Line>,
+    lines: Vec<TableRow>,
     figures: Map<String, Value>,
     histograms: Vec<(&'static str, Vec<TimeSlice>)>,
     notes: Vec<String>,
     failures: Vec<String>,
 }
 
-/// A line of the table.
 #[derive(Debug, Clone)]
-struct Line {
+struct TableRow {
     label: String,
     text: String,
-    source: Source,
+    source: RowSource,
 }
 
 /// The figure or series that a line shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Source {
+enum RowSource {
     Text,
     Count(String),
     Figure(String),
@@ -67,12 +65,12 @@ impl Report {
     /// Adds a figure: its JSON name and value, and its label and text in the table.
     pub fn figure(&mut self, name: &str, value: f64, label: &str, text: String) {
         self.figures.insert(name.to_owned(), json!(value));
-        self.add_line(label, text, Source::Figure(name.to_owned()));
+        self.add_line(label, text, RowSource::Figure(name.to_owned()));
     }
 
     pub fn count(&mut self, name: &str, value: u64, label: &str) {
         self.hidden_figure(name, value as f64);
-        self.add_line(label, value.to_string(), Source::Count(name.to_owned()));
+        self.add_line(label, value.to_string(), RowSource::Count(name.to_owned()));
     }
 
     /// Adds a figure to the file but not to the table.
@@ -82,15 +80,14 @@ impl Report {
 
     /// Adds a line to the table but not to the file.
     pub fn line(&mut self, label: &str, text: String) {
-        self.add_line(label, text, Source::Text);
+        self.add_line(label, text, RowSource::Text);
     }
 
-    fn add_line(&mut self, label: &str, text: String, source: Source) {
-        self.lines.push(Line { label: label.to_owned(), text, source });
+    fn add_line(&mut self, label: &str, text: String, source: RowSource) {
+        self.lines.push(TableRow { label: label.to_owned(), text, source });
     }
 
-    /// Adds latencies over time, with a line for their percentiles. Does nothing when there are
-    /// none.
+    /// Adds latencies over time and a line with their percentiles, unless the series is empty.
     pub fn series(&mut self, name: &'static str, label: &str, series: &Series) {
         self.add_slices(name, label, series.total(), series.slices());
     }
@@ -126,7 +123,7 @@ impl Report {
             self.figures.insert(format!("{name}_ns_{}", point.replace('.', "_")), json!(ns));
         }
         let text = points.map(|(name, ns)| format!("{name} {}", human_ns(ns))).join("  ");
-        self.add_line(label, text, Source::Series(name));
+        self.add_line(label, text, RowSource::Series(name));
         self.histograms.push((name, slices));
     }
 
@@ -135,7 +132,6 @@ impl Report {
         self.notes.push(message);
     }
 
-    /// Records a failure: the run counts as failed.
     pub fn fail(&mut self, message: String) {
         self.failures.push(message);
     }

@@ -55,7 +55,7 @@ pub struct Target {
     pub threads: usize,
     /// Only `unary` and `fanout` support [`Driver::H2`].
     pub driver: Driver,
-    /// The current thread's handle to the run's group of threads; set for the duration of a run.
+    /// This thread's handle for barriers and for its share of the work; set during a run.
     pub team: Team,
     /// Source addresses to use; if empty, they are chosen automatically.
     pub bind: Vec<IpAddr>,
@@ -94,7 +94,7 @@ impl Target {
         1 + self.other_nodes.len()
     }
 
-    pub(crate) fn node(&self, node: u8) -> SocketAddr {
+    pub(crate) fn node_address(&self, node: u8) -> SocketAddr {
         usize::from(node).checked_sub(1).map_or(self.address, |other| self.other_nodes[other])
     }
 
@@ -149,12 +149,12 @@ impl Target {
 }
 
 /// Reports lost connections, which fail every scenario.
-fn report_lost(drive: &EventLoop, report: &mut Report) {
+fn report_lost_connections(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost();
     report_losses(lost, reasons, report);
 }
 
-/// Like [`report_lost`], with explicit counts.
+/// Fails the run if any connection was lost.
 fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
     if lost > 0 {
         report.fail(format!("{lost} connections lost: {reasons:?}"));
@@ -168,9 +168,8 @@ fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
     }
 }
 
-/// Reports wrong responses as a failure, with the reason of the first, or else the first call
-/// error.
-fn report_wrong(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
+/// Fails the run if any response was wrong. `failure` is the fallback for the first one's reason.
+fn report_wrong_responses(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
     if let (count @ 1.., reason) = checker.wrong() {
         let reason = reason.or(failure).unwrap_or_default();
         report.fail(format!("{count} wrong answers, first: {reason}"));

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// The longest latency that a histogram can distinguish: a minute.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-const DIGITS: u8 = 3;
+const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// Approximate maximum number of intervals of a long run.
 const SLICES_MAX: u64 = 120;
@@ -15,9 +15,9 @@ const SLICES_MAX: u64 = 120;
 /// The shortest interval.
 const SLICE_NS_MIN: u64 = 1_000_000_000;
 
-/// A histogram of nanoseconds.
+/// Creates an empty histogram of latencies in nanoseconds.
 pub fn latency_histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, LATENCY_NS_MAX, DIGITS).expect("constant bounds")
+    Histogram::new_with_bounds(1, LATENCY_NS_MAX, SIGNIFICANT_DIGITS).expect("constant bounds")
 }
 
 /// Records a latency; more than a minute counts as a minute.

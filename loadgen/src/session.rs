@@ -1,5 +1,4 @@
-//! One Nacos client as a state machine: receives bytes, produces events and bytes. No I/O, no
-//! clock.
+//! One Nacos client as a state machine without I/O or clock: bytes in, events and bytes out.
 //!
 //! The sequence is that of Java 3.1.1: preface, SETTINGS, WINDOW_UPDATE and ServerCheck together;
 //! then the stream with ConnectionSetup; then SetupAck if both sides negotiate abilities, otherwise
@@ -48,7 +47,7 @@ pub enum Event<'a> {
     Response { tag: u32, intended_ns: u64, message: &'a [u8] },
     /// A call ended without a response.
     Failed { tag: u32, intended_ns: u64, error: SessionError },
-    /// A message on the stream, to be acknowledged with [`Session::acknowledge`].
+    /// A message on the bidirectional stream; acknowledge it with [`Session::acknowledge`].
     Push(Envelope<'a>),
 }
 
@@ -127,9 +126,9 @@ pub struct Session {
     push_consumed: u32,
     decoder: Decoder,
     calls: Vec<Call>,
-    partial: Vec<u8>,
-    pushed: Vec<u8>,
-    block: Option<Box<PartialHeaderBlock>>,
+    partial_frame: Vec<u8>,
+    partial_push: Vec<u8>,
+    partial_headers: Option<Box<PartialHeaderBlock>>,
     upload: Option<Box<Upload>>,
     out: Vec<u8>,
 }
@@ -156,9 +155,9 @@ impl Session {
             push_consumed: 0,
             decoder: Decoder::default(),
             calls: Vec::new(),
-            partial: Vec::new(),
-            pushed: Vec::new(),
-            block: None,
+            partial_frame: Vec::new(),
+            partial_push: Vec::new(),
+            partial_headers: None,
             upload: None,
             out: script.buffer(),
         };
@@ -226,8 +225,7 @@ impl Session {
         }
         let body = script.buffer();
         if self.calls.capacity() == 0 {
-            // Most clients never have more than one call in progress; a plain push would allocate
-            // room for four.
+            // Most clients have one call at a time; `push` alone would allocate four slots.
             self.calls.reserve_exact(1);
         }
         self.calls.push(Call { stream, tag, intended_ns, status: -1, body });
@@ -261,8 +259,7 @@ impl Session {
         self.out.extend_from_slice(block);
     }
 
-    /// Appends DATA frames. Only the few bytes of the setup may exceed the windows, and every
-    /// server grants those.
+    /// Appends DATA frames. Only the small setup message may skip the window check: it always fits.
     fn put_data(&mut self, stream: u32, flags: u8, message: &[u8]) {
         self.window -= message.len() as i64;
         let mut chunks = message.chunks(frame::FRAME_BYTES_MAX).peekable();

@@ -46,8 +46,7 @@ impl Team {
         Self { index: 0, shared: Arc::new(shared) }
     }
 
-    /// Runs `work` on `size` threads. Returns their results in order, or the error that ended the
-    /// run.
+    /// Runs `work` on `size` threads. Returns their results in order, or the root-cause error.
     pub fn run<T: Send>(
         size: usize,
         work: impl Fn(Self) -> io::Result<T> + Sync,
@@ -69,8 +68,7 @@ impl Team {
             }
             results
         });
-        // Sort errors of threads that merely aborted to the end, so that the root cause is
-        // returned.
+        // Sort `ABORTED` errors last, so that the root cause is returned.
         results.sort_by_key(|it| it.as_ref().is_err_and(|error| error.kind() == ABORTED));
         results.into_iter().collect()
     }
@@ -97,7 +95,7 @@ impl Team {
         self.shared.epoch.elapsed().as_nanos() as u64
     }
 
-    /// This thread's part of a total.
+    /// Returns this thread's share of `total`, which is split evenly over all threads.
     pub fn share(&self, total: usize) -> usize {
         share(total, self.index, self.size())
     }
@@ -137,7 +135,7 @@ impl Team {
 /// The kind of error of a thread that ends because another one has failed.
 const ABORTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
-/// Part `index` of a total that is divided into `parts` almost equal ones.
+/// Splits `total` into `parts` almost equal shares and returns the size of share `index`.
 pub fn share(total: usize, index: usize, parts: usize) -> usize {
     total / parts + usize::from(index < total % parts)
 }

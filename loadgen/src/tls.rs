@@ -22,8 +22,7 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Requires the server's certificate to be valid for `server` and signed by a CA in the PEM
-    /// file.
+    /// Requires a server certificate that is valid for `server` and signed by a CA in `ca_file`.
     pub fn from_ca_file(ca_file: &Path, server: IpAddr) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", ca_file.display()));
         let mut roots = RootCertStore::empty();
@@ -46,11 +45,11 @@ impl Tls {
         Ok(Self { config: Arc::new(config), server: server.into() })
     }
 
-    fn connection(&self, other_node: Option<IpAddr>) -> ClientConnection {
+    fn new_connection(&self, other_node: Option<IpAddr>) -> ClientConnection {
         let server = other_node.map_or_else(|| self.server.clone(), ServerName::from);
         let connection = ClientConnection::new(self.config.clone(), server);
         let mut connection = connection.expect("these rules are fine for every connection");
-        // Sessions limit their own output.
+        // Sessions limit their own output, so rustls needs no buffer limit.
         connection.set_buffer_limit(None);
         connection
     }
@@ -75,13 +74,12 @@ impl TlsLayer {
     pub(crate) fn begin(&mut self, client: usize, other_node: Option<IpAddr>) {
         let Some(tls) = &self.tls else { return };
         match self.connections.get_mut(client) {
-            Some(connection) => *connection = tls.connection(other_node),
-            None => self.connections.push(tls.connection(other_node)),
+            Some(connection) => *connection = tls.new_connection(other_node),
+            None => self.connections.push(tls.new_connection(other_node)),
         }
     }
 
-    /// Whether TLS has records to send.
-    pub(crate) fn has_output(&self, client: u32) -> bool {
+    pub(crate) fn has_records_to_send(&self, client: u32) -> bool {
         self.connections.get(client as usize).is_some_and(|connection| connection.wants_write())
     }
 

@@ -1,10 +1,8 @@
-//! Messages as a client sends and receives them: owned structs by serde and prost, for load
-//! generators and tests.
+//! Client-side messages as owned serde and prost structs, for load generators and tests.
 //!
 //! Shares no code with the server's parser, so that tests can compare the two. [`request`] has the
-//! requests of clients, [`response`] the responses of servers, [`push`] the requests that servers
-//! send. Every struct can be built with `..Default::default()`, and reads and writes the member
-//! names of Java.
+//! client requests, [`response`] the responses, [`push`] the requests that servers send. Every
+//! struct implements `Default` and uses Java's field names on the wire.
 
 pub mod push;
 pub mod request;
@@ -16,7 +14,7 @@ use std::collections::{BTreeMap, HashMap};
 
 /// A message with a type name on the wire.
 pub trait NamedMessage: Serialize + DeserializeOwned {
-    /// `Metadata.type`.
+    /// The type name sent in `Metadata.type`.
     const NAME: &'static str;
 }
 
@@ -42,7 +40,6 @@ pub fn body(payload: &Payload) -> &[u8] {
 /// A string map, such as `metadata` and `labels`.
 pub type Map = BTreeMap<String, String>;
 
-/// One instance, sent or received.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Instance {
@@ -108,8 +105,7 @@ impl Default for Instance {
 pub struct ServiceInfo {
     pub name: String,
     pub group_name: String,
-    /// The clusters that the client requested; absent in pushes and subscribe responses if it sent
-    /// none.
+    /// The requested clusters; absent in pushes and subscribe responses if none were requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clusters: Option<String>,
     pub cache_millis: i64,

@@ -34,12 +34,10 @@ macro_rules! codes {
 }
 
 impl Code {
-    /// Config query result: the config does not exist. Shares its number with
-    /// [`Code::InvalidServerStatus`]; SDKs distinguish the two by the response type.
+    /// The queried config does not exist. SDKs tell it from its alias by the response type.
     pub const CONFIG_NOT_FOUND: Code = Code::InvalidServerStatus;
 
-    /// Config query result: the config is being changed. Shares its number with
-    /// [`Code::InvalidParam`].
+    /// The queried config is being changed.
     pub const CONFIG_QUERY_CONFLICT: Code = Code::InvalidParam;
 
     /// The number on the wire.
@@ -68,12 +66,11 @@ codes! {
 
     /// The server is still starting.
     InvalidServerStatus = 300, "";
-    /// The connection is not registered. The client reconnects, so no other error may use this
-    /// code.
+    /// The connection is not registered. Makes the client reconnect, so no other error may use it.
     UnRegister = 301, "";
     /// No handler for this type.
     NoHandler = 302, "";
-    /// HTTP only: this write belongs to another node.
+    /// HTTP only: the write must be sent to another node.
     WriteRedirect = 307, "";
     InvalidParam = 400, "";
     /// Permission denied. The client logs in again.
@@ -89,15 +86,14 @@ codes! {
     ServerNotImplemented = 501, "";
     /// A malformed body, or a sender that may not send this type.
     BadGateway = 502, "";
-    /// Flow control. The response is delayed by a second, which slows down clients that retry
-    /// immediately.
+    /// Rate limited. The response is delayed by a second to slow down clients that retry in a loop.
     OverThreshold = 503, "";
 
     /// Response to a heartbeat: the instance is registered.
     NamingOk = 10_200, "";
     /// Response to a heartbeat: the instance is unknown, the client must register it again.
     NamingNotFound = 20_404, "";
-    /// Naming: failed, and a retry is useless.
+    /// A naming request failed and must not be retried.
     NamingNoNeedRetry = 21_600, "";
 
     ClusterQuotaReached = 5031, "cluster quota reached";

@@ -77,7 +77,7 @@ form!(ConfigRemoveRequest {
     "tag" => tag,
 });
 
-/// The version of one config that a client has.
+/// The version of one config that a listening client has cached.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ListenContext<'a> {
     pub group: Option<Text<'a>>,

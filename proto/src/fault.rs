@@ -1,10 +1,8 @@
-//! The error of a body that cannot be parsed.
+//! The error type for request bodies that cannot be parsed.
 
 use std::fmt;
 
-/// The error for a JSON body that does not match its declared type. Displays as one sentence.
-///
-/// Boxed, so that results on the hot path fit in registers. Only errors allocate.
+/// A JSON body does not match its declared type. Boxed, so that hot-path results fit in registers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseError(Box<ErrorDetail>);
 

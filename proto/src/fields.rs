@@ -12,7 +12,7 @@ pub struct Field<'a> {
     pub bytes: Option<&'a [u8]>,
 }
 
-/// The unread rest of a protobuf message.
+/// A cursor over the unread fields of a protobuf message.
 #[derive(Debug, Clone)]
 pub struct Fields<'a>(pub &'a [u8]);
 

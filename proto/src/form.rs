@@ -1,11 +1,9 @@
-//! Maps the members of a JSON object to the fields of a request struct, with the `form!` macro
-//! instead of a serde derive.
+//! Maps the members of a JSON object to struct fields, using `form!` instead of a serde derive.
 
 use crate::fault::ParseError;
 use crate::scan::Scanner;
 
-/// A struct that is read from a JSON object. Absent members keep the value of its `Default`, which
-/// is Jackson's initial value.
+/// A struct read from a JSON object. Absent members keep their `Default`, which matches Jackson's.
 pub(crate) trait Form<'a>: Default {
     /// Reads the value of one member, or skips it if the name is unknown.
     fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError>;
@@ -13,7 +11,7 @@ pub(crate) trait Form<'a>: Default {
 
 /// Reads one object; `None` for null.
 pub(crate) fn read<'a, F: Form<'a>>(scan: &mut Scanner<'a>) -> Result<Option<F>, ParseError> {
-    if scan.null()? {
+    if scan.consume_null()? {
         return Ok(None);
     }
     let mut form = F::default();

@@ -1,4 +1,4 @@
-//! Intervals of health checks, as configured by switches (`ops.md` 8).
+//! Health check intervals, as configured by Nacos' runtime switches (`ops.md` 8).
 
 use crate::fault::ParseError;
 use crate::form::{self, Form};

@@ -1,17 +1,15 @@
-//! Writes JSON as Nacos' Jackson does, appended to a byte vector, without a tree.
+//! Appends JSON to a byte vector in the format of Nacos' Jackson, without building a value tree.
 
 use std::borrow::Cow;
 
-/// Appends a JSON string with its quotes. Escapes only quotes, backslashes and control characters:
-/// neither `/` nor anything outside of ASCII.
+/// Appends a quoted JSON string. Escapes only `"`, `\` and control characters.
 pub fn write_string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
     write_escaped(out, text);
     out.push(b'"');
 }
 
-/// Appends the escaped contents of a JSON string without quotes, for strings that are written in
-/// parts.
+/// Appends the escaped contents of a JSON string without quotes, so it can be written in parts.
 pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
     let bytes = text.as_bytes();
     let mut start = 0;
@@ -26,7 +24,7 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
 
 /// The number of bytes that [`write_escaped`] appends.
 pub fn escaped_len(text: &str) -> usize {
-    // The sum has no branches and fits into a byte, so that the compiler vectorizes it.
+    // A chunk's sum is branch-free and fits in a byte, so that the compiler vectorizes it.
     const CHUNK_BYTES: usize = 32;
     let extra = |&byte: &u8| {
         let is_control = byte < 0x20;
@@ -175,8 +173,7 @@ fn write_formatted(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
     out.write_fmt(text).expect("a vector takes every write");
 }
 
-/// Index of the first quote, backslash or control character at or after `at`, or the length. Checks
-/// eight bytes per step.
+/// Index of the first quote, backslash or control character at or after `at`, else `bytes.len()`.
 pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
     const ONES: u64 = 0x0101_0101_0101_0101;
     const HIGHS: u64 = 0x8080_8080_8080_8080;
@@ -203,7 +200,7 @@ pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
 mod tests {
     use super::*;
 
-    fn written(write: impl FnOnce(&mut Vec<u8>)) -> String {
+    fn output_of(write: impl FnOnce(&mut Vec<u8>)) -> String {
         let mut out = vec![];
         write(&mut out);
         String::from_utf8(out).unwrap()
@@ -213,7 +210,7 @@ mod tests {
     fn escaped_length_is_exact_for_every_character() {
         for char in '\0'..='\u{ff}' {
             let text = char.to_string().repeat(70);
-            let escaped = written(|out| write_escaped(out, &text));
+            let escaped = output_of(|out| write_escaped(out, &text));
             assert_eq!((escaped_len(&text), &*unescape(&escaped)), (escaped.len(), &*text));
         }
     }
@@ -229,7 +226,7 @@ mod tests {
             ("1234567\"", r#""1234567\"""#),
             ("12345678\"9", r#""12345678\"9""#),
         ] {
-            assert_eq!(written(|out| write_string(out, text)), json);
+            assert_eq!(output_of(|out| write_string(out, text)), json);
         }
     }
 
@@ -237,7 +234,7 @@ mod tests {
     fn escaping_round_trips() {
         let all: String = (0..0x180).filter_map(char::from_u32).collect();
         for text in ["", "plain é", "a: b\nc: \"d\"\n", "\\", "\\\\n", "\u{0}\u{1f}x", &all] {
-            let escaped = written(|out| write_escaped(out, text));
+            let escaped = output_of(|out| write_escaped(out, text));
             assert_eq!(unescape(&escaped), text);
         }
         for odd in ["\\", "\\u", "\\u00", "\\uzzzz", "\\é", "\\u00é0", "a\\q"] {
@@ -269,19 +266,19 @@ mod tests {
             (f64::INFINITY, "\"Infinity\""),
             (f64::NEG_INFINITY, "\"-Infinity\""),
         ] {
-            assert_eq!(written(|out| write_f64(out, number)), json);
+            assert_eq!(output_of(|out| write_f64(out, number)), json);
         }
     }
 
     #[test]
     fn writes_integers_of_every_length() {
         for number in [0, 9, 10, 99, 100, 999, 1_000, 12_345, u64::MAX] {
-            assert_eq!(written(|out| write_u64(out, number)), number.to_string());
+            assert_eq!(output_of(|out| write_u64(out, number)), number.to_string());
         }
         for number in [i64::MIN, -100, -1, 0, 7, i64::MAX] {
-            assert_eq!(written(|out| write_i64(out, number)), number.to_string());
+            assert_eq!(output_of(|out| write_i64(out, number)), number.to_string());
         }
-        assert_eq!(written(|out| write_bool(out, true)), "true");
-        assert_eq!(written(|out| write_bool(out, false)), "false");
+        assert_eq!(output_of(|out| write_bool(out, true)), "true");
+        assert_eq!(output_of(|out| write_bool(out, false)), "false");
     }
 }

@@ -1,6 +1,6 @@
 //! Reads and writes the messages of the Nacos wire protocol. No I/O, no clock, no state.
 //!
-//! * [`payload`]: the protobuf envelope, read without copying, written around shared JSON.
+//! * [`payload`]: the protobuf envelope around JSON bodies, decoded without copying.
 //! * [`request`]: turns a type name and a JSON body into a [`request::Request`] or an error.
 //! * [`naming`], [`config`], [`lock`], [`link`]: the JSON fields of each Nacos module (`link` is
 //!   the connection itself).

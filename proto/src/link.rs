@@ -21,8 +21,8 @@ form!(ConnectionSetupRequest {
     "abilityTable" => ability_table,
 });
 
-/// Any response of a client on the stream. Only `requestId` and `resultCode` count: real clients
-/// send wrong types, and `success:false` for a success.
+/// A client's response on the stream. Only `requestId` and `resultCode` are reliable: real clients
+/// send wrong type names, and `success:false` for a success.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Ack<'a> {
     pub request_id: Option<Text<'a>>,
@@ -46,8 +46,7 @@ impl Default for Ack<'_> {
 }
 
 impl<'a> ConnectionSetupRequest<'a> {
-    /// Parses the body of a setup; `None` for JSON null. The stream drops an invalid body without a
-    /// response.
+    /// Parses a setup body; `None` for JSON null. Invalid bodies are dropped without a response.
     pub fn parse(body: &'a [u8]) -> Result<Option<Self>, ParseError> {
         form::parse(body)
     }

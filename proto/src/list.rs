@@ -5,8 +5,7 @@ fn is_blank(char: char) -> bool {
     char.is_whitespace() || matches!(char, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
-/// The items of a list of addresses, IDs or numbers. They are separated by whitespace, or by ASCII
-/// or full-width commas or semicolons.
+/// Splits addresses, IDs or numbers at whitespace and at ASCII or full-width commas and semicolons.
 pub fn words(list: &str) -> impl Iterator<Item = &str> + Clone {
     let is_separator = |char| matches!(char, ',' | ';' | '，' | '；' | '、') || is_blank(char);
     list.split(is_separator).filter(|word| !word.is_empty())
@@ -17,8 +16,7 @@ pub fn words_or_all(list: &str) -> impl Iterator<Item = &str> {
     words(list).chain(words(list).next().is_none().then(|| list.trim()))
 }
 
-/// The items of a list whose items may contain spaces. They are separated by line breaks, or by
-/// ASCII or full-width commas.
+/// Splits at line breaks and at ASCII or full-width commas, so items may contain spaces.
 pub fn entries(list: &str) -> impl Iterator<Item = &str> + Clone {
     let entries = list.split([',', '，', '\n', '\r']).map(|entry| entry.trim_matches(is_blank));
     entries.filter(|entry| !entry.is_empty())

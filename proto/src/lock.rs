@@ -24,7 +24,6 @@ pub struct LockInstance<'a> {
     pub key: Option<Text<'a>>,
     pub lock_type: Option<Text<'a>>,
     pub owner: Option<Text<'a>>,
-    /// The duration of the lease.
     pub lease_ms: Long,
     pub wait_ms: Long,
     /// True if an earlier request has already queued the caller.

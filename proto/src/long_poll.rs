@@ -1,9 +1,8 @@
 //! Bodies of long polls: the configs that a client has, and those that changed (`http-api.md` 2.3).
 
-/// Separates the fields of a record.
 pub const FIELD_SEPARATOR: char = '\u{2}';
 
-/// Ends a record.
+/// Terminates every record, including the last.
 pub const RECORD_SEPARATOR: char = '\u{1}';
 
 /// Maximum number of records of a poll: Nacos' own limit.
@@ -38,8 +37,7 @@ pub fn read(text: &str) -> Option<Vec<ListenRecord<'_>>> {
     Some(records)
 }
 
-/// Appends one changed config, URL-encoded, to the response of a poll. `tenant` is empty when the
-/// client sent none.
+/// Appends a URL-encoded changed config to a poll response. An empty `tenant` is omitted.
 pub fn write_changed(out: &mut String, data_id: &str, group: &str, tenant: &str) {
     write_encoded(out, data_id);
     out.push_str("%02");

@@ -24,7 +24,7 @@ pub struct Instance<'a> {
     pub ephemeral: bool,
     /// `None` and blank both mean `DEFAULT`, but generated ids differ.
     pub cluster_name: Option<Text<'a>>,
-    /// Grouped or plain name, as the client sends it.
+    /// `group@@service` or the plain service name, as sent by the client.
     pub service_name: Option<Text<'a>>,
     /// Entries keep the order in which the client sent them.
     pub metadata: Pairs<'a>,

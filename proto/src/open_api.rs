@@ -60,13 +60,13 @@ impl<'a> Selector<'a> {
     }
 }
 
-/// The `healthChecker` parameter of a cluster, as far as the server uses it.
+/// The fields that the server uses from the `healthChecker` parameter of a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HealthChecker<'a> {
     /// `TCP`, `HTTP`, `MYSQL`, `NONE`.
     pub kind: Option<Text<'a>>,
     pub path: Option<Text<'a>>,
-    /// `k:v|k:v`.
+    /// HTTP request headers in the format `k:v|k:v`.
     pub headers: Option<Text<'a>>,
     pub expected_response_code: i64,
     /// `user`, `password` and `command` apply only to `MYSQL` checks.
@@ -157,12 +157,12 @@ form!(DatagramAck {
 
 impl<'a> DatagramAck<'a> {
     /// The number of the acknowledged push; `None` for any other message.
-    pub fn number(&self) -> Option<u64> {
+    pub fn push_number(&self) -> Option<u64> {
         let is_ack = self.kind.as_deref() == Some("push-ack");
         self.last_ref_time.as_ref().filter(|_| is_ack)?.parse().ok()
     }
 
-    /// Reads a datagram; `None` for JSON's null.
+    /// Parses a datagram; `None` for JSON null.
     pub fn parse(body: &'a [u8]) -> Result<Option<Self>, ParseError> {
         form::parse(body)
     }
@@ -229,10 +229,10 @@ mod tests {
             r#"{"type":"push-ack","lastRefTime":8895867734685,"data":""}"#,
         ] {
             let ack = DatagramAck::parse(text.as_bytes()).unwrap().unwrap();
-            assert_eq!(ack.number(), Some(8_895_867_734_685));
+            assert_eq!(ack.push_number(), Some(8_895_867_734_685));
         }
         for other in [r#"{"type":"unknown-ack","lastRefTime":1}"#, r#"{"type":"push-ack"}"#, "{}"] {
-            assert_eq!(DatagramAck::parse(other.as_bytes()).unwrap().unwrap().number(), None);
+            assert_eq!(DatagramAck::parse(other.as_bytes()).unwrap().unwrap().push_number(), None);
         }
         assert!(DatagramAck::parse(b"\xff\xfe").is_err());
     }

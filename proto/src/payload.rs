@@ -1,9 +1,7 @@
-//! The protobuf envelope (`grpc-protocol.md` 1.1): read without copying, written around shared
-//! JSON.
+//! The protobuf envelope around JSON bodies (`grpc-protocol.md` 1.1).
 //!
-//! [`PayloadView`] is for servers: it borrows from the received bytes, checks them once and does
-//! not allocate. [`Payload`] is the same schema by prost, for clients and as the reference of the
-//! tests.
+//! [`PayloadView`] is for servers: it borrows the received bytes, validates them once and does not
+//! allocate. [`Payload`] is the prost equivalent, for clients and as a reference in tests.
 //!
 //! The two differ on input that no encoder produces: [`PayloadView`] skips a known field with a
 //! wrong wire type like an unknown field, as Java does; prost rejects it.
@@ -42,8 +40,7 @@ pub struct Any {
     pub value: Vec<u8>,
 }
 
-/// Maximum headers per payload, so that a header lookup stays a short linear search. Real clients
-/// send at most ten.
+/// Maximum headers per payload, to keep the linear lookup short. Real clients send at most ten.
 pub const HEADERS_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,8 +73,7 @@ impl fmt::Display for PayloadError {
 
 impl std::error::Error for PayloadError {}
 
-/// A received payload, borrowed from its bytes. Budget: 100 ns for a HealthCheck (prost takes three
-/// times as long).
+/// A received payload, borrowed from its bytes. Target: 100 ns per HealthCheck, a third of prost's.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PayloadView<'a> {
     /// `Metadata.type`; empty when absent.
@@ -113,12 +109,11 @@ impl<'a> PayloadView<'a> {
         Ok(view)
     }
 
-    /// Looks up a header, ignoring case. Of several with the same name the last wins. `None` when
-    /// absent.
+    /// Looks up a header, ignoring case. If the name is repeated, the last value wins.
     pub fn header(&self, name: &str) -> Option<&'a str> {
         let entries = RawHeaders { payload: Fields(self.bytes), metadata: Fields(&[]) };
         let found = entries
-            .filter_map(|bytes| entry(bytes).ok())
+            .filter_map(|bytes| parse_entry(bytes).ok())
             .filter(|(key, _)| key.eq_ignore_ascii_case(name.as_bytes()))
             .last();
         found.and_then(|(_, value)| std::str::from_utf8(value).ok())
@@ -138,7 +133,7 @@ impl<'a> PayloadView<'a> {
                 (3, Some(kind)) => self.kind = text(kind, "type")?,
                 (8, Some(ip)) => self.client_ip = text(ip, "clientIp")?,
                 (7, Some(entry)) => {
-                    header(entry)?;
+                    parse_header(entry)?;
                     headers += 1;
                 }
                 _ => {}
@@ -178,12 +173,11 @@ impl<'a> Iterator for Headers<'a> {
     type Item = (&'a str, &'a str);
 
     fn next(&mut self) -> Option<Self::Item> {
-        header(self.0.next()?).ok()
+        parse_header(self.0.next()?).ok()
     }
 }
 
-/// Iterates the bytes of each header. Errors are impossible here: `decode` has parsed the same
-/// bytes.
+/// Iterates over the encoded header entries. Cannot fail: `decode` has validated the same bytes.
 #[derive(Debug, Clone)]
 struct RawHeaders<'a> {
     payload: Fields<'a>,
@@ -209,13 +203,13 @@ impl<'a> Iterator for RawHeaders<'a> {
 }
 
 /// Parses one entry of the header map and checks that it is UTF-8.
-fn header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
-    let (key, value) = entry(bytes)?;
+fn parse_header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
+    let (key, value) = parse_entry(bytes)?;
     Ok((text(key, "header name")?, text(value, "header value")?))
 }
 
 /// Parses one entry of the header map. Absent parts are empty; of repeated ones the last wins.
-fn entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
+fn parse_entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(bytes);
     while let Some(field) = fields.next()? {
@@ -232,47 +226,45 @@ fn text<'a>(bytes: &'a [u8], member: &'static str) -> Result<&'a str, PayloadErr
     std::str::from_utf8(bytes).map_err(|_| PayloadError::NotUtf8(member))
 }
 
-/// The number of bytes that [`encode_head`] writes for the same arguments. `head_len(…) + body_len`
-/// is the size of the whole message.
+/// The number of bytes that [`encode_head`] writes: the message size minus `body_len`.
 pub fn head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
     let metadata = text_len(kind) + text_len(client_ip);
-    1 + varint_len(metadata) + metadata + 1 + varint_len(any_len(body_len)) + any_head(body_len)
+    1 + varint_len(metadata) + metadata + 1 + varint_len(any_len(body_len)) + any_head_len(body_len)
 }
 
-/// Writes everything of a payload that precedes its JSON. The JSON ends the message, so a caller
-/// may append it in any number of chunks, `body_len` bytes in all. Writes no headers: servers send
-/// none.
+/// Writes the part of a payload that precedes its JSON, without headers (servers send none). The
+/// caller then appends `body_len` bytes of JSON, in any number of chunks.
 pub fn encode_head(kind: &str, client_ip: &str, body_len: usize, out: &mut Vec<u8>) {
-    out.push(METADATA);
+    out.push(METADATA_TAG);
     write_varint(text_len(kind) + text_len(client_ip), out);
-    write_text(TYPE, kind, out);
-    write_text(CLIENT_IP, client_ip, out);
-    out.push(BODY);
+    write_text(TYPE_TAG, kind, out);
+    write_text(CLIENT_IP_TAG, client_ip, out);
+    out.push(BODY_TAG);
     write_varint(any_len(body_len), out);
     if body_len > 0 {
-        out.push(VALUE);
+        out.push(VALUE_TAG);
         write_varint(body_len, out);
     }
 }
 
 // Tags of length-delimited fields: number × 8 + 2.
-const METADATA: u8 = 2 << 3 | 2;
-const BODY: u8 = 3 << 3 | 2;
-const TYPE: u8 = 3 << 3 | 2;
-const CLIENT_IP: u8 = 8 << 3 | 2;
-const VALUE: u8 = 2 << 3 | 2;
+const METADATA_TAG: u8 = 2 << 3 | 2;
+const BODY_TAG: u8 = 3 << 3 | 2;
+const TYPE_TAG: u8 = 3 << 3 | 2;
+const CLIENT_IP_TAG: u8 = 8 << 3 | 2;
+const VALUE_TAG: u8 = 2 << 3 | 2;
 
 /// Encoded size of a string field; zero if empty, because proto3 omits empty scalars.
 fn text_len(text: &str) -> usize {
     if text.is_empty() { 0 } else { 1 + varint_len(text.len()) + text.len() }
 }
 
-fn any_head(body_len: usize) -> usize {
+fn any_head_len(body_len: usize) -> usize {
     if body_len == 0 { 0 } else { 1 + varint_len(body_len) }
 }
 
 fn any_len(body_len: usize) -> usize {
-    any_head(body_len) + body_len
+    any_head_len(body_len) + body_len
 }
 
 fn varint_len(value: usize) -> usize {

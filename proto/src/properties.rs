@@ -8,16 +8,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Maximum file size. Nacos' own has 15 KiB; the limit prevents reading, say, a disk image at
-/// startup.
+/// Maximum file size, so that a wrong file is not read at startup. Nacos' own has 15 KiB.
 pub const FILE_BYTES_MAX: usize = 1024 * 1024;
 
-/// One `key = value` entry, and its lines.
+/// One `key = value` entry and its line range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Property {
     /// The first line of the entry, counted from 1.
     pub first_line: usize,
-    /// The last line of the entry.
     pub last_line: usize,
     /// The key, with escapes resolved.
     pub key: String,
@@ -28,14 +26,14 @@ pub struct Property {
 /// The text is not in the properties format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropertiesError {
-    /// The line, counted from 1.
-    pub number: usize,
+    /// Counted from 1.
+    pub line_number: usize,
     pub reason: &'static str,
 }
 
 impl fmt::Display for PropertiesError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "line {}: {}", self.number, self.reason)
+        write!(out, "line {}: {}", self.line_number, self.reason)
     }
 }
 
@@ -57,7 +55,7 @@ pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, PropertiesError
 
 /// Passes each entry to `visit`, in order.
 pub fn for_each(text: &str, mut visit: impl FnMut(Property)) -> Result<(), PropertiesError> {
-    let mut rest = NaturalLines { text, number: 0 };
+    let mut rest = PhysicalLines { text, number: 0 };
     while let Some((number, line)) = rest.next() {
         let start = line.trim_start_matches(is_blank);
         if start.is_empty() || start.starts_with(['#', '!']) {
@@ -72,8 +70,8 @@ pub fn for_each(text: &str, mut visit: impl FnMut(Property)) -> Result<(), Prope
         if logical.is_empty() {
             continue;
         }
-        let (key, value) = split(&logical);
-        let bad = |reason| PropertiesError { number, reason };
+        let (key, value) = split_key_value(&logical);
+        let bad = |reason| PropertiesError { line_number: number, reason };
         visit(Property {
             first_line: number,
             last_line: rest.number,
@@ -85,12 +83,12 @@ pub fn for_each(text: &str, mut visit: impl FnMut(Property)) -> Result<(), Prope
 }
 
 /// Splits text into lines that end with `\n`, `\r` or `\r\n`.
-struct NaturalLines<'a> {
+struct PhysicalLines<'a> {
     text: &'a str,
     number: usize,
 }
 
-impl<'a> NaturalLines<'a> {
+impl<'a> PhysicalLines<'a> {
     fn next(&mut self) -> Option<(usize, &'a str)> {
         if self.text.is_empty() {
             return None;
@@ -114,7 +112,7 @@ fn ends_in_continuation(line: &str) -> bool {
 }
 
 /// Splits a line into key and value, both still escaped.
-fn split(line: &str) -> (&str, &str) {
+fn split_key_value(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line
         .char_indices()
@@ -143,15 +141,15 @@ fn unescape(text: &str) -> Result<String, &'static str> {
     while let Some(character) = rest.chars().next() {
         rest = &rest[character.len_utf8()..];
         if character == '\\' && rest.starts_with('u') {
-            let digits = rest.get(1..5).ok_or(MALFORMED)?;
+            let digits = rest.get(1..5).ok_or(BAD_UNICODE_ESCAPE)?;
             if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-                return Err(MALFORMED);
+                return Err(BAD_UNICODE_ESCAPE);
             }
-            units.push(u16::from_str_radix(digits, 16).map_err(|_| MALFORMED)?);
+            units.push(u16::from_str_radix(digits, 16).map_err(|_| BAD_UNICODE_ESCAPE)?);
             rest = &rest[5..];
             continue;
         }
-        flush(&mut units, &mut out);
+        flush_utf16(&mut units, &mut out);
         if character != '\\' {
             out.push(character);
             continue;
@@ -166,13 +164,13 @@ fn unescape(text: &str) -> Result<String, &'static str> {
             other => other,
         });
     }
-    flush(&mut units, &mut out);
+    flush_utf16(&mut units, &mut out);
     Ok(out)
 }
 
-const MALFORMED: &str = "\\u must be followed by four hexadecimal digits";
+const BAD_UNICODE_ESCAPE: &str = "\\u must be followed by four hexadecimal digits";
 
-fn flush(units: &mut Vec<u16>, out: &mut String) {
+fn flush_utf16(units: &mut Vec<u16>, out: &mut String) {
     if !units.is_empty() {
         out.push_str(&String::from_utf16_lossy(units));
         units.clear();
@@ -227,7 +225,7 @@ mod tests {
             let text = format!("a=1\n\nb={bad}");
             assert_eq!(
                 parse(&text),
-                Err(PropertiesError { number: 3, reason: MALFORMED }),
+                Err(PropertiesError { line_number: 3, reason: BAD_UNICODE_ESCAPE }),
                 "{bad}"
             );
         }

@@ -10,7 +10,7 @@ pub struct Quirks {
 }
 
 /// The first version of the Rust SDK that accepts `allIps`.
-const RUST_ACCEPTS_ALL_IPS: [u32; 3] = [0, 5, 2];
+const RUST_ALL_IPS_SINCE: [u32; 3] = [0, 5, 2];
 
 impl Quirks {
     /// Derives the workarounds from the `clientVersion` of a connection setup or from an HTTP user
@@ -18,7 +18,7 @@ impl Quirks {
     pub fn new(client_version: &str) -> Self {
         let (sdk, version) = client_version.split_once(':').unwrap_or((client_version, ""));
         let is_old_rust = sdk == "Nacos-Rust-Client"
-            && parse_version(version).is_some_and(|version| version < RUST_ACCEPTS_ALL_IPS);
+            && parse_version(version).is_some_and(|version| version < RUST_ALL_IPS_SINCE);
         Self {
             requires_legacy_all_ips: sdk == "Nacos-Hyperf-Client" || is_old_rust,
             caches_stale_responses: matches!(sdk, "Nacos-Java-Client" | "Nacos-CSharp-Client"),
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quirks_follow_sdk_and_version() {
+    fn quirks_depend_on_sdk_and_version() {
         for (client, requires_legacy_all_ips, caches_stale_responses) in [
             ("Nacos-Hyperf-Client:v3.1", true, false),
             ("Nacos-Hyperf-Client", true, false),

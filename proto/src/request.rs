@@ -23,10 +23,9 @@ pub enum Module {
     Config,
 }
 
-/// Generates [`Kind`] and [`Request`] from a table with a row for each request that has a handler:
-/// its variant and type, the type names on the wire, its module, its rate limit point
-/// (`wire/plugins.md` 7.4; `""`: Nacos has none), and the extra members of its failed responses.
-/// The frequent ones come first, since names are compared in this order.
+/// Generates [`Kind`] and [`Request`] from one row per handled request: variant and type, wire type
+/// names, module, rate limit point (`""` if Nacos has none), and the extra JSON fields of a failed
+/// response. Frequent requests come first, because names are compared in this order.
 macro_rules! requests {
     ($(
         $variant:ident($form:ident)
@@ -83,14 +82,12 @@ macro_rules! requests {
                 }
             }
 
-            /// Whether [`Request::parse`] reads bodies of this kind: the unary types that have a
-            /// handler here.
+            /// Whether this is a unary request with a handler, which [`Request::parse`] reads.
             pub const fn has_request(self) -> bool {
                 matches!(self, Kind::HealthCheck $(| Kind::$variant)*)
             }
 
-            /// The label in metrics and logs: the wire name if there is one. Never text sent by a
-            /// client.
+            /// The label in metrics and logs: the wire name if any, never text from a client.
             pub const fn name(self) -> &'static str {
                 match self {
                     Kind::HealthCheck => "HealthCheckRequest",
@@ -137,8 +134,7 @@ macro_rules! requests {
                 }
             }
 
-            /// Extra JSON fields of a failed response: those with Java primitive types, which SDKs
-            /// always read.
+            /// Extra JSON fields of a failed response: Java primitives, which SDKs always read.
             pub const fn failure_members(self) -> &'static str {
                 match self {
                     $(Kind::$variant => $kept,)*
@@ -147,8 +143,7 @@ macro_rules! requests {
             }
         }
 
-        /// A unary request with its body parsed. Text borrows from the received bytes where
-        /// possible.
+        /// A parsed unary request. Strings borrow from the received bytes where possible.
         #[derive(Debug, Clone, PartialEq)]
         pub enum Request<'a> {
             HealthCheck,
@@ -256,8 +251,7 @@ impl Kind {
         /// Memory of one map with the maximum number of entries.
         const FLAT_BYTES_MAX: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
         let elements = element_bytes_max(body);
-        // Cap the estimate for a publish: most of its commas are in the content, not between
-        // elements.
+        // Cap the estimate for a publish: most of its commas are in the content string.
         body.len()
             + if self == Kind::ConfigPublish { elements.min(FLAT_BYTES_MAX) } else { elements }
     }
@@ -345,11 +339,10 @@ pub fn ai_response_kind(type_name: &str) -> Option<&'static str> {
     })
 }
 
-// Every request is moved by value into `Message::Call`: at most four cache lines. The assertion
-// makes growth visible.
+// Requests are moved by value into `Message::Call`, so keep them within four cache lines.
 const _: () = assert!(size_of::<Request<'_>>() <= 256);
 
-/// A request without members of its own.
+/// A request whose JSON fields are all ignored.
 #[derive(Default)]
 struct EmptyRequest;
 

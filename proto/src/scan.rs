@@ -32,7 +32,7 @@ pub(crate) enum Scalar<'a> {
 #[derive(Debug)]
 pub(crate) struct Scanner<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
 }
 
 const TRUNCATED: &str = "the JSON text is truncated";
@@ -42,7 +42,7 @@ impl<'a> Scanner<'a> {
     pub(crate) fn new(body: &'a [u8]) -> Result<Self, ParseError> {
         let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
         match std::str::from_utf8(body) {
-            Ok(text) => Ok(Self { text, at: 0 }),
+            Ok(text) => Ok(Self { text, offset: 0 }),
             Err(e) => Err(ParseError::new("the JSON text is not UTF-8", e.valid_up_to())),
         }
     }
@@ -50,7 +50,7 @@ impl<'a> Scanner<'a> {
     /// An error at the current position.
     #[cold]
     pub(crate) fn error(&self, reason: &'static str) -> ParseError {
-        ParseError::new(reason, self.at)
+        ParseError::new(reason, self.offset)
     }
 
     /// Whether only white space is left.
@@ -61,36 +61,34 @@ impl<'a> Scanner<'a> {
     /// The first byte of the next token, which is not consumed.
     #[inline]
     pub(crate) fn peek(&mut self) -> Result<u8, ParseError> {
-        match self.text.as_bytes().get(self.at) {
+        match self.text.as_bytes().get(self.offset) {
             Some(byte) if *byte > b' ' => Ok(*byte),
             _ => self.peek_slow(),
         }
     }
 
-    /// The slow path of [`Self::peek`], which skips white space. Of the SDKs only Python's sends
-    /// any: single blanks.
+    /// The slow path of [`Self::peek`]: skips white space, which only the Python SDK sends.
     fn peek_slow(&mut self) -> Result<u8, ParseError> {
         let bytes = self.text.as_bytes();
-        while let Some(byte) = bytes.get(self.at) {
+        while let Some(byte) = bytes.get(self.offset) {
             if !matches!(byte, b' ' | b'\n' | b'\r' | b'\t') {
                 return Ok(*byte);
             }
-            self.at += 1;
+            self.offset += 1;
         }
         Err(self.error(TRUNCATED))
     }
 
     /// Consumes `null` if it is next.
-    pub(crate) fn null(&mut self) -> Result<bool, ParseError> {
+    pub(crate) fn consume_null(&mut self) -> Result<bool, ParseError> {
         if self.peek()? != b'n' {
             return Ok(false);
         }
-        self.literal("null")?;
+        self.expect_literal("null")?;
         Ok(true)
     }
 
-    /// Reads `{…}` and calls `member` with each key, positioned at its value, which it must
-    /// consume. A key may be repeated.
+    /// Reads `{…}`. Calls `member` with each key (duplicates too); it must consume the value.
     pub(crate) fn object<F>(&mut self, mut member: F) -> Result<(), ParseError>
     where
         F: FnMut(&mut Self, Cow<'a, str>) -> Result<(), ParseError>,
@@ -98,18 +96,18 @@ impl<'a> Scanner<'a> {
         if self.peek()? != b'{' {
             return Err(self.error("an object was expected"));
         }
-        self.at += 1;
+        self.offset += 1;
         if self.peek()? == b'}' {
-            self.at += 1;
+            self.offset += 1;
             return Ok(());
         }
         loop {
-            let key = self.key()?;
+            let key = self.read_key()?;
             member(self, key)?;
             match self.peek()? {
-                b',' => self.at += 1,
+                b',' => self.offset += 1,
                 b'}' => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(());
                 }
                 _ => return Err(self.error("',' or '}' was expected")),
@@ -125,17 +123,17 @@ impl<'a> Scanner<'a> {
         if self.peek()? != b'[' {
             return Err(self.error("an array was expected"));
         }
-        self.at += 1;
+        self.offset += 1;
         if self.peek()? == b']' {
-            self.at += 1;
+            self.offset += 1;
             return Ok(());
         }
         loop {
             item(self)?;
             match self.peek()? {
-                b',' => self.at += 1,
+                b',' => self.offset += 1,
                 b']' => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(());
                 }
                 _ => return Err(self.error("',' or ']' was expected")),
@@ -148,9 +146,9 @@ impl<'a> Scanner<'a> {
         match self.peek()? {
             b'"' => Ok(Scalar::Text(self.string()?)),
             b'-' | b'0'..=b'9' => Ok(Scalar::Number(self.number()?)),
-            b't' => self.literal("true").map(|()| Scalar::Bool(true)),
-            b'f' => self.literal("false").map(|()| Scalar::Bool(false)),
-            b'n' => self.literal("null").map(|()| Scalar::Null),
+            b't' => self.expect_literal("true").map(|()| Scalar::Bool(true)),
+            b'f' => self.expect_literal("false").map(|()| Scalar::Bool(false)),
+            b'n' => self.expect_literal("null").map(|()| Scalar::Null),
             b'{' => Err(self.error("unexpected object")),
             b'[' => Err(self.error("unexpected array")),
             _ => Err(self.error("a JSON value was expected")),
@@ -167,18 +165,18 @@ impl<'a> Scanner<'a> {
                 if !nesting.open(in_object) {
                     return Err(self.error("the JSON text is nested too deeply"));
                 }
-                self.at += 1;
+                self.offset += 1;
                 let closer = if in_object { b'}' } else { b']' };
                 if self.peek()? != closer {
                     if in_object {
-                        self.key()?;
+                        self.read_key()?;
                     }
                     continue;
                 }
             } else {
                 self.scalar()?;
             }
-            if self.close(&mut nesting)? {
+            if self.close_levels(&mut nesting)? {
                 return Ok(());
             }
         }
@@ -186,18 +184,18 @@ impl<'a> Scanner<'a> {
 
     /// Called after a value: closes every level that ends here. True when the outermost value is
     /// complete, false when the next value follows.
-    fn close(&mut self, nesting: &mut Nesting) -> Result<bool, ParseError> {
+    fn close_levels(&mut self, nesting: &mut Nesting) -> Result<bool, ParseError> {
         while let Some(in_object) = nesting.top() {
             match (self.peek()?, in_object) {
                 (b',', _) => {
-                    self.at += 1;
+                    self.offset += 1;
                     if in_object {
-                        self.key()?;
+                        self.read_key()?;
                     }
                     return Ok(false);
                 }
                 (b'}', true) | (b']', false) => {
-                    self.at += 1;
+                    self.offset += 1;
                     nesting.close();
                 }
                 _ => return Err(self.error("',' or a closing bracket was expected")),
@@ -207,7 +205,7 @@ impl<'a> Scanner<'a> {
     }
 
     #[inline(always)]
-    fn key(&mut self) -> Result<Cow<'a, str>, ParseError> {
+    fn read_key(&mut self) -> Result<Cow<'a, str>, ParseError> {
         if self.peek()? != b'"' {
             return Err(self.error("a member name in quotes was expected"));
         }
@@ -215,26 +213,26 @@ impl<'a> Scanner<'a> {
         if self.peek()? != b':' {
             return Err(self.error("':' was expected"));
         }
-        self.at += 1;
+        self.offset += 1;
         Ok(key)
     }
 
-    fn literal(&mut self, word: &'static str) -> Result<(), ParseError> {
-        let rest = &self.text.as_bytes()[self.at..];
+    fn expect_literal(&mut self, word: &'static str) -> Result<(), ParseError> {
+        let rest = &self.text.as_bytes()[self.offset..];
         let ends = |byte: Option<&u8>| {
             !byte.is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
         };
         if !rest.starts_with(word.as_bytes()) || !ends(rest.get(word.len())) {
             return Err(self.error("a JSON value was expected"));
         }
-        self.at += word.len();
+        self.offset += word.len();
         Ok(())
     }
 
     /// Reads a number by JSON's grammar: `-? (0 | [1-9][0-9]*) (. [0-9]+)? ([eE] [+-]? [0-9]+)?`.
     fn number(&mut self) -> Result<&'a str, ParseError> {
         let bytes = self.text.as_bytes();
-        let start = self.at;
+        let start = self.offset;
         let mut at = start + usize::from(bytes[start] == b'-');
         let integer = at;
         at = skip_digits(bytes, at);
@@ -257,7 +255,7 @@ impl<'a> Scanner<'a> {
         if at - start > NUMBER_BYTES_MAX {
             return Err(self.error("a number has too many digits"));
         }
-        self.at = at;
+        self.offset = at;
         Ok(&self.text[start..at])
     }
 }

@@ -1,5 +1,4 @@
-//! Messages of external services that the operator runs and nacre calls, with the fields that we
-//! read or write. Field numbers are those of the public schemas.
+//! The fields that nacre uses of the external services it calls, numbered as in their schemas.
 
 pub mod authorization;
 pub mod key_management;

@@ -1,5 +1,4 @@
-//! Messages of the services that generic gRPC tools expect from every server: health and
-//! reflection.
+//! Messages of the standard gRPC health and reflection services.
 
 pub mod health;
 pub mod reflection;

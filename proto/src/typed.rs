@@ -41,8 +41,7 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Appends the tag and length of a string or message field whose value of `bytes` bytes is encoded
-/// separately.
+/// Appends the tag and length of a length-delimited field; the caller appends the value.
 pub fn put_field_prefix(field: u32, bytes: usize, out: &mut Vec<u8>) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(bytes as u64, out);

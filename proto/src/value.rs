@@ -21,7 +21,7 @@ use crate::text::{Flags, Pairs, Text};
 /// hundred times its own size in memory.
 pub const LIST_ITEMS_MAX: usize = 65_536;
 
-/// A type that a member of a request can have.
+/// A type that can be read from a JSON field of a request.
 pub(crate) trait Value<'a>: Sized {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError>;
 }
@@ -115,12 +115,12 @@ impl<'a> Value<'a> for Option<Vec<Text<'a>>> {
     }
 }
 
-/// Reads an object of text to `V`; `None` for null. Of a repeated key the last value wins.
+/// Reads an object with values of type `V`; `None` for null. The last duplicate key wins.
 fn read_map<'a, V>(scan: &mut Scanner<'a>) -> Result<Option<Vec<(Text<'a>, V)>>, ParseError>
 where
     Option<V>: Value<'a>,
 {
-    if scan.null()? {
+    if scan.consume_null()? {
         return Ok(None);
     }
     let mut pairs = Vec::new();
@@ -131,7 +131,7 @@ where
         pairs.push((Text(key), Option::<V>::read(scan)?));
         Ok(())
     })?;
-    keep_last(&mut pairs);
+    dedup_keys(&mut pairs);
     Ok(Some(pairs.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()))
 }
 
@@ -140,7 +140,7 @@ pub(crate) fn read_list<'a, T>(
     scan: &mut Scanner<'a>,
     mut item: impl FnMut(&mut Scanner<'a>) -> Result<Option<T>, ParseError>,
 ) -> Result<Option<Vec<T>>, ParseError> {
-    if scan.null()? {
+    if scan.consume_null()? {
         return Ok(None);
     }
     let mut list = Vec::new();
@@ -154,9 +154,8 @@ pub(crate) fn read_list<'a, T>(
     Ok(Some(list))
 }
 
-/// Removes all but the last pair of each key. Short lists are compared pair by pair, long ones are
-/// sorted.
-fn keep_last<V>(pairs: &mut Vec<(Text<'_>, V)>) {
+/// Removes all but the last pair of each key. Short lists without duplicates skip the sort.
+fn dedup_keys<V>(pairs: &mut Vec<(Text<'_>, V)>) {
     const SHORT_LIST_MAX: usize = 16;
     let mut keep = vec![];
     if pairs.len() <= SHORT_LIST_MAX {
@@ -219,8 +218,8 @@ mod tests {
         V::read(&mut scan).map_err(|error| error.reason())
     }
 
-    /// Each line: JSON, and the expected value; `None` means that it is rejected.
-    fn table<'a, V: Value<'a> + PartialEq + Debug>(lines: &[(&'a str, Option<V>)]) {
+    /// Asserts that each JSON text reads as its expected value; `None` expects an error.
+    fn assert_reads<'a, V: Value<'a> + PartialEq + Debug>(lines: &[(&'a str, Option<V>)]) {
         for (json, expected) in lines {
             assert_eq!(&read::<V>(json).ok(), expected, "{json}");
         }
@@ -229,7 +228,7 @@ mod tests {
     #[test]
     fn text_accepts_any_scalar_verbatim() {
         let text = |text| Some(Some(Text::from(text)));
-        table::<Option<Text>>(&[
+        assert_reads::<Option<Text>>(&[
             (r#""a""#, text("a")),
             (r#""""#, text("")),
             (r#"" a ""#, text(" a ")),
@@ -257,7 +256,7 @@ mod tests {
 
     #[test]
     fn integers_parse_like_java_ints() {
-        table::<i64>(&[
+        assert_reads::<i64>(&[
             ("0", Some(0)),
             ("-0", Some(0)),
             ("8848", Some(8848)),
@@ -293,7 +292,7 @@ mod tests {
 
     #[test]
     fn doubles_parse_from_numbers_and_strings() {
-        table::<f64>(&[
+        assert_reads::<f64>(&[
             ("1", Some(1.0)),
             ("0.5", Some(0.5)),
             ("-1e-3", Some(-0.001)),
@@ -319,7 +318,7 @@ mod tests {
 
     #[test]
     fn booleans_parse_from_numbers_and_strings() {
-        table::<bool>(&[
+        assert_reads::<bool>(&[
             ("true", Some(true)),
             ("false", Some(false)),
             ("0", Some(false)),
@@ -345,7 +344,7 @@ mod tests {
     #[test]
     fn pairs_keep_order_and_last_duplicate_wins() {
         let pairs = |pairs: &[(&'static str, &'static str)]| Some(pairs.iter().copied().collect());
-        table::<Pairs>(&[
+        assert_reads::<Pairs>(&[
             ("{}", pairs(&[])),
             ("null", pairs(&[])),
             (r#"{"b":"1","a":"2"}"#, pairs(&[("b", "1"), ("a", "2")])),
@@ -374,9 +373,9 @@ mod tests {
     }
 
     #[test]
-    fn flags_follow_the_rules_of_booleans() {
+    fn flag_values_parse_like_booleans() {
         let flags = |flags: &[(&'static str, bool)]| Some(Some(flags.iter().copied().collect()));
-        table::<Option<Flags>>(&[
+        assert_reads::<Option<Flags>>(&[
             ("null", Some(None)),
             ("{}", flags(&[])),
             (r#"{"a":true,"b":"false","c":1}"#, flags(&[("a", true), ("b", false), ("c", true)])),
@@ -391,7 +390,7 @@ mod tests {
         let list = |list: &[&'static str]| {
             Some(Some(list.iter().map(|text| Text::from(*text)).collect::<Vec<_>>()))
         };
-        table::<Option<Vec<Text>>>(&[
+        assert_reads::<Option<Vec<Text>>>(&[
             ("null", Some(None)),
             ("[]", list(&[])),
             (r#"["a",1,null,true]"#, list(&["a", "1", "true"])),

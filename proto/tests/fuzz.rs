@@ -12,7 +12,7 @@ use serde_json::Value;
 #[test]
 fn fuzzed_payloads_decode_like_prost() {
     let corpus = samples::payloads().into_iter().map(|(_, _, bytes)| bytes).collect();
-    fuzz(corpus, &["\u{12}", "\u{1a}", "\u{3a}", "\u{0}", "\u{13}", "\u{14}"], payload);
+    fuzz(corpus, &["\u{12}", "\u{1a}", "\u{3a}", "\u{0}", "\u{13}", "\u{14}"], check_payload);
 }
 
 #[test]
@@ -49,11 +49,11 @@ fn fuzzed_json_bodies_parse_like_serde_json() {
         "é",
     ];
     let corpus = samples::requests().into_iter().map(|sample| sample.body.get().into()).collect();
-    fuzz(corpus, &tokens, forms);
+    fuzz(corpus, &tokens, check_json_body);
 }
 
-/// Checks that nothing panics, and that whatever prost accepts has the same values here.
-fn payload(bytes: &[u8]) {
+/// Checks that nothing panics, and that any input that prost accepts decodes to the same values.
+fn check_payload(bytes: &[u8]) {
     if let Ok(view) = PayloadView::decode(bytes) {
         view.headers().for_each(|(key, _)| assert!(view.header(key).is_some()));
     }
@@ -62,7 +62,7 @@ fn payload(bytes: &[u8]) {
 
 /// Checks that an accepted body is valid JSON with the same values in serde_json, and that a body
 /// that is valid JSON is not rejected as malformed.
-fn forms(body: &[u8]) {
+fn check_json_body(body: &[u8]) {
     let tree = serde_json::from_slice::<Value>(body);
     for kind in Kind::ALL {
         match (Request::parse(kind, body), &tree) {
@@ -76,7 +76,7 @@ fn forms(body: &[u8]) {
             (Err(error), Err(_)) => assert!(error.offset() <= body.len()),
         }
     }
-    parameters(body);
+    check_http_parsers(body);
     if let (Ok(Some(setup)), Ok(tree)) = (ConnectionSetupRequest::parse(body), &tree) {
         judge::assert_same_setup(&setup, tree);
     }
@@ -87,9 +87,9 @@ fn forms(body: &[u8]) {
 
 /// Checks the parsers of HTTP parameters and UDP pushes: nothing panics, and metadata that parses
 /// as JSON has the values that serde_json reads.
-fn parameters(body: &[u8]) {
+fn check_http_parsers(body: &[u8]) {
     if let Ok(Some(ack)) = DatagramAck::parse(body) {
-        assert!(ack.number().is_none() || ack.kind.is_some());
+        assert!(ack.push_number().is_none() || ack.kind.is_some());
     }
     let Ok(text) = std::str::from_utf8(body) else { return };
     let _ = (Beat::parse(text), Selector::parse(text));
@@ -101,13 +101,12 @@ fn parameters(body: &[u8]) {
     }
 }
 
-/// A request without members rejects valid JSON only if it is not an object.
+/// Whether valid JSON was rejected for not being an object, the only error of an empty request.
 fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
     !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }
 
-/// Like Jackson, the parser stops after the first value, and accepts a byte order mark and numbers
-/// of any size.
+/// Like Jackson, our parser allows trailing bytes, a byte order mark and out-of-range numbers.
 fn assert_starts_with_json(body: &[u8]) {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let mut reader = serde_json::Deserializer::from_slice(body);

@@ -9,7 +9,7 @@ use nacre_proto::request::{Kind, Request};
 use prost::Message;
 use serde_json::Value;
 
-fn tree(sample: &Sample) -> Value {
+fn json_tree(sample: &Sample) -> Value {
     serde_json::from_str(sample.body.get()).expect("recorded JSON")
 }
 
@@ -23,11 +23,11 @@ fn recorded_requests_match_their_json() {
         match Kind::of(&twin) {
             Kind::ConnectionSetup => {
                 let setup = ConnectionSetupRequest::parse(body).unwrap().unwrap();
-                judge::assert_same_setup(&setup, &tree(&sample));
+                judge::assert_same_setup(&setup, &json_tree(&sample));
             }
             Kind::Response => {
                 let ack = Ack::parse(body).unwrap().unwrap();
-                judge::assert_same_ack(&ack, &tree(&sample));
+                judge::assert_same_ack(&ack, &json_tree(&sample));
                 assert!(ack.request_id.is_some(), "{sample:?}");
             }
             Kind::ServerCheck => {}
@@ -36,7 +36,7 @@ fn recorded_requests_match_their_json() {
                     .unwrap_or_else(|error| panic!("{error}: {sample:?}"))
                     .unwrap();
                 assert_eq!(request.kind(), kind);
-                judge::assert_same_request(&request, &tree(&sample));
+                judge::assert_same_request(&request, &json_tree(&sample));
                 seen += 1;
             }
         }
@@ -63,7 +63,7 @@ fn samples_cover_every_sdk() {
 }
 
 /// The first sample of this source and type whose body contains the text.
-fn sample(source: &str, kind: &str, containing: &str) -> Sample {
+fn find_sample(source: &str, kind: &str, containing: &str) -> Sample {
     samples::requests()
         .into_iter()
         .find(|sample| {
@@ -74,7 +74,7 @@ fn sample(source: &str, kind: &str, containing: &str) -> Sample {
 
 #[test]
 fn go_deregistration_keeps_explicit_zeroes_and_nulls() {
-    let sample = sample("go-nacos-sdk-2.3.2", "InstanceRequest", "deregisterInstance");
+    let sample = find_sample("go-nacos-sdk-2.3.2", "InstanceRequest", "deregisterInstance");
     let request = Request::parse(Kind::Instance, sample.body.get().as_bytes()).unwrap().unwrap();
     let Request::Instance(request) = request else { panic!("{request:?}") };
     assert_eq!(request.operation.as_deref(), Some("deregisterInstance"));
@@ -86,7 +86,7 @@ fn go_deregistration_keeps_explicit_zeroes_and_nulls() {
 
 #[test]
 fn java_registration_without_cluster_parses_as_none() {
-    let sample = sample("java-nacos-client-3.1.1", "InstanceRequest", "registerInstance");
+    let sample = find_sample("java-nacos-client-3.1.1", "InstanceRequest", "registerInstance");
     let request = Request::parse(Kind::Instance, sample.body.get().as_bytes()).unwrap().unwrap();
     let Request::Instance(request) = request else { panic!("{request:?}") };
     let instance = request.instance.unwrap();
@@ -97,7 +97,7 @@ fn java_registration_without_cluster_parses_as_none() {
 
 #[test]
 fn ability_tables_distinguish_java_from_go() {
-    let setup = |source| sample(source, "ConnectionSetupRequest", "clientVersion");
+    let setup = |source| find_sample(source, "ConnectionSetupRequest", "clientVersion");
     let java31 = setup("java-nacos-client-3.1.1");
     let java31 = ConnectionSetupRequest::parse(java31.body.get().as_bytes()).unwrap().unwrap();
     assert!(java31.ability_table.as_ref().is_some_and(|table| table.get("fuzzyWatch")));
@@ -111,8 +111,8 @@ fn ability_tables_distinguish_java_from_go() {
 }
 
 #[test]
-fn go_sends_success_false_for_accepted_detection() {
-    let sample = sample("go-nacos-sdk-2.3.2", "ClientDetectionResponse", "\"success\":false");
+fn go_detection_ack_parses_as_200_despite_success_false() {
+    let sample = find_sample("go-nacos-sdk-2.3.2", "ClientDetectionResponse", "\"success\":false");
     let ack = Ack::parse(sample.body.get().as_bytes()).unwrap().unwrap();
     assert_eq!(ack.result_code, 200);
 }
@@ -160,19 +160,19 @@ fn round_trip<M: NamedMessage>(sample: &Sample) -> Value {
 }
 
 /// Compares member by member; members that Nacos wrote as null may be absent in ours.
-fn assert_same(ours: &Value, recorded: &Value, sample: &Sample) {
+fn assert_same_json(ours: &Value, recorded: &Value, sample: &Sample) {
     match (ours, recorded) {
         (Value::Object(ours), Value::Object(recorded)) => {
             for key in ours.keys().chain(recorded.keys()) {
                 let side = |side: &serde_json::Map<String, Value>| {
                     side.get(key).cloned().unwrap_or(Value::Null)
                 };
-                assert_same(&side(ours), &side(recorded), sample);
+                assert_same_json(&side(ours), &side(recorded), sample);
             }
         }
         (Value::Array(ours), Value::Array(recorded)) => {
             assert_eq!(ours.len(), recorded.len(), "{sample:?}");
-            ours.iter().zip(recorded).for_each(|(a, b)| assert_same(a, b, sample));
+            ours.iter().zip(recorded).for_each(|(a, b)| assert_same_json(a, b, sample));
         }
         _ => assert_eq!(ours, recorded, "{sample:?}"),
     }
@@ -213,6 +213,6 @@ fn client_structs_round_trip_recorded_responses() {
             }
             other => panic!("no struct for {other}"),
         };
-        assert_same(&ours, &tree(&sample), &sample);
+        assert_same_json(&ours, &json_tree(&sample), &sample);
     }
 }

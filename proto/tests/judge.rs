@@ -1,5 +1,4 @@
-//! Compares parsed messages with a second parser: payloads with prost, members of requests with
-//! serde_json's tree.
+//! Compares parsed messages with a reference parser: payloads with prost, bodies with serde_json.
 
 use nacre_proto::client;
 use nacre_proto::config::{
@@ -40,186 +39,190 @@ pub fn assert_same_payload(bytes: &[u8], owned: &Payload) {
     assert_eq!(headers, metadata.headers);
 }
 
-/// Panics unless the request has the values of the tree.
+/// Panics unless the request's fields equal the values in the JSON `tree`.
 pub fn assert_same_request(request: &Request<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
     match request {
         Request::HealthCheck => {}
         Request::Instance(request) | Request::PersistentInstance(request) => {
-            instance_request(request, tree);
+            check_instance_request(request, tree);
         }
-        Request::BatchInstance(request) => batch(request, tree),
-        Request::ServiceQuery(request) => query(request, tree),
-        Request::SubscribeService(request) => subscribe(request, tree),
-        Request::ServiceList(request) => list(request, tree),
-        Request::NamingFuzzyWatch(request) => fuzzy(request, tree),
-        Request::ConfigPublish(request) => publish(request, tree),
+        Request::BatchInstance(request) => check_batch(request, tree),
+        Request::ServiceQuery(request) => check_query(request, tree),
+        Request::SubscribeService(request) => check_subscribe(request, tree),
+        Request::ServiceList(request) => check_service_list(request, tree),
+        Request::NamingFuzzyWatch(request) => check_fuzzy_watch(request, tree),
+        Request::ConfigPublish(request) => check_publish(request, tree),
         Request::ConfigQuery(request) => {
-            config_name([&request.data_id, &request.group, &request.tenant], tree);
-            text(&request.tag, &tree["tag"]);
+            check_config_name([&request.data_id, &request.group, &request.tenant], tree);
+            check_text(&request.tag, &tree["tag"]);
         }
         Request::ConfigRemove(request) => {
-            config_name([&request.data_id, &request.group, &request.tenant], tree);
-            text(&request.tag, &tree["tag"]);
+            check_config_name([&request.data_id, &request.group, &request.tenant], tree);
+            check_text(&request.tag, &tree["tag"]);
         }
         Request::Lock(request) => {
-            text(&request.operation, &tree["lockOperationEnum"]);
+            check_text(&request.operation, &tree["lockOperationEnum"]);
             let (instance, tree) = (request.instance.clone(), &tree["lockInstance"]);
             assert_eq!(instance.is_some(), tree.is_object(), "{tree}");
             let instance = instance.unwrap_or_default();
-            text(&instance.key, &tree["key"]);
-            text(&instance.lock_type, &tree["lockType"]);
-            text(&instance.owner, &tree["owner"]);
+            check_text(&instance.key, &tree["key"]);
+            check_text(&instance.lock_type, &tree["lockType"]);
+            check_text(&instance.owner, &tree["owner"]);
         }
-        Request::ConfigBatchListen(request) => listen(request, tree),
-        Request::ConfigFuzzyWatch(request) => config_fuzzy(request, tree),
+        Request::ConfigBatchListen(request) => check_listen(request, tree),
+        Request::ConfigFuzzyWatch(request) => check_config_fuzzy_watch(request, tree),
     }
 }
 
 pub fn assert_same_setup(setup: &ConnectionSetupRequest<'_>, tree: &Value) {
-    text(&setup.client_version, &tree["clientVersion"]);
-    text(&setup.tenant, &tree["tenant"]);
-    pairs(&setup.labels, &tree["labels"]);
-    flags(&setup.ability_table, &tree["abilityTable"]);
+    check_text(&setup.client_version, &tree["clientVersion"]);
+    check_text(&setup.tenant, &tree["tenant"]);
+    check_pairs(&setup.labels, &tree["labels"]);
+    check_flags(&setup.ability_table, &tree["abilityTable"]);
 }
 
 pub fn assert_same_ack(ack: &Ack<'_>, tree: &Value) {
-    text(&ack.request_id, &tree["requestId"]);
-    integer(ack.result_code, &tree["resultCode"], tree.get("resultCode").map_or(200, |_| 0));
-    integer(ack.error_code, &tree["errorCode"], 0);
-    text(&ack.message, &tree["message"]);
+    check_text(&ack.request_id, &tree["requestId"]);
+    check_int(ack.result_code, &tree["resultCode"], tree.get("resultCode").map_or(200, |_| 0));
+    check_int(ack.error_code, &tree["errorCode"], 0);
+    check_text(&ack.message, &tree["message"]);
 }
 
-fn instance_request(request: &InstanceRequest<'_>, tree: &Value) {
-    text(&request.namespace, &tree["namespace"]);
-    text(&request.service_name, &tree["serviceName"]);
-    text(&request.group_name, &tree["groupName"]);
-    text(&request.operation, &tree["type"]);
+fn check_instance_request(request: &InstanceRequest<'_>, tree: &Value) {
+    check_text(&request.namespace, &tree["namespace"]);
+    check_text(&request.service_name, &tree["serviceName"]);
+    check_text(&request.group_name, &tree["groupName"]);
+    check_text(&request.operation, &tree["type"]);
     match (&request.instance, &tree["instance"]) {
         (None, Value::Null) => {}
-        (Some(found), tree) => instance(found, tree),
+        (Some(found), tree) => check_instance(found, tree),
         (None, tree) => panic!("no instance, but {tree}"),
     }
 }
 
-fn batch(request: &BatchInstanceRequest<'_>, tree: &Value) {
-    text(&request.namespace, &tree["namespace"]);
-    text(&request.service_name, &tree["serviceName"]);
-    text(&request.group_name, &tree["groupName"]);
-    text(&request.operation, &tree["type"]);
+fn check_batch(request: &BatchInstanceRequest<'_>, tree: &Value) {
+    check_text(&request.namespace, &tree["namespace"]);
+    check_text(&request.service_name, &tree["serviceName"]);
+    check_text(&request.group_name, &tree["groupName"]);
+    check_text(&request.operation, &tree["type"]);
     match (&request.instances, &tree["instances"]) {
         (None, Value::Null) => {}
         (Some(found), Value::Array(trees)) => {
             assert_eq!(found.len(), trees.len());
-            found.iter().zip(trees).for_each(|(found, tree)| instance(found, tree));
+            found.iter().zip(trees).for_each(|(found, tree)| check_instance(found, tree));
         }
         (found, tree) => panic!("{found:?}, but {tree}"),
     }
 }
 
-fn instance(parsed: &Instance<'_>, tree: &Value) {
+fn check_instance(parsed: &Instance<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
-    text(&parsed.instance_id, &tree["instanceId"]);
-    text(&parsed.ip, &tree["ip"]);
-    integer(parsed.port, &tree["port"], 0);
-    double(parsed.weight, &tree["weight"], if tree.get("weight").is_some() { 0.0 } else { 1.0 });
+    check_text(&parsed.instance_id, &tree["instanceId"]);
+    check_text(&parsed.ip, &tree["ip"]);
+    check_int(parsed.port, &tree["port"], 0);
+    check_double(
+        parsed.weight,
+        &tree["weight"],
+        if tree.get("weight").is_some() { 0.0 } else { 1.0 },
+    );
     for (parsed, name) in
         [(parsed.healthy, "healthy"), (parsed.enabled, "enabled"), (parsed.ephemeral, "ephemeral")]
     {
-        boolean(parsed, &tree[name], tree.get(name).is_none());
+        check_bool(parsed, &tree[name], tree.get(name).is_none());
     }
-    text(&parsed.cluster_name, &tree["clusterName"]);
-    text(&parsed.service_name, &tree["serviceName"]);
-    pairs(&parsed.metadata, &tree["metadata"]);
+    check_text(&parsed.cluster_name, &tree["clusterName"]);
+    check_text(&parsed.service_name, &tree["serviceName"]);
+    check_pairs(&parsed.metadata, &tree["metadata"]);
 }
 
-fn query(request: &ServiceQueryRequest<'_>, tree: &Value) {
-    text(&request.namespace, &tree["namespace"]);
-    text(&request.service_name, &tree["serviceName"]);
-    text(&request.group_name, &tree["groupName"]);
-    text(&request.cluster, &tree["cluster"]);
-    boolean(request.healthy_only, &tree["healthyOnly"], false);
-    integer(request.udp_port, &tree["udpPort"], 0);
+fn check_query(request: &ServiceQueryRequest<'_>, tree: &Value) {
+    check_text(&request.namespace, &tree["namespace"]);
+    check_text(&request.service_name, &tree["serviceName"]);
+    check_text(&request.group_name, &tree["groupName"]);
+    check_text(&request.cluster, &tree["cluster"]);
+    check_bool(request.healthy_only, &tree["healthyOnly"], false);
+    check_int(request.udp_port, &tree["udpPort"], 0);
 }
 
-fn subscribe(request: &SubscribeServiceRequest<'_>, tree: &Value) {
-    text(&request.namespace, &tree["namespace"]);
-    text(&request.service_name, &tree["serviceName"]);
-    text(&request.group_name, &tree["groupName"]);
-    text(&request.clusters, &tree["clusters"]);
-    boolean(request.subscribe, &tree["subscribe"], false);
+fn check_subscribe(request: &SubscribeServiceRequest<'_>, tree: &Value) {
+    check_text(&request.namespace, &tree["namespace"]);
+    check_text(&request.service_name, &tree["serviceName"]);
+    check_text(&request.group_name, &tree["groupName"]);
+    check_text(&request.clusters, &tree["clusters"]);
+    check_bool(request.subscribe, &tree["subscribe"], false);
 }
 
-fn list(request: &ServiceListRequest<'_>, tree: &Value) {
-    text(&request.namespace, &tree["namespace"]);
-    text(&request.service_name, &tree["serviceName"]);
-    text(&request.group_name, &tree["groupName"]);
-    text(&request.selector, &tree["selector"]);
-    integer(request.page_no, &tree["pageNo"], 0);
-    integer(request.page_size, &tree["pageSize"], 0);
+fn check_service_list(request: &ServiceListRequest<'_>, tree: &Value) {
+    check_text(&request.namespace, &tree["namespace"]);
+    check_text(&request.service_name, &tree["serviceName"]);
+    check_text(&request.group_name, &tree["groupName"]);
+    check_text(&request.selector, &tree["selector"]);
+    check_int(request.page_no, &tree["pageNo"], 0);
+    check_int(request.page_size, &tree["pageSize"], 0);
 }
 
-fn config_name(names: [&Option<Text<'_>>; 3], tree: &Value) {
+fn check_config_name(names: [&Option<Text<'_>>; 3], tree: &Value) {
     for (found, member) in names.into_iter().zip(["dataId", "group", "tenant"]) {
-        text(found, &tree[member]);
+        check_text(found, &tree[member]);
     }
 }
 
-fn publish(request: &ConfigPublishRequest<'_>, tree: &Value) {
-    config_name([&request.data_id, &request.group, &request.tenant], tree);
-    text(&request.content, &tree["content"]);
-    text(&request.cas_md5, &tree["casMd5"]);
-    pairs(&request.addition, &tree["additionMap"]);
+fn check_publish(request: &ConfigPublishRequest<'_>, tree: &Value) {
+    check_config_name([&request.data_id, &request.group, &request.tenant], tree);
+    check_text(&request.content, &tree["content"]);
+    check_text(&request.cas_md5, &tree["casMd5"]);
+    check_pairs(&request.addition, &tree["additionMap"]);
 }
 
-fn listen(request: &ConfigBatchListenRequest<'_>, tree: &Value) {
-    boolean(request.listen, &tree["listen"], tree.get("listen").is_none());
+fn check_listen(request: &ConfigBatchListenRequest<'_>, tree: &Value) {
+    check_bool(request.listen, &tree["listen"], tree.get("listen").is_none());
     match (&request.contexts, &tree["configListenContexts"]) {
         (None, Value::Null) => {}
         (Some(found), Value::Array(trees)) => {
             assert_eq!(found.len(), trees.len());
-            found.iter().zip(trees).for_each(|(found, tree)| context(found, tree));
+            found.iter().zip(trees).for_each(|(found, tree)| check_listen_context(found, tree));
         }
         (found, tree) => panic!("{found:?}, but {tree}"),
     }
 }
 
-fn context(found: &ListenContext<'_>, tree: &Value) {
+fn check_listen_context(found: &ListenContext<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
-    config_name([&found.data_id, &found.group, &found.tenant], tree);
-    text(&found.md5, &tree["md5"]);
+    check_config_name([&found.data_id, &found.group, &found.tenant], tree);
+    check_text(&found.md5, &tree["md5"]);
 }
 
-fn config_fuzzy(request: &ConfigFuzzyWatchRequest<'_>, tree: &Value) {
-    text(&request.group_key_pattern, &tree["groupKeyPattern"]);
-    text(&request.watch_type, &tree["watchType"]);
-    boolean(request.initializing, &tree["initializing"], false);
-    received_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
+fn check_config_fuzzy_watch(request: &ConfigFuzzyWatchRequest<'_>, tree: &Value) {
+    check_text(&request.group_key_pattern, &tree["groupKeyPattern"]);
+    check_text(&request.watch_type, &tree["watchType"]);
+    check_bool(request.initializing, &tree["initializing"], false);
+    check_received_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
 }
 
-fn fuzzy(request: &FuzzyWatchRequest<'_>, tree: &Value) {
-    text(&request.namespace, &tree["namespace"]);
-    text(&request.group_key_pattern, &tree["groupKeyPattern"]);
-    text(&request.watch_type, &tree["watchType"]);
-    boolean(request.initializing, &tree["initializing"], false);
-    received_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
+fn check_fuzzy_watch(request: &FuzzyWatchRequest<'_>, tree: &Value) {
+    check_text(&request.namespace, &tree["namespace"]);
+    check_text(&request.group_key_pattern, &tree["groupKeyPattern"]);
+    check_text(&request.watch_type, &tree["watchType"]);
+    check_bool(request.initializing, &tree["initializing"], false);
+    check_received_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
 }
 
-fn received_keys(found: &Option<Vec<Text<'_>>>, tree: &Value) {
+fn check_received_keys(found: &Option<Vec<Text<'_>>>, tree: &Value) {
     match (found, tree) {
         (None, Value::Null) => {}
         (Some(found), Value::Array(trees)) => {
             let trees: Vec<_> = trees.iter().filter(|tree| !tree.is_null()).collect();
             assert_eq!(found.len(), trees.len());
             for (found, tree) in found.iter().zip(trees) {
-                text(&Some(found.clone()), tree);
+                check_text(&Some(found.clone()), tree);
             }
         }
         (found, tree) => panic!("{found:?}, but {tree}"),
     }
 }
 
-fn text(parsed: &Option<Text<'_>>, tree: &Value) {
+fn check_text(parsed: &Option<Text<'_>>, tree: &Value) {
     match (parsed, tree) {
         (None, Value::Null) => {}
         (Some(parsed), Value::String(text)) => assert_eq!(parsed.as_str(), text),
@@ -232,7 +235,7 @@ fn text(parsed: &Option<Text<'_>>, tree: &Value) {
     }
 }
 
-fn boolean(parsed: bool, tree: &Value, initial: bool) {
+fn check_bool(parsed: bool, tree: &Value, initial: bool) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
         Value::Bool(value) => assert_eq!(parsed, *value),
@@ -242,7 +245,7 @@ fn boolean(parsed: bool, tree: &Value, initial: bool) {
     }
 }
 
-fn integer(parsed: i64, tree: &Value, initial: i64) {
+fn check_int(parsed: i64, tree: &Value, initial: i64) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
         Value::Number(number) => {
@@ -254,7 +257,7 @@ fn integer(parsed: i64, tree: &Value, initial: i64) {
     }
 }
 
-fn double(parsed: f64, tree: &Value, initial: f64) {
+fn check_double(parsed: f64, tree: &Value, initial: f64) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
         Value::Number(number) => assert_close(parsed, number.as_f64().expect("a double")),
@@ -265,8 +268,7 @@ fn double(parsed: f64, tree: &Value, initial: f64) {
     }
 }
 
-/// Compares doubles approximately: without its `float_roundtrip` feature serde_json may be off by
-/// one ULP.
+/// Compares approximately: without `float_roundtrip`, serde_json may be off by one ULP.
 fn assert_close(parsed: f64, expected: f64) {
     let near = (parsed - expected).abs() <= expected.abs() * 1e-15;
     assert!(
@@ -275,20 +277,20 @@ fn assert_close(parsed: f64, expected: f64) {
     );
 }
 
-fn pairs(parsed: &Pairs<'_>, tree: &Value) {
+fn check_pairs(parsed: &Pairs<'_>, tree: &Value) {
     let empty = serde_json::Map::new();
     let tree = if tree.is_null() { &empty } else { tree.as_object().expect("an object") };
     assert_eq!(parsed.len(), tree.values().filter(|value| !value.is_null()).count(), "{tree:?}");
     for (key, value) in &parsed.0 {
-        text(&Some(value.clone()), &tree[key.as_str()]);
+        check_text(&Some(value.clone()), &tree[key.as_str()]);
     }
 }
 
-fn flags(parsed: &Option<Flags<'_>>, tree: &Value) {
+fn check_flags(parsed: &Option<Flags<'_>>, tree: &Value) {
     let Some(parsed) = parsed else { return assert!(tree.is_null()) };
     let tree = tree.as_object().expect("an object");
     for (key, value) in parsed.iter() {
-        boolean(value, &tree[key], false);
+        check_bool(value, &tree[key], false);
     }
     for key in tree.iter().filter(|(_, value)| value.as_bool() == Some(true)).map(|(key, _)| key) {
         assert!(parsed.get(key), "{key}");

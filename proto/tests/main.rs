@@ -1,5 +1,4 @@
-//! Tests of the wire protocol: recorded messages, comparison with prost and serde_json, and fuzzing
-//! with a time budget.
+//! Wire protocol tests: recorded messages, comparison with prost and serde_json, and fuzzing.
 //!
 //! One binary, so that samples and assertions are compiled once and unused ones are reported.
 

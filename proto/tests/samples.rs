@@ -23,18 +23,18 @@ pub struct Sample {
 
 /// Messages sent by clients.
 pub fn requests() -> Vec<Sample> {
-    messages("requests")
+    load_samples("requests")
 }
 
 /// Messages sent by Nacos servers.
 pub fn responses() -> Vec<Sample> {
-    messages("answers")
+    load_samples("answers")
 }
 
-/// Whole payloads: whether the client sent it, its type, its bytes.
+/// The recorded payloads as (sent by the client, type name, bytes).
 pub fn payloads() -> Vec<(bool, String, Vec<u8>)> {
     let mut payloads = vec![];
-    for (source, text) in files("payloads") {
+    for (source, text) in read_files("payloads") {
         for line in text.lines() {
             let mut words = line.split(' ');
             let mut word = || words.next().unwrap_or_else(|| panic!("short line in {source}"));
@@ -46,9 +46,9 @@ pub fn payloads() -> Vec<(bool, String, Vec<u8>)> {
     payloads
 }
 
-fn messages(dir: &str) -> Vec<Sample> {
+fn load_samples(dir: &str) -> Vec<Sample> {
     let mut samples = vec![];
-    for (source, text) in files(dir) {
+    for (source, text) in read_files(dir) {
         for line in text.lines() {
             let mut sample: Sample = serde_json::from_str(line).expect(&source);
             sample.source.clone_from(&source);
@@ -59,7 +59,7 @@ fn messages(dir: &str) -> Vec<Sample> {
     samples
 }
 
-fn files(dir: &str) -> Vec<(String, String)> {
+fn read_files(dir: &str) -> Vec<(String, String)> {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata").join(dir);
     let mut files: Vec<_> = fs::read_dir(&dir)
         .expect("the folder of samples")

@@ -1,4 +1,4 @@
-//! Authorization: users, roles and permissions, and the decision (`auth.md` 3).
+//! Authorization: users, roles, permissions and access decisions.
 //!
 //! The caller has authenticated the user. Tokens, passwords and clocks are in the server crate's
 //! `auth` module; the result here is the same on every node.

@@ -17,15 +17,13 @@ use usage::{Amount, Usage};
 /// Up to this share of the capacity, any state may grow.
 const STATE_PERCENT: u64 = 50;
 
-/// Up to this share of the capacity, small namespaces may grow, and users and namespaces may be
-/// created.
+/// Up to this share of the capacity, small namespaces may grow and users and namespaces be created.
 const RESERVE_PERCENT: u64 = 60;
 
 /// Up to this share of the capacity, clients with few watches may add more.
 const WATCH_PERCENT: u64 = 70;
 
-/// Up to this share of the capacity, connections are accepted and large requests and responses are
-/// buffered.
+/// Up to this share of the capacity, connections are accepted and large messages are buffered.
 const BUFFER_PERCENT: u64 = 75;
 
 /// A namespace that uses at most this share of the capacity for one resource is small.
@@ -46,8 +44,7 @@ const HISTORY_PERCENT: u64 = 15;
 
 const UNCHECKED_BUFFER_BYTES: usize = 64 << 10;
 
-/// Share of a smaller peer's limit that is assumed to be usable, since the peer's overhead is
-/// unknown.
+/// Share of a smaller peer's limit that is assumed usable, since the peer's overhead is unknown.
 const PEER_PERCENT: u64 = 85;
 
 /// Kernel memory of an idle TCP socket.
@@ -86,7 +83,7 @@ pub struct Budget {
     /// The lowest limit among the members of the cluster, including this node.
     cluster_limit: AtomicU64,
     /// Returns the bytes of all live allocations.
-    heap: fn() -> u64,
+    heap_bytes: fn() -> u64,
     /// Heap size before any state was loaded.
     baseline: u64,
     /// Memory outside the heap: sockets, stacks and fragmentation.
@@ -109,7 +106,7 @@ impl Budget {
         Self {
             limit,
             cluster_limit: AtomicU64::new(limit),
-            heap,
+            heap_bytes: heap,
             baseline: heap(),
             overhead: AtomicU64::new(0),
             quotas,
@@ -135,7 +132,8 @@ impl Budget {
     /// Sets the lowest limit among the other members. State is replicated to all of them.
     pub fn set_peer_limit(&self, limit: Option<u64>) {
         let smaller = limit.filter(|peer| *peer < self.limit);
-        self.cluster_limit.store(smaller.map_or(self.limit, |it| share(it, PEER_PERCENT)), Relaxed);
+        self.cluster_limit
+            .store(smaller.map_or(self.limit, |it| percent_of(it, PEER_PERCENT)), Relaxed);
     }
 
     /// Sets the memory of the process that is not live heap, such as stacks and fragmentation, and
@@ -144,37 +142,35 @@ impl Budget {
         self.overhead.store(bytes + sockets * SOCKET_BYTES, Relaxed);
     }
 
-    /// Bytes in use. Service lists are built on demand, so the estimate for the stored state counts
-    /// if it is higher than the heap.
+    /// Bytes in use: the heap, or the state's estimated size if higher (lists are built on demand).
     pub fn used(&self) -> u64 {
         self.heap_used().max(self.usage.total_bytes())
     }
 
     /// The value of [`Budget::used`] above which only small namespaces may grow.
     pub fn state_limit(&self) -> u64 {
-        share(self.cluster_capacity(), STATE_PERCENT)
+        percent_of(self.cluster_capacity(), STATE_PERCENT)
     }
 
     /// The heap size from which large buffers are rejected.
     pub fn heap_limit(&self) -> u64 {
-        self.baseline + share(self.capacity(), BUFFER_PERCENT)
+        self.baseline + percent_of(self.capacity(), BUFFER_PERCENT)
     }
 
     /// Whether this many bytes may be allocated temporarily.
     pub fn can_buffer(&self, bytes: u64) -> bool {
-        (self.heap)() + bytes <= self.heap_limit()
+        (self.heap_bytes)() + bytes <= self.heap_limit()
     }
 
-    /// Checks that a response of this size fits the budget, and counts a rejection. Small responses
-    /// always pass.
+    /// Checks that a response of this size fits, and counts a rejection. Small ones always fit.
     pub fn admit_buffer(&self, bytes: usize) -> Result<(), BudgetRejection> {
         let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.can_buffer(bytes as u64);
         if fits { Ok(()) } else { Err(self.count_rejection(BudgetRejection::Memory)) }
     }
 
-    /// Whether the smallest member has room for this many temporary bytes to apply a command.
+    /// Whether the member with the least memory can allocate `bytes` to apply a command.
     pub fn can_apply(&self, bytes: u64) -> bool {
-        self.heap_used() + bytes <= share(self.cluster_capacity(), BUFFER_PERCENT)
+        self.heap_used() + bytes <= percent_of(self.cluster_capacity(), BUFFER_PERCENT)
     }
 
     /// Checks that a namespace may grow by `growth`. `pending` is the namespace's admitted but not
@@ -190,7 +186,7 @@ impl Budget {
     ) -> Result<(), BudgetRejection> {
         let after = || self.usage.get(namespace) + pending + growth;
         let exceeds = |quota: Option<u64>, field: fn(Amount) -> i64| {
-            field(growth) > 0 && quota.is_some_and(|quota| positive(field(after())) > quota)
+            field(growth) > 0 && quota.is_some_and(|quota| clamp_to_u64(field(after())) > quota)
         };
         if exceeds(self.quotas.instances.limit(namespace), |amount| amount.instances) {
             return Err(BudgetRejection::InstanceQuota);
@@ -202,27 +198,27 @@ impl Budget {
             return Ok(());
         }
         let capacity = self.cluster_capacity();
-        let used = self.used() + pending_bytes + positive(growth.bytes());
+        let used = self.used() + pending_bytes + clamp_to_u64(growth.bytes());
         let is_small = || {
-            let small = Some(share(capacity, SMALL_NAMESPACE_PERCENT));
+            let small = Some(percent_of(capacity, SMALL_NAMESPACE_PERCENT));
             let stored: fn(Amount) -> i64 = |amount| amount.stored_bytes + amount.history_bytes;
             !exceeds(small, stored) && !exceeds(small, |amount| amount.instance_bytes)
         };
-        let fits = used <= share(capacity, STATE_PERCENT)
-            || used <= share(capacity, RESERVE_PERCENT) && is_small();
+        let fits = used <= percent_of(capacity, STATE_PERCENT)
+            || used <= percent_of(capacity, RESERVE_PERCENT) && is_small();
         if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
     }
 
     /// Checks that state outside of namespaces, such as users, may grow.
     pub fn check_global_growth(&self, bytes: u64) -> Result<(), BudgetRejection> {
-        let fits = self.used() + bytes <= share(self.cluster_capacity(), RESERVE_PERCENT);
+        let fits = self.used() + bytes <= percent_of(self.cluster_capacity(), RESERVE_PERCENT);
         if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
     }
 
     /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
     pub fn can_add_watches(&self, held: usize, more: usize) -> bool {
         let percent = if held < FEW_WATCHES { WATCH_PERCENT } else { STATE_PERCENT };
-        self.heap_used() + more as u64 * WATCH_BYTES <= share(self.capacity(), percent)
+        self.heap_used() + more as u64 * WATCH_BYTES <= percent_of(self.capacity(), percent)
     }
 
     /// Like [`Budget::can_add_watches`], but counts and returns a rejection.
@@ -243,10 +239,10 @@ impl Budget {
         let (capacity, mut previous) = (self.capacity(), None);
         let is_large = |namespace| {
             previous.replace(namespace) != Some(namespace)
-                && positive(self.usage.get(namespace).watches) * WATCH_BYTES
-                    > share(capacity, NAMESPACE_WATCH_PERCENT)
+                && clamp_to_u64(self.usage.get(namespace).watches) * WATCH_BYTES
+                    > percent_of(capacity, NAMESPACE_WATCH_PERCENT)
         };
-        let is_low = self.heap_used() > share(capacity, STATE_PERCENT);
+        let is_low = self.heap_used() > percent_of(capacity, STATE_PERCENT);
         if is_low && namespaces.into_iter().any(is_large) {
             return Err(self.count_rejection(BudgetRejection::Memory));
         }
@@ -255,7 +251,7 @@ impl Budget {
 
     /// The memory that the index of config history may take.
     pub fn history_limit(&self) -> u64 {
-        share(self.limit, HISTORY_PERCENT)
+        percent_of(self.limit, HISTORY_PERCENT)
     }
 
     /// Counts a rejection, and returns it.
@@ -270,25 +266,24 @@ impl Budget {
     }
 
     fn heap_used(&self) -> u64 {
-        (self.heap)().saturating_sub(self.baseline)
+        (self.heap_bytes)().saturating_sub(self.baseline)
     }
 
     fn capacity(&self) -> u64 {
         self.limit.saturating_sub(self.baseline + self.overhead.load(Relaxed))
     }
 
-    /// The capacity of the smallest member. This node's overhead is not subtracted from a peer's
-    /// limit.
+    /// The capacity of the smallest member. Local overhead is not subtracted from a peer's limit.
     fn cluster_capacity(&self) -> u64 {
         self.capacity().min(self.cluster_limit.load(Relaxed).saturating_sub(self.baseline))
     }
 }
 
-const fn share(bytes: u64, percent: u64) -> u64 {
+const fn percent_of(bytes: u64, percent: u64) -> u64 {
     bytes / 100 * percent
 }
 
-fn positive(number: i64) -> u64 {
+fn clamp_to_u64(number: i64) -> u64 {
     number.try_into().unwrap_or(0)
 }
 

@@ -4,8 +4,7 @@
 /// Description of a decoding failure, for logs.
 pub type DecodeError = &'static str;
 
-/// Maximum length of an encoded integer.
-const NUMBER_BYTES_MAX: u32 = 10;
+const VARINT_BYTES_MAX: u32 = 10;
 
 #[derive(Debug, Default)]
 pub struct Writer(Vec<u8>);
@@ -62,10 +61,10 @@ impl<'a> Reader<'a> {
 
     pub fn u64(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0u64;
-        for group in 0..NUMBER_BYTES_MAX {
+        for group in 0..VARINT_BYTES_MAX {
             let byte = self.u8()?;
             let bits = u64::from(byte & 0x7f);
-            if group == NUMBER_BYTES_MAX - 1 && bits > 1 {
+            if group == VARINT_BYTES_MAX - 1 && bits > 1 {
                 return Err("a number exceeds 64 bits");
             }
             value |= bits << (7 * group);

@@ -26,13 +26,12 @@ pub struct CoreNotifier {
     replies: VecDeque<(Core, CoreReply)>,
     /// Lock notices that wait for queue capacity. Bounded by the waiters of the receiving core.
     notices: VecDeque<(Core, CoreReply)>,
-    /// Per core: true if it must be notified that some of its services changed. Several changes
-    /// need only one message.
-    services: Vec<bool>,
-    /// False if `changes`, `notices` and `services` have nothing to send.
+    /// Per core: whether a notification that its services changed is pending.
+    services_changed: Vec<bool>,
+    /// False if `changes`, `notices` and `services_changed` have nothing to send.
     has_changes: bool,
     /// Version of users and permissions at the last notification.
-    epoch: u64,
+    auth_epoch: u64,
 }
 
 impl CoreNotifier {
@@ -41,16 +40,16 @@ impl CoreNotifier {
             changes: vec![VecDeque::new(); cores],
             replies: VecDeque::new(),
             notices: VecDeque::new(),
-            services: vec![false; cores],
+            services_changed: vec![false; cores],
             has_changes: false,
-            epoch: 0,
+            auth_epoch: 0,
         }
     }
 
     /// Queues changed configs, and the change of users and permissions if `epoch` is new. The
     /// tables already contain the new state.
     pub fn queue_configs(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
-        if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
+        if std::mem::replace(&mut self.auth_epoch, epoch) == epoch && changes.is_empty() {
             return;
         }
         self.has_changes = true;
@@ -68,7 +67,7 @@ impl CoreNotifier {
     pub fn queue_services(&mut self, map: CoreMap, local: Core, slots: &[u32]) {
         for slot in slots {
             let core = map.core_of_slot(*slot);
-            self.services[usize::from(core.0)] |= core != local;
+            self.services_changed[usize::from(core.0)] |= core != local;
             self.has_changes |= core != local;
         }
     }
@@ -90,7 +89,7 @@ impl CoreNotifier {
     /// Sends as many messages as `credit` allows, and reduces it accordingly. Returns true if some
     /// changes have to wait.
     pub fn drain(&mut self, credit: &mut [usize], sent: &mut Vec<Effect>) -> bool {
-        for (core, waits) in self.services.iter_mut().enumerate() {
+        for (core, waits) in self.services_changed.iter_mut().enumerate() {
             if *waits && credit[core] > 0 {
                 *waits = false;
                 credit[core] -= 1;
@@ -123,13 +122,13 @@ impl CoreNotifier {
             }
         }
         let changes = self.changes.iter().any(|queue| !queue.is_empty());
-        self.has_changes = changes || !self.notices.is_empty() || self.services.contains(&true);
+        self.has_changes =
+            changes || !self.notices.is_empty() || self.services_changed.contains(&true);
         self.has_changes
     }
 }
 
-/// Merges batches into one entry for each config: listeners are notified if any of the changes
-/// requires it, and the last presence counts.
+/// Merges batches into one change per config: `notifies` is ORed, and the last `presence` wins.
 fn merge(batches: impl Iterator<Item = Arc<[ConfigChange]>>) -> Arc<[ConfigChange]> {
     let mut all: Vec<ConfigChange> = batches.flat_map(|batch| batch.to_vec()).collect();
     all.sort_by(|a, b| a.key.cmp(&b.key));
@@ -155,7 +154,7 @@ mod tests {
         ConfigChange { key: ConfigKey::from_valid(name), notifies, presence }
     }
 
-    fn drained(notifier: &mut CoreNotifier, credit: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
+    fn drain_sizes(notifier: &mut CoreNotifier, credit: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
         let mut sent = Vec::new();
         let left = notifier.drain(credit, &mut sent);
         let size = |effect: &Effect| match effect {
@@ -175,13 +174,17 @@ mod tests {
         notifier.queue_configs(&Arc::from([]), 0);
         assert!(!notifier.has_pending(), "nothing changed, nobody is told");
         notifier.queue_configs(&Arc::from([]), 1);
-        assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], false), "rights");
+        assert_eq!(
+            drain_sizes(&mut notifier, &mut [1, 1]),
+            (vec![(0, 0), (1, 0)], false),
+            "rights"
+        );
         notifier.queue_configs(&Arc::from([change("a", true, None)]), 1);
         notifier.queue_reply(Core(1), CoreReply::Confirmed);
-        assert_eq!(drained(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
+        assert_eq!(drain_sizes(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
         assert!(notifier.has_pending());
         let mut room = [5, 5];
-        assert_eq!(drained(&mut notifier, &mut room), (vec![(1, 1)], false));
+        assert_eq!(drain_sizes(&mut notifier, &mut room), (vec![(1, 1)], false));
         assert_eq!((room, notifier.has_pending()), ([5, 4], false));
     }
 
@@ -189,8 +192,8 @@ mod tests {
     fn full_queue_does_not_block_notices_to_other_cores() {
         let mut notifier = CoreNotifier::new(2);
         [0, 0, 1].into_iter().for_each(|core| notifier.notify(Core(core), CoreReply::Confirmed));
-        assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
-        assert_eq!(drained(&mut notifier, &mut [1, 1]), (vec![(0, 0)], false));
+        assert_eq!(drain_sizes(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
+        assert_eq!(drain_sizes(&mut notifier, &mut [1, 1]), (vec![(0, 0)], false));
     }
 
     #[test]

@@ -19,8 +19,7 @@ pub struct Rejections {
     pub not_naming: u64,
     /// Error 503: too many requests in flight to the owner core.
     pub queue_full: u64,
-    /// Error 503: [`crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX`] or the per-core limit was
-    /// reached.
+    /// Error 503: [`crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX`] or the core's limit was hit.
     pub subscriptions: u64,
     /// Error 503: [`crate::limits::PUBLISHED_PER_CONNECTION_MAX`] was reached.
     pub published: u64,
@@ -70,31 +69,28 @@ pub struct ConfigCounters {
     pub repeated: u64,
     /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
     pub repeats_exhausted: u64,
-    /// Listeners, polls and fuzzy watches whose copies could not be verified in time.
+    /// Listeners, polls and fuzzy watches whose client-side copy could not be verified in time.
     pub withheld: u64,
     /// Requests that reached [`crate::limits::DEFERRED_CONTEXTS_PER_CORE_MAX`] or
     /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`], and rounds over
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`].
-    pub unverified_over: u64,
+    pub verify_overflows: u64,
     /// Proposals rejected when they were applied: CAS, capacity, gray variants.
     pub rejected: u64,
     /// Proposals that failed to commit (disk error, no leader, full queue); error 503.
-    pub unready: u64,
-    /// Listeners rejected with 503 by [`crate::limits::LISTENERS_PER_CONNECTION_MAX`] or the
-    /// per-core limit.
+    pub commit_failures: u64,
+    /// Listeners rejected (503) by [`crate::limits::LISTENERS_PER_CONNECTION_MAX`] or a core limit.
     pub listeners_rejected: u64,
     /// Long polls, completed immediately or held open.
     pub polls: u64,
-    /// Polls rejected with 503 by [`crate::limits::POLLS_PER_CORE_MAX`] or
-    /// `POLL_KEYS_PER_CORE_MAX`.
+    /// Polls rejected (503) by [`crate::limits::POLLS_PER_CORE_MAX`] or `POLL_KEYS_PER_CORE_MAX`.
     pub polls_rejected: u64,
-    /// Fuzzy watches that got error 50310 (too many patterns) and 50311 (too many matching
-    /// configs).
+    /// Fuzzy watches that got error 50310 (too many patterns) and 50311 (too many matches).
     pub patterns_rejected: u64,
-    pub matches_over: u64,
+    pub match_overflows: u64,
 }
 
-/// Counters of the home side. Never reset.
+/// Counters of a core's client connections (its `HomeState`). Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Gauge of set-up connections per module, in the order of
@@ -142,15 +138,13 @@ pub struct ServiceCounts {
     /// Since the start: instances that became unhealthy for lack of heartbeats, and those removed.
     pub timed_out: u64,
     pub expired: u64,
-    /// Since the start: datagrams sent, acknowledged, and subscriptions ended for lack of
-    /// acknowledgement.
+    /// Since the start: UDP pushes sent and acknowledged, and pollers dropped for missing acks.
     pub datagrams: u64,
     pub datagrams_acknowledged: u64,
     pub pollers_dropped: u64,
     /// Events in the journal, which exists only while it has a reader.
     pub events: usize,
-    /// Since the start: journal readers that were rejected, and those notified that they missed
-    /// events.
+    /// Since the start: journal readers that were rejected, and those that missed events.
     pub readers_rejected: u64,
     pub readers_behind: u64,
 }
@@ -166,16 +160,16 @@ pub struct ShardMetrics {
     pub subscriptions: usize,
     /// Services that have subscribers on this core.
     pub watched: usize,
-    /// Fuzzy patterns of services that are watched.
+    /// Fuzzy-watch patterns for services.
     pub patterns: usize,
-    /// Listeners, one for each connection and config; and the configs they listen to.
+    /// Listeners (one per connection and config), and the distinct configs that they listen to.
     pub listeners: usize,
-    pub listened: usize,
+    pub listened_configs: usize,
     /// Long polls held open.
     pub polls: usize,
     /// Poll receipts evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
     pub poll_receipts_evicted: u64,
-    /// Fuzzy patterns of configs that are watched.
+    /// Fuzzy-watch patterns for configs.
     pub config_patterns: usize,
     /// Notifications waiting to be sent: single ones, and configs whose fan-out is in progress.
     pub notifications_waiting: usize,
@@ -189,7 +183,7 @@ pub struct ShardMetrics {
     pub requests_queued: usize,
     /// Counters since the start, and connections by module.
     pub home: Counters,
-    /// Totals of the owner side.
+    /// Totals of the services that this core owns.
     pub owner: ServiceCounts,
     pub checks: CheckCounters,
 }

@@ -32,13 +32,11 @@ use bytes::Bytes;
 /// A request from the cluster replication tasks to an owner core.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
-    /// Fetch the changes since the last request. The reply is deferred until there are some, or
-    /// digests are due.
+    /// Fetch the changes since the last request. Waits until there are some or digests are due.
     Changes,
     /// Schedule a digest comparison.
     Compare,
-    /// Fetch the publications of this node's clients in these slots, which all belong to this core,
-    /// from the `after`th service on.
+    /// Fetch local clients' publications in these slots of this core, skipping `after` slots.
     Slots { slots: Vec<u16>, after: u32 },
     /// Fetch a page of the publications changed since the last such request, for the `instances`
     /// file. The reply is [`Reply::Done`] if changes were not recorded and a snapshot is required.
@@ -186,7 +184,7 @@ impl Members {
 /// The part of the [`assessment`] that an owner core needs. The default suits a standalone node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reachability {
-    /// True once this node has finished its take-over at startup.
+    /// True once this node has fetched the other nodes' instances at startup.
     pub has_started: bool,
     pub conditions: Conditions,
     /// The members from which this node receives no instances.

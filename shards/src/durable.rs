@@ -1,8 +1,7 @@
 //! The replicated state machine: applies commands, and returns replies and changed records.
 //!
-//! The same commands in the same order give the same state, replies and records on every node. For
-//! that, a command contains its time, ids, hashes and the limits in force, and applying it reads
-//! nothing else.
+//! The same commands in the same order give the same state, replies and records on every node, so
+//! a command carries all its inputs: its time, ids, hashes and the limits in force.
 
 pub mod admission;
 pub mod answer;
@@ -32,8 +31,7 @@ pub mod version;
 use crate::codec::DecodeError;
 use bytes::Bytes;
 
-/// The tables of records. The number is the first byte of a record's key on disk and must never
-/// change.
+/// The record tables. The discriminant is the first byte of an on-disk key and must never change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Table {
@@ -59,7 +57,7 @@ pub enum Table {
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
-    /// The content that each source last applied to a config, and each source's recent applies.
+    /// The MD5 that each source (such as a Git directory) last applied to a config, and apply logs.
     Baseline = 13,
 }
 

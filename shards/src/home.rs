@@ -104,14 +104,13 @@ impl HomeState {
         }
     }
 
-    /// Handles one input. Messages for the other sides of the shard, such as `CoreRequest`, never
-    /// come here.
+    /// Handles one input. `Shard` routes messages for other sides, such as `CoreRequest`, itself.
     pub fn handle(&mut self, message: Message<'_>, turn: &mut Turn<'_>) {
         match message {
             Message::Started => {
                 if self.cx.env.phase == Phase::Starting {
                     self.cx.env.phase = Phase::Serving;
-                    self.cx.conns.node_started(turn.run_time_ms);
+                    self.cx.conns.on_node_started(turn.run_time_ms);
                 }
             }
             Message::Stopping => {
@@ -119,7 +118,7 @@ impl HomeState {
                 self.listeners.complete_pending(&mut self.cx, turn);
             }
             Message::Connected { conn, peer, id_ms } => {
-                self.cx.conns.connected(&mut self.cx.env, conn, peer, id_ms, turn)
+                self.cx.conns.on_connected(&mut self.cx.env, conn, peer, id_ms, turn)
             }
             Message::Aborted { conn } => {
                 self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
@@ -142,15 +141,15 @@ impl HomeState {
                     connection.record_activity(turn.run_time_ms);
                 }
             }
-            Message::WithoutSetup { conn } => self.cx.conns.without_setup(conn),
+            Message::WithoutSetup { conn } => self.cx.conns.allow_without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.cx.conns.server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
             }
             Message::Ack { conn, request_id, accepted } => {
-                self.acknowledged(conn, request_id, accepted, turn);
+                self.on_ack(conn, request_id, accepted, turn);
             }
             Message::Metrics { conn, request_id, json } => {
-                self.acknowledged(conn, request_id, true, turn);
+                self.on_ack(conn, request_id, true, turn);
                 self.client_queries.on_client_metrics(&mut self.cx, conn, request_id, json, turn);
             }
             Message::Congested { conn, congested } => {
@@ -161,7 +160,7 @@ impl HomeState {
             Message::CoreReply { from, core_reply } => self.on_core_reply(from, core_reply, turn),
             Message::ApiCall { ticket, call } => self.on_api_call(ticket, call, turn),
             Message::CoreRequest { .. }
-            | Message::Acknowledged { .. }
+            | Message::DatagramAck { .. }
             | Message::Checked { .. }
             | Message::Applied { .. }
             | Message::Proposed { .. }
@@ -202,15 +201,22 @@ impl HomeState {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
             }
             CoreReply::Subscribed { waiter, service, filter, view } => {
-                self.subscriptions.subscribed(&mut self.cx, waiter, &service, *filter, view, turn);
+                self.subscriptions.on_subscribed(
+                    &mut self.cx,
+                    waiter,
+                    &service,
+                    *filter,
+                    view,
+                    turn,
+                );
             }
             CoreReply::Changed { service, view } => {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
-                self.subscriptions.changed(&mut self.cx, &service, view, turn);
+                self.subscriptions.on_changed(&mut self.cx, &service, view, turn);
             }
             CoreReply::Watched { waiter, watch, body, differences } => {
                 self.cx.conns.respond(waiter, body, turn);
-                let result = self.service_watches.watched(
+                let result = self.service_watches.on_watch_reply(
                     &mut self.cx,
                     waiter.conn,
                     &watch,
@@ -220,7 +226,7 @@ impl HomeState {
                 self.close_on_error(result, turn);
             }
             CoreReply::NameChanged { service, change } => {
-                self.service_watches.name_changed(&mut self.cx, service, change);
+                self.service_watches.on_name_changed(&mut self.cx, service, change);
             }
             CoreReply::Proposed { waiter, purpose, outcome } => {
                 self.cx.conns.on_proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
@@ -234,8 +240,7 @@ impl HomeState {
         }
     }
 
-    /// Call once per turn. Sends requests that waited for queue capacity, and at most `pushes`
-    /// pushes.
+    /// Sends queued requests and at most `pushes` pushes. Call once per event-loop turn.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         self.cx.env.queues.flush(turn);
         if self.cx.env.phase == Phase::Stopping {
@@ -264,7 +269,7 @@ impl HomeState {
         }
     }
 
-    /// Handles timers that are due, a bounded number of them ([`HomeState::is_late`]).
+    /// Handles a bounded number of expired timers; see [`HomeState::is_late`].
     pub fn tick(&mut self, turn: &mut Turn<'_>) {
         let begin = turn.effects.list.len();
         for _ in 0..TIMERS_PER_TURN_MAX {
@@ -291,30 +296,30 @@ impl HomeState {
         let cx = &mut self.cx;
         match timer {
             Timer::Connection(slot) => {
-                let result = cx.conns.connection_due(&mut cx.env, slot, tick, turn);
+                let result = cx.conns.on_timer(&mut cx.env, slot, tick, turn);
                 self.close_on_error(result, turn);
             }
             Timer::Rejected(slot) => {
-                let result = cx.conns.rejected_due(slot);
+                let result = cx.conns.on_rejection_timer(slot);
                 self.close_on_error(result, turn);
             }
             Timer::Subscription(index) => {
-                let result = self.subscriptions.subscription_due(cx, index, tick, turn);
+                let result = self.subscriptions.on_subscription_timer(cx, index, tick, turn);
                 self.close_on_error(result, turn);
             }
-            Timer::Service(index) => self.subscriptions.service_due(cx, index, tick),
-            Timer::Fuzzy(slot) => self.service_watches.fuzzy_due(cx, slot, tick),
+            Timer::Service(index) => self.subscriptions.on_push_delay_end(cx, index, tick),
+            Timer::Fuzzy(slot) => self.service_watches.on_timer(cx, slot, tick),
             Timer::Listener(index) => {
                 let result =
-                    self.listeners.notifications_mut().subscription_due(cx, index, tick, turn);
+                    self.listeners.notifications_mut().on_subscription_timer(cx, index, tick, turn);
                 self.close_on_error(result, turn);
             }
             Timer::Poll(index) => self.listeners.poll_due(cx, index, tick, turn),
-            Timer::Verification(round) => self.listeners.round_due(cx, round),
+            Timer::Verification(round) => self.listeners.on_round_timer(cx, round),
             Timer::Watched(index) => {
-                self.watchers.watcher_due(cx, index, tick, &self.subscriptions, turn)
+                self.watchers.on_idle_timeout(cx, index, tick, &self.subscriptions, turn)
             }
-            Timer::ConfigFuzzy(slot) => self.config_watches.fuzzy_due(cx, slot, tick),
+            Timer::ConfigFuzzy(slot) => self.config_watches.on_timer(cx, slot, tick),
             Timer::ClientQueries => self.client_queries.client_queries_due(cx, turn),
             Timer::Heartbeat(_) | Timer::Poller(_) | Timer::Check(_) => {
                 debug_assert!(false, "a timer of the owner side's wheel");
@@ -325,7 +330,7 @@ impl HomeState {
     /// Returns true if [`HomeState::drain`] has work to do.
     pub fn has_work(&self) -> bool {
         match self.cx.env.phase {
-            Phase::Stopping => self.cx.conns.has_resets(),
+            Phase::Stopping => self.cx.conns.has_pending_resets(),
             _ => {
                 let configs = self.listeners.has_work() || self.config_watches.has_work();
                 let scans = !self.scans.is_empty() || self.cx.conns.is_sweeping();
@@ -364,12 +369,12 @@ impl HomeState {
     /// Handles a closed transport: withdraws the connection's publications and subscriptions.
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        self.cx.conns.transport_closed(&mut self.cx.env, conn, turn);
+        self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
         self.release(conn, turn);
         self.cx.conns.remove(conn);
     }
 
-    /// Closes a connection from this side. Everything it holds is withdrawn at once.
+    /// Closes a connection and immediately withdraws its publications and subscriptions.
     pub(crate) fn close(&mut self, Close(conn, reason): Close, turn: &mut Turn<'_>) {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
@@ -397,8 +402,7 @@ impl HomeState {
         }
     }
 
-    /// Rechecks all withheld subscriptions and listeners if users, roles or permissions have
-    /// changed.
+    /// Rechecks withheld subscriptions and listeners if users, roles or permissions have changed.
     pub(crate) fn permissions_changed(&mut self) {
         if !self.cx.conns.observe_permissions(&mut self.cx.env) {
             return;
@@ -458,14 +462,13 @@ impl HomeState {
                 if presence == NameChange::Added {
                     self.scans.add_to_scans(&change.key);
                 }
-                self.config_watches.name_changed(&mut self.cx, change.key.clone(), presence);
+                self.config_watches.on_name_changed(&mut self.cx, change.key.clone(), presence);
             }
         }
     }
 
-    /// Handles a client's response on its stream. Any response counts as activity, even if it
-    /// matches no pending push.
-    pub(crate) fn acknowledged(
+    /// Handles a client's response to a push. Counts as activity even if no such push is pending.
+    pub(crate) fn on_ack(
         &mut self,
         conn: ConnKey,
         request_id: u64,
@@ -480,13 +483,11 @@ impl HomeState {
         let cx = &mut self.cx;
         let result = match target {
             Target::Connection => {
-                let result =
-                    cx.conns.connection_acknowledged(&mut cx.env, conn, number, accepted, turn);
+                let result = cx.conns.on_ack(&mut cx.env, conn, number, accepted, turn);
                 if matches!(result, Ok(false)) {
-                    // Request numbers are unique on a connection, so at most one of the modules
-                    // knows this one.
-                    self.service_watches.fuzzy_acknowledged(cx, conn, number, accepted, turn);
-                    self.config_watches.fuzzy_acknowledged(cx, conn, number, accepted, turn);
+                    // Request numbers are unique per connection, so at most one module matches.
+                    self.service_watches.on_ack(cx, conn, number, accepted, turn);
+                    self.config_watches.on_ack(cx, conn, number, accepted, turn);
                 }
                 result.map(drop)
             }

@@ -1,9 +1,7 @@
-//! Inspection queries from operator tools and the HTTP API to one core: counts, lists, and the push
-//! trace.
+//! Read-only queries from operator tools and the HTTP API to one core: counts, lists, push traces.
 //!
-//! Each query is bounded in rows and in records visited, so that it costs a core no more than its
-//! other work in a turn. The response to a longer list says where the next query continues. Queries
-//! are read-only.
+//! Each query is bounded in rows and in records visited, so that it does not stall the core's event
+//! loop. The response to a longer list has a cursor for the next query.
 
 pub mod clients;
 mod health;
@@ -117,7 +115,7 @@ impl ConfigListeners {
 }
 
 impl HomeState {
-    /// The subscribers of a topic with their recent pushes, starting at this position.
+    /// Lists a topic's subscribers with their recent pushes, starting at index `from`.
     pub(crate) fn inspect_subscribers(
         &self,
         clock: Clock,
@@ -150,9 +148,9 @@ impl HomeState {
         for index in &indices[start..end] {
             trace.subscribers.extend(match topic {
                 Topic::Service(_) => {
-                    self.subscriber::<Services>(&self.subscriptions, *index, clock, &pushes)
+                    self.subscriber_trace::<Services>(&self.subscriptions, *index, clock, &pushes)
                 }
-                Topic::Config(key) => self.listener(key, *index, clock, &pushes),
+                Topic::Config(key) => self.listener_trace(key, *index, clock, &pushes),
             });
         }
         trace.next = (end < indices.len()).then_some(end as u32);
@@ -179,7 +177,7 @@ impl HomeState {
         ))
     }
 
-    fn listener(
+    fn listener_trace(
         &self,
         key: &ConfigKey,
         index: u32,
@@ -191,11 +189,11 @@ impl HomeState {
         let entry = self.cx.env.config_tables.get(key.name());
         let served = entry.and_then(|entry| Some(entry.variant_for(client.labels())?.md5));
         let trace =
-            self.subscriber::<Configs>(self.listeners.notifications(), index, clock, pushes)?;
+            self.subscriber_trace::<Configs>(self.listeners.notifications(), index, clock, pushes)?;
         Some(SubscriberTrace { md5: record.client.md5, served, ..trace })
     }
 
-    fn subscriber<M: PushModule>(
+    fn subscriber_trace<M: PushModule>(
         &self,
         subscriptions: &Subscriptions<M>,
         index: u32,
@@ -209,14 +207,13 @@ impl HomeState {
             subscription::Stage::Requested => PushStage::Requested,
             subscription::Stage::Idle if record.number == 0 => PushStage::Responded,
             subscription::Stage::Idle => PushStage::Settled,
-            // If a newer state is held back, `due_ms` is the coalescing timeout instead of the ack
-            // timeout.
+            // While a newer state is held back, `due_ms` is the coalescing, not the ack, timeout.
             subscription::Stage::InFlight => PushStage::Waiting { until_ms: due_ms },
             subscription::Stage::Delayed => PushStage::Scheduled { at_ms: due_ms },
             subscription::Stage::Withheld => PushStage::Withheld,
         };
         let mut trace = self.cx.conns.base_trace(connection, record.conn, pushes);
-        (trace.stage, trace.held) = (stage, record.held);
+        (trace.stage, trace.held) = (stage, record.held_back);
         trace.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
         Some(trace)
     }
@@ -238,12 +235,12 @@ pub struct Clock {
 
 impl Clock {
     /// Converts a running time to Unix time.
-    fn unix_at(self, at_ms: u64) -> u64 {
+    fn to_unix_ms(self, at_ms: u64) -> u64 {
         (self.now.unix_ms + at_ms).saturating_sub(self.run_time_ms)
     }
 
     fn deadline_unix_ms(self, deadline: u32) -> u64 {
-        self.unix_at(expand_deadline(deadline, self.run_time_ms))
+        self.to_unix_ms(expand_deadline(deadline, self.run_time_ms))
     }
 }
 
@@ -304,8 +301,7 @@ impl OwnerState {
             if let Some(service) =
                 self.services().at(slot).filter(|service| filter.matches_name(service))
             {
-                // Counting an instance costs an eighth of visiting a record, so a service with
-                // 100,000 instances ends the query.
+                // Eight counted instances cost one visit, so a huge service ends the query.
                 let counted =
                     service.cached_counts().map_or_else(|| service.counts().instances, |_| 0);
                 visits = visits.saturating_sub(counted as usize / 8);
@@ -335,8 +331,7 @@ impl OwnerState {
         while slot < end && visits > 0 {
             visits -= 1;
             if let Some(service) = self.services().at(slot).filter(is_match) {
-                // Skipping instances that earlier responses contained costs an eighth of a record
-                // each.
+                // Skip the instances of earlier responses; eight of them cost one visit.
                 visits = visits.saturating_sub(skipped as usize / 8);
                 let hosts = service.hosts().skip(skipped as usize).take(remaining);
                 let hosts: Vec<Host> = hosts.map(|host| host.into_owned()).collect();
@@ -364,8 +359,7 @@ impl OwnerState {
 }
 
 impl RowFilter {
-    /// Matches a service against the filter. Reads its name only if needed, because names are
-    /// stored apart from the records.
+    /// Matches a service. Its name is read only if needed, as it is stored outside the record.
     fn matches_name(&self, service: &Service) -> bool {
         self.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
             && (self.text.is_empty() || service.key.grouped().contains(&self.text))
@@ -374,7 +368,7 @@ impl RowFilter {
 
 fn is_degraded(service: &Service) -> bool {
     let InstanceCounts { instances, healthy, any_enabled } = service.counts();
-    let is_watched = !service.interest.is_empty() || service.pollers.is_some();
+    let is_watched = !service.subscribed_cores.is_empty() || service.pollers.is_some();
     if instances == 0 { is_watched } else { healthy < instances || !any_enabled }
 }
 
@@ -390,7 +384,7 @@ fn service_row(service: &Service) -> ServiceRow {
         revision: service.revision,
         persistent: service.persistent,
         listed: service.listed,
-        watched: !service.interest.is_empty(),
+        watched: !service.subscribed_cores.is_empty(),
         pollers: service.pollers.as_ref().map_or(0, |pollers| pollers.0.len() as u32),
         protect_threshold: explicit.map_or(0.0, |explicit| explicit.settings.protect_threshold),
     }

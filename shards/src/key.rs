@@ -23,8 +23,7 @@ pub struct ConnKey {
 }
 
 impl ConnKey {
-    /// The key that represents an HTTP API call on its home core; such a call has no connection
-    /// record. No connection has this slot.
+    /// The key of an HTTP API call, which has no connection record. It uses a reserved slot.
     pub const fn from_ticket(home: Home, ticket: u32) -> Self {
         Self { home, slot: u32::MAX, generation: ticket }
     }
@@ -41,8 +40,7 @@ impl ConnKey {
 /// A client that publishes instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ClientKey {
-    /// A connection. The fields of its key are inlined, so that this type is no larger than a
-    /// [`ConnKey`].
+    /// A connection. Its key's fields are inlined to keep this type the size of a [`ConnKey`].
     Connection { home: Home, slot: u32, generation: u32 },
     /// An HTTP client that keeps its instance alive by heartbeats. The fields are those of its
     /// [`Registration`](crate::distro::registration::Registration).
@@ -52,8 +50,7 @@ pub enum ClientKey {
 }
 
 impl ClientKey {
-    /// Flag in the `core` field of a remote client that uses heartbeats. There are at most 128
-    /// cores, so the bit is free.
+    /// Marks a remote heartbeat client in the `core` field; free, as there are at most 128 cores.
     pub const HEARTBEATS: u8 = 0x80;
 
     /// Returns true if the client belongs to the peer `node`.
@@ -71,13 +68,12 @@ impl ClientKey {
     }
 }
 
-/// This node's number for another node, different for each start of that node.
+/// A node-local id for another node. Each restart of that node gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Peer(pub u8);
 
 impl Peer {
-    /// Represents the previous run of this node.
-    pub const EARLIER: Self = Self(0);
+    pub const PREVIOUS_RUN: Self = Self(0);
 
     /// Placeholder for the node to which a client has moved, until its registration arrives.
     pub const MOVING: Self = Self(u8::MAX);
@@ -126,7 +122,7 @@ impl ServiceKey {
         fits.then(|| Self::from_valid(namespace, group, service)).ok_or(NameError)
     }
 
-    /// Joins parts that `accept` or a decoder has validated.
+    /// Joins parts that request validation or a decoder has already checked.
     pub(crate) fn from_valid(namespace: &str, group: &str, service: &str) -> Self {
         let mut text = String::with_capacity(namespace.len() + group.len() + service.len() + 4);
         text.push_str(namespace);
@@ -165,7 +161,7 @@ impl ServiceKey {
         slot_of(&self.text)
     }
 
-    /// `group@@service`, as `hosts[].serviceName` has it.
+    /// `group@@service`, the format of `hosts[].serviceName`.
     pub fn grouped(&self) -> &str {
         &self.text[self.namespace_bytes as usize + 2..]
     }
@@ -177,8 +173,7 @@ impl fmt::Debug for ServiceKey {
     }
 }
 
-/// The three parts of a config's identity, borrowed. Configs are sorted by the fields in this
-/// order.
+/// The three parts of a config's identity, borrowed. The field order is the sort order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ConfigName<'a> {
     pub data_id: &'a str,
@@ -199,8 +194,7 @@ impl ConfigName<'_> {
         slot_of_hash(self.hash())
     }
 
-    /// Returns true if no part is too long or contains a NUL, which separates the parts in sorted
-    /// name lists.
+    /// Whether no part is too long or contains a NUL, the separator in sorted name lists.
     pub fn is_valid(&self) -> bool {
         let fits = |part: &str| part.len() <= NAME_PART_BYTES_MAX && !part.contains('\0');
         [self.data_id, self.group, self.namespace].into_iter().all(fits)
@@ -222,7 +216,7 @@ impl ConfigKey {
         name.is_valid().then(|| Self::from_valid(name)).ok_or(NameError)
     }
 
-    /// Joins parts that `accept` or a decoder has validated.
+    /// Joins parts that request validation or a decoder has already checked.
     pub(crate) fn from_valid(name: ConfigName<'_>) -> Self {
         let ConfigName { data_id, group, namespace } = name;
         let mut text = String::with_capacity(data_id.len() + group.len() + namespace.len() + 2);

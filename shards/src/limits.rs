@@ -6,13 +6,13 @@
 /// after [`REJECTION_DELAY_MS`].
 pub const QUEUE_REQUESTS_PER_CORE: usize = 16_384;
 
-/// Minimum share of one pair of cores, for machines with very many cores.
+/// Minimum in-flight request limit per pair of cores, for machines with very many cores.
 pub const QUEUE_REQUESTS_PAIR_MIN: usize = 256;
 
 /// Delay of a response with errorCode 503, as in Nacos. Slows down clients that retry at once.
 pub const REJECTION_DELAY_MS: u32 = 1_000;
 
-/// Pushes sent in one turn, so that a service with 100,000 subscribers does not delay the others.
+/// Pushes per event-loop turn, so that a service with 100,000 subscribers does not delay others.
 pub const PUSHES_PER_TURN_MAX: usize = 1_024;
 
 /// Filtered bodies cached per service and core. The filter is the client's `clusters` text, so
@@ -23,7 +23,7 @@ pub const FILTERED_BODIES_MAX: usize = 16;
 pub const FILTERED_BYTES_MAX: usize = 4 << 20;
 
 /// Subscriptions of one service that are processed consecutively before the next service.
-pub const FAN_SLICE: usize = 128;
+pub const FAN_OUT_SLICE: usize = 128;
 
 /// The limits of a core's push window (`home::push::window`); naming and config have one each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,8 +39,8 @@ pub struct PushWindowLimits {
     pub expiry_ms: u32,
 }
 
-/// A large payload always congests its connection until it is written. If no client confirms
-/// anything, a core still sends 32 MiB a second.
+/// The push window limits. `large_bytes` is a size that always congests a connection until it is
+/// written. Even if no client confirms its pushes, a core sends 32 MiB per second.
 pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
     large_bytes: 32 << 10,
     in_flight_bytes: 16 << 20,
@@ -60,8 +60,7 @@ pub const TIMERS_PER_TURN_MAX: usize = 1_024;
 /// detection requests in one turn, which blocked all other requests for half a second.
 pub const TIMER_EFFECTS_MAX: usize = 16;
 
-/// Capacity that vectors reused in every turn (effects, messages to other cores) keep. More is
-/// freed, or one burst would cost its memory for ever.
+/// Capacity that reused vectors (effects, messages to other cores) keep after a burst.
 pub const RETAINED_CAPACITY: usize = 256;
 
 /// A reconnect storm is at least this many setups on one core, in each of [`STORM_WINDOWS`]
@@ -92,12 +91,10 @@ pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 /// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 50_000;
 
-/// Maximum services published by one connection. It is high because sync tools publish for many
-/// services. Further ones get errorCode 503.
+/// Services published by one connection; high because of sync tools. Further ones get error 503.
 pub const PUBLISHED_PER_CONNECTION_MAX: usize = 50_000;
 
-/// Maximum subscriptions per core, since their index must fit in a push id. Further ones get
-/// errorCode 503.
+/// Subscriptions per core, since their index must fit in a push id. Further ones get errorCode 503.
 pub const SUBSCRIPTIONS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 1;
 
 /// Maximum services watched per core ([`crate::home::push::watcher`]). Further watches get 503.
@@ -112,12 +109,10 @@ pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 /// listen. After that, notifications are not repeated until the client queries or listens again.
 pub const NOTIFICATION_REPEATS_MAX: u8 = 4;
 
-/// Delay between the acknowledgement of a config notification and its first repetition. Doubles
-/// each time.
+/// Delay from the ack of a config notification to its first repetition. Doubles each time.
 pub const NOTIFICATION_REPEAT_MS: u32 = 1_000;
 
-/// Maximum listeners per core, since their index must fit in a push id. Further ones get errorCode
-/// 503.
+/// Listeners per core, since their index must fit in a push id. Further ones get errorCode 503.
 pub const LISTENERS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 2;
 
 /// Long polls held open on one core. Each uses one of its 16,384 HTTP connections; the rest stays
@@ -132,13 +127,12 @@ pub const POLL_KEYS_PER_CORE_MAX: usize = 1 << 20;
 /// vanished is only detected when the response is written.
 pub const POLL_MS_MAX: u32 = 600_000;
 
-/// How long after a change its polls are counted for `--wait`. A client that does not poll again
-/// may have exited, so it cannot count as outdated forever.
+/// How long after a config change its long polls are tracked for `--wait`. A client that does not
+/// poll again may have exited, so it must not count as outdated forever.
 pub const POLL_RECEIPT_MS: u64 = 300_000;
 
-/// Maximum recent changes whose polls one core counts, and maximum receipts (one per change,
-/// address and tag; about 150 bytes). Beyond either limit, the oldest changes are evicted, and the
-/// evictions are counted.
+/// Maximum recent changes whose polls one core tracks, and receipts (one per change, address and
+/// tag; about 150 bytes). Beyond either limit, the oldest changes are evicted and counted.
 pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
 pub const POLL_RECEIPTS_MAX: usize = 32_768;
 
@@ -165,8 +159,7 @@ pub const UNVERIFIED_NAMES_PER_CONNECTION_MAX: usize = FUZZY_DELIVERIES_PER_CONN
 /// configs, about 0.3 ms.
 pub const SCAN_SLOTS_PER_TURN: u32 = 256;
 
-/// Bytes of the address list of a beta publish, the size of Nacos' column. Longer ones are
-/// rejected.
+/// Bytes of a beta publish's address list: the size of Nacos' column. Longer ones are rejected.
 pub const GRAY_EXPRESSION_BYTES_MAX: usize = 65_535;
 
 /// Items of an atomic batch, which the Raft core applies in one turn. More are rejected with 413.
@@ -196,10 +189,9 @@ pub const CLIENT_QUERIES_MAX: usize = 16;
 pub const QUERIED_CLIENTS_MAX: usize = 256;
 
 /// Milliseconds clients have to respond to a metrics query, as in Nacos.
-pub const CLIENT_QUERY_MS: u64 = 1_000;
+pub const CLIENT_QUERY_TIMEOUT_MS: u64 = 1_000;
 
-/// Bytes of one client's response to a metrics query. A Java client sends some hundred. Longer ones
-/// are dropped.
+/// Bytes of a client's metrics response; Java's has a few hundred. Longer ones are dropped.
 pub const CLIENT_QUERY_BYTES_MAX: usize = 64 * 1_024;
 
 /// Bits of a push id that identify the subscription or listener. The other 37 of 63 bits count the
@@ -229,7 +221,7 @@ pub const PROFILE_BYTES_MAX: usize = 4_096;
 /// Maximum length of a setup's `clientIp`. Longer values are ignored.
 pub const CLIENT_IP_BYTES_MAX: usize = 128;
 
-const _: () = assert!(FAN_SLICE <= PUSHES_PER_TURN_MAX, "a turn reaches several services");
+const _: () = assert!(FAN_OUT_SLICE <= PUSHES_PER_TURN_MAX, "a turn reaches several services");
 /// Bytes of one service's list. A client receives at most 10 MiB in a message, so no client can
 /// receive a list of this size. Instances beyond it are left out of views, but stay published.
 pub const VIEW_BYTES_MAX: usize = 1 << 30;
@@ -267,9 +259,9 @@ pub const CLEANED_PER_TICK_MAX: usize = 1_024;
 /// publications if that is more. Beyond it the next write is a snapshot.
 pub const UNSAVED_CHANGES_MIN: usize = 4_096;
 
-/// Recent changes whose time a home core keeps to measure push latency, 8 bytes each. An
-/// acknowledgement whose change was evicted is counted, not measured.
-pub const CHANGE_TIMES: usize = 16_384;
+/// Number of recent change timestamps (8 bytes each) that a home core keeps to measure push
+/// latency. An acknowledgement whose change was evicted is counted, not measured.
+pub const CHANGE_TIMES_MAX: usize = 16_384;
 
 /// Instances of one core that are kept alive by heartbeats: some 150 bytes each besides the
 /// instance itself. Beyond it: refused with 503.
@@ -308,7 +300,7 @@ pub const PROPOSALS_PER_DRAIN_MAX: usize = 16;
 /// Changes of health in one command, about 64 KiB.
 pub const HEALTH_CHANGES_MAX: usize = 1_024;
 
-/// Overrides that one command removes. The next scan continues.
+/// Instance overrides that one command removes. The next scan removes the rest.
 pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 
 /// Bytes of one service's own metadata and selector. A map of 1,024 characters fits many times.
@@ -319,7 +311,7 @@ pub const SERVICE_TEXT_BYTES_MAX: usize = 16_384;
 /// on polling.
 pub const POLLERS_PER_CORE_MAX: usize = 65_536;
 
-/// Bytes stored of a poller's user agent, such as `Nacos-Java-Client:v1.4.8`. The rest is cut off.
+/// Stored bytes of a poller's user agent, such as `Nacos-Java-Client:v1.4.8`. Excess is truncated.
 pub const AGENT_BYTES_MAX: usize = 64;
 
 /// Datagrams sent in one turn. Each is a system call of some 5 µs.
@@ -354,9 +346,8 @@ pub const CLIENT_SEARCH_MAX: usize = 32_768;
 /// Maximum recent pushes shown per subscriber.
 pub const PUSHES_SHOWN_MAX: usize = 8;
 
-/// Events in the journal of one core, and their bytes, about 200 each. The journal exists only
-/// while it has a reader. The oldest events are overwritten, and readers that missed them are
-/// notified.
+/// Events (about 200 bytes each) and bytes in one core's journal, which exists only while it has a
+/// reader. The oldest events are overwritten, and readers that missed them are notified.
 pub const JOURNAL_EVENTS_MAX: usize = 16_384;
 pub const JOURNAL_BYTES_MAX: usize = 4 << 20;
 
@@ -383,8 +374,7 @@ pub const JOURNAL_RETENTION_MS: u64 = 60_000;
 pub struct QueueLimits {
     /// Requests from one core to another that await a reply.
     pub requests_max: usize,
-    /// How many of these are reserved for mandatory requests (a disconnect, the end of an interest,
-    /// a name change).
+    /// The part of `requests_max` reserved for mandatory requests, such as disconnects.
     pub requests_reserved: usize,
     /// Changes waiting in the queue that also carries the responses.
     pub changes_max: usize,
@@ -409,8 +399,8 @@ impl QueueLimits {
     }
 }
 
-/// Publications of one core whose change waits to be sent to other nodes. Beyond it they are left
-/// out, and comparing digests shows what the others lack.
+/// Changed publications of one core that are queued for other nodes. Further changes are dropped,
+/// and the next digest comparison repairs them.
 pub const DISTRO_CHANGES_MAX: usize = 100_000;
 
 /// Milliseconds between comparisons of digests with other nodes, while there are no changes.
@@ -420,8 +410,7 @@ pub const DISTRO_COMPARE_MS: u64 = 3_000;
 /// deregistered. By then a stale copy on another node has missed its heartbeats.
 pub const TOMBSTONE_TTL_MS: u64 = 60_000;
 
-/// How many times in a row differing slots are sent to another node without a pause. After that the
-/// next regular comparison decides.
+/// Immediate repeats of resending differing slots to a node, before the next regular comparison.
 pub const CONSECUTIVE_REPAIRS_MAX: u32 = 10;
 
 /// Forwarded calls of one core that await another node's response. Beyond it they are executed
@@ -431,10 +420,10 @@ pub const FORWARDED_CALLS_MAX: usize = 10_000;
 /// Maximum publications of a service that a registration searches for a departed node's instance at
 /// the same address. In larger services that instance stays until the node's publications expire,
 /// and is listed alongside the new one if they differ.
-pub const REPLACED_SEARCHED_MAX: usize = 1_000;
+pub const REPLACEMENT_SCAN_MAX: usize = 1_000;
 
 /// Bytes of changes that are batched into one message to another node.
-pub const JOINED_BYTES_MAX: usize = 1 << 20;
+pub const DISTRO_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of changes that may wait to be sent to one node. Beyond it they are dropped, and the slots
 /// that differ are sent again.
@@ -444,14 +433,14 @@ pub const FEED_BYTES_MAX: usize = 32 << 20;
 /// dropped. Clients connect elsewhere and register again within seconds.
 pub const DISTRO_EXPIRY_MS: u64 = 15_000;
 
-/// Milliseconds without a message from a node after which others take over its HTTP clients. Nodes
-/// compare digests more often.
+/// Milliseconds without a message from a node after which others take over its HTTP clients.
+/// Longer than [`DISTRO_COMPARE_MS`], so that an idle node does not time out.
 pub const MEMBER_TIMEOUT_MS: u64 = 5_000;
 
 /// Milliseconds between connection attempts to an unreachable node.
 pub const HELLO_RETRY_MS: u64 = 100;
 
-/// Maximum peer numbers. Each run of another node holds one until its publications expire.
+/// Maximum peer ids. Each incarnation of another node holds one until its publications expire.
 pub const PEERS_MAX: u8 = 255;
 
 /// Milliseconds for which a starting node waits for the instances of a member that is connected or
@@ -460,7 +449,7 @@ pub const TAKE_OVER_MS: u64 = 5_000;
 
 /// Milliseconds after which a starting node asks its peers to relay the instances of members that
 /// have sent nothing.
-pub const MISSING_MS: u64 = 1_000;
+pub const RELAY_REQUEST_DELAY_MS: u64 = 1_000;
 
 /// Default of `nacre.naming.unreachable-retention-ms`: Nacos' expiry of another node's clients.
 pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
@@ -473,7 +462,7 @@ pub const SLOW_REDO_MS: u64 = 120_000;
 /// the instance. Several of its tasks reconnect after a failure, each replacing the connection.
 pub const SLOW_RECONNECT_MS: u64 = 5_000;
 
-/// Milliseconds after which a reconnected peer counts as in contact although slots still differ.
+/// Milliseconds after which a reconnected peer counts as synchronized even if slots still differ.
 pub const SYNC_MS_MAX: u64 = 10_000;
 
 /// Maximum runs of other nodes whose instances are retained during a partition. Beyond it they
@@ -488,8 +477,8 @@ pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 /// The Java SDK tries each of its servers for 3 s.
 pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
 
-/// Milliseconds after which a client that could not register or subscribe with its token is made to
-/// reconnect, and so to try again.
+/// Milliseconds after which a client whose token was rejected on a register or subscribe is made
+/// to reconnect, so that it retries.
 pub const REJECTED_RECONNECT_MS: u64 = 10_000;
 
 /// Bytes of a lock's name and of its owner; longer ones are invalid.
@@ -510,6 +499,5 @@ pub const LOCK_WAITERS_MAX: u32 = 1_024;
 /// time out after 3 s, and one may have been in flight when the stall began.
 pub const FAILOVER_STALL_MS: u64 = 2_500;
 
-/// For this long after a stall of at least [`FAILOVER_STALL_MS`], a client that disconnects counts
-/// as redirected.
+/// How long after a stall of at least [`FAILOVER_STALL_MS`] a disconnect counts as a redirect.
 pub const STALL_WINDOW_MS: u64 = 5_000;

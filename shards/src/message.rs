@@ -51,8 +51,7 @@ use std::sync::Arc;
 pub enum Message<'a> {
     /// The node has finished starting, and now accepts setups from SDKs.
     Started,
-    /// The node is stopping: clients are notified, and their disconnects no longer change service
-    /// lists.
+    /// The node is stopping: clients are notified, and disconnects no longer change service lists.
     Stopping,
     /// A connection was accepted. `id_ms` is the unique millisecond part of its connection id.
     Connected { conn: ConnKey, peer: SocketAddr, id_ms: u64 },
@@ -60,8 +59,7 @@ pub enum Message<'a> {
     Aborted { conn: ConnKey },
     /// The connection is closed, by either side.
     Disconnected { conn: ConnKey },
-    /// The first message on the bidirectional stream. `client_ip` comes from the payload's
-    /// metadata.
+    /// The first message on the bidirectional stream. `client_ip` is from the payload's metadata.
     Setup { conn: ConnKey, client_ip: &'a str, setup: ConnectionSetupRequest<'a> },
     /// A unary call of a type that has a handler (`grpc-protocol.md` 4). `request` is the parsed
     /// body, the parser's error text, or `None` if the body is JSON null. `app` and `tag` are the
@@ -83,7 +81,7 @@ pub enum Message<'a> {
     Authenticated { conn: ConnKey, user: &'a Subject },
     /// The next call registers ephemeral instances for this authenticated user.
     Publisher { conn: ConnKey, user: &'a Subject },
-    /// A request that the driver handles itself. It keeps the connection alive.
+    /// The client sent a request that the I/O layer handled itself; this resets its idle time.
     Activity { conn: ConnKey },
     /// The client uses a generic gRPC service, such as health checking, which needs no setup.
     WithoutSetup { conn: ConnKey },
@@ -93,38 +91,33 @@ pub enum Message<'a> {
     Ack { conn: ConnKey, request_id: u64, accepted: bool },
     /// A client's full JSON response to the metrics query of a [`CoreRequest::QueryClients`].
     Metrics { conn: ConnKey, request_id: u64, json: &'a [u8] },
-    /// The connection became congested (the client's unread output exceeds the limit), or has
-    /// recovered. A congested connection gets no pushes; when it recovers, it gets the latest
-    /// state.
+    /// The connection became congested (its unread output exceeds the limit) or has recovered. It
+    /// gets no pushes while congested, and the latest state on recovery.
     Congested { conn: ConnKey, congested: bool },
     /// A call of the HTTP API. It always gets one [`crate::message::effect::Effect::ApiReply`] with
     /// the same ticket, in this turn or a later one.
     ApiCall { ticket: u32, call: Call },
     /// A poller acknowledged the datagram with this number.
-    Acknowledged { from: SocketAddr, number: u64 },
+    DatagramAck { from: SocketAddr, number: u64 },
     /// The result of an [`crate::message::effect::Effect::Check`].
     Checked { ticket: ProbeId, outcome: ProbeOutcome },
     /// A request from another core. The response is a [`CoreReply`] effect.
     CoreRequest { from: Core, core_request: CoreRequest },
     /// A response or a change notification from another core.
     CoreReply { from: Core, core_reply: CoreReply },
-    /// On the Raft core: commands were applied and are visible to readers. Precedes the responses
-    /// to those commands. `slots` are those in which services changed. If both lists are empty,
-    /// users, roles or permissions may have changed. `removals` record who removed configs, where
-    /// that is known.
+    /// On the Raft core: commands were applied and are visible to readers; precedes their
+    /// responses. `slots` hold the changed services. If `changes` and `slots` are empty, users,
+    /// roles or permissions may have changed. `removals` record who removed configs, if known.
     Applied { changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]> },
-    /// On the Raft core: the result of an [`crate::message::effect::Effect::Propose`], exactly one
-    /// for each.
+    /// On the Raft core: the result of one [`crate::message::effect::Effect::Propose`].
     Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
-    /// On the Raft core: the result of an [`crate::message::effect::Effect::ReadState`] or
-    /// `Effect::Lock`, exactly one for each.
+    /// On the Raft core: the result of one `Effect::ReadState` or `Effect::Lock`.
     StateRead { to: Core, waiter: Waiter, result: result::CallResult },
     /// On the Raft core: becomes a [`CoreReply::LockNotice`] for the waiter's home core.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 
-/// A request from one core to another, mostly from a home core to an owner core. Each gets exactly
-/// one [`CoreReply`].
+/// A request between cores, mostly from a home to an owner core. Gets exactly one [`CoreReply`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreRequest {
     /// Replaces what this connection publishes for the service.
@@ -139,8 +132,7 @@ pub enum CoreRequest {
     Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
     /// Reads the current state, filtered.
     Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
-    /// Reads the current state, and records the interest of the requesting home core in the same
-    /// `handle`.
+    /// Reads the current state, and atomically subscribes the requesting home core to its changes.
     Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter> },
     /// The home core has no subscriber of the service left. Mandatory.
     Uninterested { service: ServiceKey },
@@ -170,11 +162,10 @@ pub enum CoreRequest {
     Propose { waiter: Waiter, purpose: Purpose, command: Bytes },
     /// To any core: an inspection query. The reply is `ApiReply`.
     Inspection { waiter: Waiter, query: Box<Inspection> },
-    /// To the home side of any core: makes clients reconnect to another server. The reply is
-    /// `ApiReply`.
+    /// To the home side of any core: redirects clients to another server. The reply is `ApiReply`.
     Reset { waiter: Waiter, reset: Box<Reset> },
-    /// From the cluster's links to any owner core. The reply is `ApiReply`; for a request for
-    /// changes it is deferred until there are some.
+    /// A Distro replication request to an owner core. The reply is `ApiReply`; a poll for changes
+    /// is held until there are some.
     Distro { waiter: Waiter, request: Box<distro::Request> },
 }
 
@@ -221,11 +212,9 @@ pub enum CoreReply {
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the
     /// next message, or it would miss a change.
     Subscribed { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, view: Arc<View> },
-    /// A service in which this home core is interested has changed. The latest state wins. Not a
-    /// response.
+    /// The latest state of a changed service that this home core subscribes to. Not a response.
     Changed { service: ServiceKey, view: Arc<View> },
-    /// The response to a `Watch`. `body` is for the client, `differences` are the names to push to
-    /// it.
+    /// The response to a `Watch`, with the client's response `body` and the name changes to push.
     Watched {
         waiter: Waiter,
         watch: Box<Watch>,
@@ -241,7 +230,7 @@ pub enum CoreReply {
     /// Services owned by this core changed in the tables ([`crate::naming::shared`]) and must be
     /// read again. Not a response. Several can be merged into one.
     ServicesChanged,
-    /// The result of a waiting lock call, or an offer to a Nacos waiter. Not a response.
+    /// The result of a waiting lock call, or a Nacos waiter's "lock available". Not a response.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 

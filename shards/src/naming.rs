@@ -1,5 +1,4 @@
-//! The naming module: what a service holds, which changes are allowed, and which instances clients
-//! see.
+//! The naming module: the state of services, its allowed changes, and the lists that clients see.
 
 pub mod check;
 pub(crate) mod cores;

@@ -3,9 +3,8 @@
 //!
 //! * Each request has exactly one response: [`OwnerState::handle`] returns it, so no path can
 //!   forget it.
-//! * Notifications are kept as state first: a dirty bit per (service, home core), a flag per name.
-//!   [`OwnerState::drain`] turns them into messages when there is queue capacity. The latest state
-//!   wins, and no change is lost.
+//! * Pending notifications are stored as state: a dirty bit per (service, home core) and a flag per
+//!   name. [`OwnerState::drain`] sends the latest state when there is queue capacity.
 //! * Nothing here is done per subscriber, and a list is encoded only when it is needed.
 //!
 //! [`OwnerState`] routes requests and timers to its components, whose state is private.
@@ -78,7 +77,7 @@ use crate::owner::list_readers::ListReaders;
 use crate::owner::poller::Pollers;
 use crate::owner::proposals::Proposals;
 use crate::owner::replicated::ReplicatedView;
-use crate::owner::requests::done;
+use crate::owner::requests::success_reply;
 use crate::owner::retention::Retention;
 use crate::owner::table::ServiceTable;
 use crate::response;
@@ -125,8 +124,7 @@ pub struct OwnerState {
 }
 
 impl OwnerState {
-    /// `seed` randomizes the hash tables. The behaviour is deterministic for a given seed and
-    /// sequence of requests.
+    /// `seed` keys the hash tables. A given seed and request sequence always behave the same.
     pub fn new(core: Core, map: CoreMap, seed: u64, rules: NamingSettings) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
         let env = Environment::new(core, map, hasher.clone(), rules);
@@ -149,15 +147,15 @@ impl OwnerState {
 
     /// Sets the tables with the replicated state; to be called before the first message.
     pub fn set_tables(&mut self, tables: Arc<Tables>) {
-        self.services.read_from(&tables);
+        self.services.attach_tables(&tables);
         self.env.tables = tables;
     }
 
     /// Enables replication, for a node that has peers.
-    pub fn replicate(&mut self) {
+    pub fn enable_replication(&mut self) {
         self.distro = Some(Distro::new(self.env.core));
         self.env.members = Some(Members::default());
-        self.services.replicate(&self.env);
+        self.services.enable_replication(&self.env);
         self.log.block_cleanup_until_assessed();
     }
 
@@ -167,8 +165,8 @@ impl OwnerState {
     }
 
     /// Makes all further revisions higher than this one.
-    pub fn begin_above(&mut self, revision: u64) {
-        self.services.begin_above(revision);
+    pub fn set_revision_floor(&mut self, revision: u64) {
+        self.services.set_revision_floor(revision);
     }
 
     /// The highest revision that was served.
@@ -198,7 +196,7 @@ impl OwnerState {
             }
             CoreRequest::Release { waiter, service, address } => {
                 self.retention.release_locally(cx, &service, &address.0, address.1);
-                done(waiter, response::naming::deregistered)
+                success_reply(waiter, response::naming::deregistered)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
                 requests::query(cx, (from, waiter), &service, &filter, purpose)
@@ -210,14 +208,14 @@ impl OwnerState {
                     "another core's service"
                 );
                 let (_, record) = cx.services.get_or_create(&service, now.unix_ms);
-                record.interest.insert(from);
+                record.subscribed_cores.insert(from);
                 let view = record.view(cx.env.view_context());
                 CoreReply::Subscribed { waiter, service, filter, view }
             }
             CoreRequest::Uninterested { service } => {
                 if let Some(id) = cx.services.find(&service) {
                     let record = cx.services.get(id).expect("indexed services exist");
-                    record.interest.remove(from);
+                    record.subscribed_cores.remove(from);
                     cx.services.remove_idle(id);
                 }
                 CoreReply::Confirmed
@@ -229,7 +227,7 @@ impl OwnerState {
             CoreRequest::Watch { waiter, watch } => self.directory.watch(now, from, waiter, watch),
             CoreRequest::Unwatch { waiter, pattern } => {
                 self.directory.unwatch(now, waiter.conn, &pattern);
-                done(waiter, response::naming::fuzzy)
+                success_reply(waiter, response::naming::fuzzy_watch_ok)
             }
             CoreRequest::UpdateName { service, listed, published } => {
                 self.directory.update_name(service, listed, published);
@@ -252,9 +250,8 @@ impl OwnerState {
         }
     }
 
-    /// Executes a request of the cluster's links. `None` if the reply is deferred to
-    /// [`Self::drain`].
-    pub fn distro(
+    /// Executes a replication request. `None` if the reply is deferred to [`Self::drain`].
+    pub fn handle_distro(
         &mut self,
         now: Now,
         from: Core,
@@ -299,7 +296,7 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Slots { slots, after } => {
-                distro::full_slots(cx.env.core, cx.services, &slots, after)
+                distro::full_slots_page(cx.env.core, cx.services, &slots, after)
             }
             Request::Edits => cx.services.take_unsaved(cx.env),
             Request::Published { from } => distro::snapshot_page(cx.services, from),
@@ -307,7 +304,8 @@ impl OwnerState {
             Request::Apply { peer, items, digests } => {
                 distro::apply_items(cx, heartbeats, retention, peer, &items);
                 let compared = cx.services.exchange_mut().zip(digests);
-                let differ = compared.map(|(local, digests)| local.differ(peer, &digests));
+                let differ =
+                    compared.map(|(local, digests)| local.mismatched_slots(peer, &digests));
                 Reply::Applied { mismatched: differ.unwrap_or_default() }
             }
             Request::Departed { peer, is_departed } => {
@@ -325,8 +323,7 @@ impl OwnerState {
         Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
     }
 
-    /// Forwards the call if another node is responsible for its client. Returns true if it was
-    /// forwarded; the reply then follows later.
+    /// Returns true if the call was forwarded to the node that owns its client; a reply follows.
     pub fn forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
         self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
     }
@@ -340,11 +337,10 @@ impl OwnerState {
         Reply::Executed { response: forwarding::encode_result(&result).into() }
     }
 
-    /// Emits the `CoreReply::Changed`, `CoreReply::NameChanged` and `CoreRequest::UpdateName`
-    /// messages that are due and have credit, at most `CHANGES_PER_TURN_MAX` of each per core.
-    /// Messages to this core itself are included; the shard handles them. Returns true if a message
-    /// must wait for credit, or because its large list was just built. Messages beyond the per-turn
-    /// limit show only in [`Self::pending`].
+    /// Emits the due `Changed`, `NameChanged` and `UpdateName` messages that have credit, at most
+    /// `CHANGES_PER_TURN_MAX` of each per core, including this one. Returns true if a message must
+    /// wait for credit, or because its large list was just built. Messages beyond the limit are
+    /// reported only by [`Self::pending`].
     pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
         let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
@@ -369,7 +365,7 @@ impl OwnerState {
             || self.directory.pending()
             || self.proposals.has_proposals()
             || self.pollers_pending()
-            || distro.is_some_and(|(distro, exchange)| distro.pending(exchange))
+            || distro.is_some_and(|(distro, exchange)| distro.has_output(exchange))
             || self.list_readers.is_due()
     }
 
@@ -379,8 +375,7 @@ impl OwnerState {
         waits && !self.stopping && self.env.is_push_enabled()
     }
 
-    /// Runs the cleaners, in bounded steps. To be called every 100 ms to 1 s; [`Self::drain`] sends
-    /// the resulting messages.
+    /// Runs a bounded step of each cleaner. Call every 100 ms to 1 s, followed by [`Self::drain`].
     pub fn tick(&mut self, now: Now) {
         self.catch_up(now);
         self.directory.tick(now);
@@ -391,7 +386,8 @@ impl OwnerState {
         self.list_readers.tick(now.tick_ms);
         self.env.apply_switches();
         self.log.maintain(&mut context!(self, now), &mut self.proposals);
-        self.services.clean(now, &self.env, |id, service| self.log.expire(now, id, service));
+        self.services
+            .clean(now, &self.env, |id, service| self.log.schedule_expiry(now, id, service));
     }
 
     /// Handles a bounded number of due timers. Returns true if any state changed.
@@ -436,9 +432,9 @@ impl OwnerState {
         }
     }
 
-    pub fn acknowledged(&mut self, now: Now, from: SocketAddr, number: u64) {
+    pub fn on_udp_ack(&mut self, now: Now, from: SocketAddr, number: u64) {
         let run_time_ms = self.env.run_time_ms(now);
-        self.pollers.acknowledged(from, number, run_time_ms, &mut self.wheel);
+        self.pollers.record_ack(from, number, run_time_ms, &mut self.wheel);
     }
 
     /// The next tick time at which [`Self::handle_timers`] or [`Self::check`] has work.
@@ -451,7 +447,7 @@ impl OwnerState {
     }
 
     /// Returns true if [`Self::handle_timers`] left due timers for its next call.
-    pub fn is_late(&self, now: Now) -> bool {
+    pub fn has_due_timers(&self, now: Now) -> bool {
         !self.stopping && self.wheel.is_due(self.env.run_time_ms(now))
     }
 
@@ -462,18 +458,18 @@ impl OwnerState {
     }
 
     /// Records a process stall of `gap_ms`, during which the node counts as isolated.
-    pub fn stalled(&mut self, now: Now, gap_ms: u64) {
+    pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
         self.env.stalled_ms += gap_ms;
         if self.distro.is_some() {
             self.log.restart_cleanup(now);
-            self.heartbeats.stalled(&mut context!(self, now), &mut self.retention, gap_ms);
+            self.heartbeats.on_stall(&mut context!(self, now), &mut self.retention, gap_ms);
         }
     }
 
-    /// The number of (service, home core) pairs with interest, for audits.
+    /// The number of (service, subscribed home core) pairs, for consistency checks.
     #[cfg(any(test, feature = "sim"))]
     pub fn interests(&self) -> usize {
-        self.services.iter().map(|service| service.interest.iter().count()).sum()
+        self.services.iter().map(|service| service.subscribed_cores.iter().count()).sum()
     }
 
     pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
@@ -520,10 +516,10 @@ impl OwnerState {
     }
 
     pub fn counts(&self) -> ServiceCounts {
-        let (timed_out, expired) = self.heartbeats.timeouts();
+        let (timed_out, expired) = self.heartbeats.timeout_counts();
         ServiceCounts {
-            names: self.directory.names(),
-            patterns: self.directory.patterns(),
+            names: self.directory.name_count(),
+            patterns: self.directory.pattern_count(),
             heartbeats: self.heartbeats().len(),
             pollers: self.pollers.len(),
             timed_out,

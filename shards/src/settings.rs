@@ -26,8 +26,7 @@ pub struct Settings {
     /// The number of setups on one core per [`crate::limits::STORM_WINDOW_MS`] that, if sustained,
     /// counts as a reconnect storm. 0 means a permanent storm.
     pub storm_arrivals: u64,
-    /// `nacos.naming.push.pushTaskTimeout`: a push has failed if it is not acknowledged in this
-    /// time.
+    /// `nacos.naming.push.pushTaskTimeout`: a push fails unless acknowledged within this time.
     pub push_timeout_ms: u32,
     /// `nacos.naming.push.pushTaskRetryDelay`: the delay before a failed push is retried.
     pub push_retry_ms: u32,
@@ -35,23 +34,20 @@ pub struct Settings {
     pub stop_ms: u32,
     /// True in a cluster, where ephemeral instances are replicated to other nodes.
     pub has_peers: bool,
-    /// True if clients can get configs elsewhere before this node has them: in a cluster, or with
-    /// an external database.
+    /// True if clients may see a config before this node does: in a cluster or with an external DB.
     pub configs_may_lag: bool,
     /// True if the abilities of the AI registry are announced to clients.
     pub has_ai: bool,
     pub naming: NamingSettings,
     pub config: config::rules::ConfigSettings,
-    /// The sizes of the queues between cores, if not those of [`QueueLimits::for_cores`]. The
-    /// simulation uses small ones.
+    /// Overrides [`QueueLimits::for_cores`]. The simulation uses small inter-core queues.
     pub queues: Option<QueueLimits>,
     /// A bug that the simulation must detect.
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
 }
 
-/// Bugs that test builds can switch on, to verify that the simulation finds them. Each is one that
-/// an ordinary change could introduce.
+/// Realistic bugs that test builds can inject, to verify that the simulation finds them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlantedBug {
     /// An acknowledgement drops the newer state that waited for it.
@@ -67,7 +63,7 @@ pub enum PlantedBug {
     LateAnswerSubscribes,
     /// A push in flight is wrongly treated as covering a later change.
     PushInFlightCovers,
-    /// Changes are not sent to one of the other nodes; only comparing digests brings them there.
+    /// Changes are not sent to one peer, which gets them only through digest comparison.
     DeltaIsDropped,
     /// Slots that differ from those of another node are not sent again.
     RepairIsSkipped,
@@ -128,7 +124,6 @@ impl PlantedBug {
 }
 
 impl Settings {
-    /// Returns true if this planted bug is switched on.
     #[cfg(any(test, feature = "sim"))]
     pub(crate) fn has_bug(&self, bug: PlantedBug) -> bool {
         self.planted == Some(bug)

@@ -2,7 +2,7 @@
 //! owner (the services it holds).
 //!
 //! State changes only in [`Shard::handle`], [`Shard::drain`], [`Shard::tick`] and
-//! [`Shard::stalled`]. They take the time as an argument and never wait. All but `stalled` append
+//! [`Shard::on_stall`]. They take the time as an argument and never wait. All but `on_stall` append
 //! to [`Effects`], which must be executed in order. Core requests to this same core are handled in
 //! order before the call returns.
 
@@ -34,34 +34,31 @@ use std::sync::Arc;
 /// How often the owner side looks for services to clean up.
 const OWNER_TICK_MS: u64 = 1_000;
 
-/// Retry interval for changes that found a queue full. The receiving core does not report when it
-/// has capacity again.
-const BLOCKED_MS: u64 = 1;
+/// Retry interval for changes that found a queue full; the receiver does not signal free capacity.
+const BLOCKED_RETRY_MS: u64 = 1;
 
-/// How much the driver of the shard can accept in one [`Shard::drain`].
+/// How much output the shard's caller can accept in one [`Shard::drain`].
 #[derive(Debug, Clone, Copy)]
 pub struct DrainLimits<'a> {
     /// Per core: how many changes ([`crate::message::CoreReply::Changed`], `NameChanged`) fit into
     /// its queue, besides the responses to core requests in flight. This core's entry is ignored.
     pub changes: &'a [usize],
-    /// Pushes allowed in this turn: [`PUSHES_PER_TURN_MAX`], or fewer if too much is waiting to be
-    /// written.
+    /// Pushes allowed in this turn: [`PUSHES_PER_TURN_MAX`], or fewer if unsent output piles up.
     pub pushes: usize,
 }
 
-/// The state of one core. Lives on that core.
 pub struct Shard {
     core: Core,
     home: HomeState,
     owner: OwnerState,
     /// Sends the messages of the Raft core: config changes and responses to proposals.
     notifier: CoreNotifier,
-    local: VecDeque<CoreRequest>,
+    local_requests: VecDeque<CoreRequest>,
     /// The time of the last drain, if its changes found a queue full.
     blocked_at: Option<u64>,
-    owner_tick: u64,
+    next_owner_tick_ms: u64,
     stalled_ms: u64,
-    /// The last stall was long enough for clients to fail over, and no turn has followed it yet.
+    /// Set by a stall long enough for clients to fail over; cleared by the next turn.
     has_lost_clients: bool,
     credit: owner::SendCredit,
     sent: Vec<Effect>,
@@ -72,7 +69,7 @@ impl Shard {
     pub fn new(core: Core, map: CoreMap, settings: Settings, seed: u64) -> Self {
         let mut owner = OwnerState::new(core, map, seed, settings.naming.clone());
         if settings.has_peers {
-            owner.replicate();
+            owner.enable_replication();
         }
         let hasher = RandomState::with_seeds(seed, 1, 2, 3);
         Self {
@@ -80,9 +77,9 @@ impl Shard {
             home: HomeState::new(core, map, settings, hasher),
             owner,
             notifier: CoreNotifier::new(usize::from(map.cores)),
-            local: VecDeque::new(),
+            local_requests: VecDeque::new(),
             blocked_at: None,
-            owner_tick: 0,
+            next_owner_tick_ms: 0,
             stalled_ms: 0,
             has_lost_clients: false,
             credit: owner::SendCredit::default(),
@@ -90,8 +87,7 @@ impl Shard {
         }
     }
 
-    /// Sets the shared tables from which the shard reads configs and the replicated data of
-    /// services. Without this call both stay empty.
+    /// Sets the shared tables of configs and replicated service data, which are otherwise empty.
     pub fn with_tables(mut self, tables: Arc<Tables>) -> Self {
         self.owner.set_tables(tables.clone());
         self.owner.watch_checks();
@@ -102,10 +98,9 @@ impl Shard {
         self
     }
 
-    /// Makes every new service revision higher than this one, because clients may have seen this
-    /// one before the process was restarted.
+    /// Starts new service revisions above `revision`, which clients may have seen before a restart.
     pub fn with_revisions_above(mut self, revision: u64) -> Self {
-        self.owner.begin_above(revision);
+        self.owner.set_revision_floor(revision);
         self
     }
 
@@ -119,7 +114,7 @@ impl Shard {
         self.home.cx.latency.delivery.take()
     }
 
-    /// The highest revision any client has seen here.
+    /// The highest revision that this shard has served to any client.
     pub fn highest_revision(&self) -> u64 {
         self.owner.highest_revision()
     }
@@ -164,9 +159,9 @@ impl Shard {
                 self.notifier.notify(waiter.conn.home.0, CoreReply::LockNotice { waiter, reply });
                 self.blocked_at = None;
             }
-            Message::Acknowledged { from, number } => {
+            Message::DatagramAck { from, number } => {
                 self.blocked_at = None;
-                self.owner.acknowledged(now, from, number);
+                self.owner.on_udp_ack(now, from, number);
             }
             message => {
                 if matches!(message, Message::Stopping) {
@@ -198,18 +193,18 @@ impl Shard {
     /// [`crate::limits::PUSHES_PER_TURN_MAX`]), and the changes and waiting core requests that fit
     /// into the queues.
     pub fn drain(&mut self, now: Now, limits: DrainLimits<'_>, effects: &mut Effects) {
-        if self.sender_pending() {
+        if self.has_owner_output() {
             self.drain_owner(now, limits.changes, effects);
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
     }
 
-    /// Handles timers that are due, a bounded number of them (see [`Shard::is_late`]). Call it when
-    /// [`Shard::next_wake`] has come, or every turn.
+    /// Handles a bounded number of due timers (see [`Shard::has_overdue_timers`]). Call it at
+    /// [`Shard::next_wake`], or every turn.
     pub fn tick(&mut self, now: Now, effects: &mut Effects) {
-        if now.tick_ms >= self.owner_tick {
-            self.owner_tick = now.tick_ms + OWNER_TICK_MS;
+        if now.tick_ms >= self.next_owner_tick_ms {
+            self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
             self.home.ledgers().into_iter().for_each(Ledger::flush);
         }
@@ -223,16 +218,16 @@ impl Shard {
     }
 
     /// Returns true if the last [`Shard::tick`] left due timers for the next one.
-    pub fn is_late(&self, now: Now) -> bool {
+    pub fn has_overdue_timers(&self, now: Now) -> bool {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-        self.home.is_late(run_time_ms) || self.owner.is_late(now)
+        self.home.is_late(run_time_ms) || self.owner.has_due_timers(now)
     }
 
-    /// Reports that the process did not run for `gap_ms`: every deadline of a client moves by that
-    /// time. Call it before the input that arrived meanwhile is handled.
-    pub fn stalled(&mut self, now: Now, gap_ms: u64) {
+    /// Reports that the process did not run for `gap_ms`, which postpones all client deadlines.
+    /// Call it before handling the input that arrived meanwhile.
+    pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
         self.stalled_ms += gap_ms;
-        self.owner.stalled(now, gap_ms);
+        self.owner.on_stall(now, gap_ms);
         self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS;
     }
 
@@ -240,14 +235,14 @@ impl Shard {
     pub fn next_wake(&self) -> Option<u64> {
         let home =
             self.home.cx.env.wheel.next_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
-        let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_MS);
+        let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_RETRY_MS);
         let timers = self.owner.next_deadline();
-        [home, blocked, timers, Some(self.owner_tick)].into_iter().flatten().min()
+        [home, blocked, timers, Some(self.next_owner_tick_ms)].into_iter().flatten().min()
     }
 
     /// Returns true if [`Shard::drain`] has work now, without further input.
     pub fn has_work(&self) -> bool {
-        self.home.has_work() || (self.sender_pending() && self.blocked_at.is_none())
+        self.home.has_work() || (self.has_owner_output() && self.blocked_at.is_none())
     }
 
     /// Returns true if more than `count` pushes and notifications are waiting to be sent.
@@ -255,18 +250,17 @@ impl Shard {
         self.home.pushes_waiting(count) > count
     }
 
-    fn sender_pending(&self) -> bool {
+    fn has_owner_output(&self) -> bool {
         self.owner.pending() || self.notifier.has_pending()
     }
 
     /// Returns true once the node has finished starting. Until then every unary call fails with
     /// errorCode 300 (`grpc-protocol.md` 4), including calls that never reach the shard.
-    pub fn started(&self) -> bool {
+    pub fn is_started(&self) -> bool {
         self.home.cx.env.phase != Phase::Starting
     }
 
-    /// Returns true if the node has started and is not stopping.
-    pub fn serves(&self) -> bool {
+    pub fn is_serving(&self) -> bool {
         self.home.cx.env.phase == Phase::Serving
     }
 
@@ -294,13 +288,13 @@ impl Shard {
         collect_metrics(&self.home, &self.owner)
     }
 
-    /// How many (service, home core) pairs of interest the owner side holds. For tests.
+    /// The number of (service, interested home core) pairs on the owner side.
     #[cfg(any(test, feature = "sim"))]
     pub fn interests(&self) -> usize {
         self.owner.interests()
     }
 
-    /// Sends the changes and names that fit into the queues; this core has no limit.
+    /// Sends the service and name changes that fit into the queues. Local delivery is unlimited.
     fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
         let local = usize::from(self.core.0);
         self.credit.replies.clear();
@@ -314,7 +308,7 @@ impl Shard {
             self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
         self.blocked_at = is_blocked.then_some(now.tick_ms);
         self.flush_sent(now, effects);
-        self.local.shrink_to(RETAINED_CAPACITY);
+        self.local_requests.shrink_to(RETAINED_CAPACITY);
     }
 
     /// Sends the effects that the owner side has put into [`Shard::sent`].
@@ -339,7 +333,7 @@ impl Shard {
             self.has_lost_clients = false;
             self.home.cx.conns.set_stall_window(run_time_ms + STALL_WINDOW_MS);
         }
-        let mut turn = Turn { now, run_time_ms, effects, local: &mut self.local };
+        let mut turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
         action(&mut self.home, &mut self.owner, &mut turn);
         while let Some(request) = turn.local.pop_front() {
             self.blocked_at = None;
@@ -352,8 +346,7 @@ impl Shard {
     }
 }
 
-/// Executes a request of any core, on the home or owner side of this core. `None`: the response
-/// comes later.
+/// Executes a request on this core's home or owner side. Returns `None` if the reply is deferred.
 fn respond(
     home: &mut HomeState,
     owner: &mut OwnerState,
@@ -387,7 +380,7 @@ fn respond(
         ),
         CoreRequest::Distro { waiter, request } => {
             let mut sent = Vec::new();
-            let reply = owner.distro(turn.now, from, waiter, *request, &mut sent);
+            let reply = owner.handle_distro(turn.now, from, waiter, *request, &mut sent);
             sent.into_iter().for_each(|effect| send(home, effect, turn));
             reply
         }
@@ -417,7 +410,7 @@ fn send(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
             turn.local.push_back(core_request);
         }
         Effect::CoreRequest { to, core_request } => {
-            home.cx.env.queues.sent_by_owner(to);
+            home.cx.env.queues.count_owner_request(to);
             turn.effects.push(Effect::CoreRequest { to, core_request });
         }
         other => turn.effects.push(other),
@@ -432,7 +425,7 @@ fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
         watched: home.subscriptions.topics().len(),
         patterns: home.service_watches.patterns().len(),
         listeners: home.listeners.notifications().records().len(),
-        listened: home.listeners.notifications().topics().len(),
+        listened_configs: home.listeners.notifications().topics().len(),
         polls: home.listeners.polls().len(),
         poll_receipts_evicted: home.listeners.polls().receipts.evicted,
         config_patterns: home.config_watches.patterns().len(),

@@ -62,15 +62,14 @@ pub struct Summary {
     pub fuzzy_pushes: u64,
     pub failed_pushes: u64,
     pub coalesced: u64,
-    /// Batches applied by the log; config notifications sent and merged; proposals that were not
-    /// committed.
+    /// Batches applied by the log.
     pub commits: u64,
-    pub notified: u64,
-    pub held: u64,
-    pub unready: u64,
+    pub config_notifications: u64,
+    pub coalesced_notifications: u64,
+    pub failed_proposals: u64,
     pub detections: u64,
     pub closes: u64,
-    pub crossings: u64,
+    pub core_messages: u64,
     pub blocked_changes: u64,
     pub stalls: u64,
 }
@@ -84,12 +83,12 @@ impl std::ops::AddAssign for Summary {
         self.failed_pushes += other.failed_pushes;
         self.coalesced += other.coalesced;
         self.commits += other.commits;
-        self.notified += other.notified;
-        self.held += other.held;
-        self.unready += other.unready;
+        self.config_notifications += other.config_notifications;
+        self.coalesced_notifications += other.coalesced_notifications;
+        self.failed_proposals += other.failed_proposals;
         self.detections += other.detections;
         self.closes += other.closes;
-        self.crossings += other.crossings;
+        self.core_messages += other.core_messages;
         self.blocked_changes += other.blocked_changes;
         self.stalls += other.stalls;
     }

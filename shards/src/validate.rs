@@ -1,5 +1,4 @@
-//! Validates client requests in the same order as Nacos, and turns them into calls and commands.
-//! These are pure functions that run on the home core.
+//! Pure functions that validate requests in Nacos' order and turn them into calls and commands.
 
 pub mod batch;
 pub mod call;

@@ -1,10 +1,9 @@
-//! A hashed timer wheel, one on each core, for all deadlines (`architecture.md`, "Time in wheels").
+//! A hashed timer wheel, one on each core, for all deadlines.
 //!
-//! A record stores its deadline; the wheel only stores when to check which record. Activity changes
-//! the deadline in the record and leaves the wheel alone: when the old entry expires, the record is
-//! not due yet and gets a new entry. An entry is valid if its tick equals the one stored in its
-//! record. Others belong to deadlines that were replaced by earlier ones, and are dropped. So an
-//! outdated entry is also harmless if the record's number was reused.
+//! A record stores its deadline; the wheel only stores when to check which record. Activity only
+//! moves the deadline in the record: when the old entry expires, the record gets a new one. An
+//! entry is valid if its tick equals the one in its record. Stale entries are dropped, so they are
+//! harmless even if the record's index was reused.
 
 use std::{mem, vec};
 
@@ -37,20 +36,17 @@ pub enum Timer {
     ConfigFuzzy(u32),
     /// The next timeout of an operator's client metrics query.
     ClientQueries,
-    /// The timeout of the verification round with this number, after which responses stop waiting
-    /// for it.
+    /// The timeout after which responses stop waiting for the verification round with this number.
     Verification(u32),
 }
 
 /// The low bits of a tick of the wheel. Compared for equality only.
 pub type Tick = u32;
 
-/// Marks a record without a valid entry. A real tick with this value, reached after 2 years, is
-/// moved by one.
+/// Marks a record without a valid entry. A real tick with this value (after 2 years) is skipped.
 pub const NO_TICK: Tick = u32::MAX;
 
-/// Milliseconds in a bucket: deadlines are noticed at most this late. The shortest one is
-/// coalescing (500 ms).
+/// Bucket width: deadlines are noticed at most this late. The shortest is 500 ms (coalescing).
 pub const BUCKET_MS: u64 = 16;
 
 /// Number of buckets: they span 32.8 s, more than the usual idle timeout of 20 s. Entries for later
@@ -167,7 +163,7 @@ impl Wheel {
 mod tests {
     use super::*;
 
-    fn due(wheel: &mut Wheel, now_ms: u64) -> Vec<Timer> {
+    fn drain_due(wheel: &mut Wheel, now_ms: u64) -> Vec<Timer> {
         let due = std::iter::from_fn(|| wheel.next_due(now_ms));
         due.map(|(timer, _)| timer).collect()
     }
@@ -177,8 +173,8 @@ mod tests {
         let mut wheel = Wheel::default();
         wheel.insert(500, Timer::Subscription(1));
         assert_eq!(wheel.next_ms(), Some(512));
-        assert_eq!(due(&mut wheel, 511), []);
-        assert_eq!(due(&mut wheel, 512), [Timer::Subscription(1)]);
+        assert_eq!(drain_due(&mut wheel, 511), []);
+        assert_eq!(drain_due(&mut wheel, 512), [Timer::Subscription(1)]);
         assert_eq!(wheel.next_ms(), None);
     }
 
@@ -188,17 +184,17 @@ mod tests {
         wheel.insert(3_600_000, Timer::Connection(9));
         let first = wheel.next_ms().unwrap();
         assert!(first < BUCKETS as u64 * BUCKET_MS);
-        assert_eq!(due(&mut wheel, first), [Timer::Connection(9)]);
+        assert_eq!(drain_due(&mut wheel, first), [Timer::Connection(9)]);
     }
 
     #[test]
     fn overdue_timers_all_fire_in_order_after_a_long_gap() {
         let mut wheel = Wheel::default();
-        assert_eq!(due(&mut wheel, 1_000_000), []);
+        assert_eq!(drain_due(&mut wheel, 1_000_000), []);
         wheel.insert(5, Timer::Fuzzy(1));
         wheel.insert(1_010_000, Timer::Fuzzy(2));
         wheel.insert(1_000_100, Timer::Fuzzy(3));
-        let all = due(&mut wheel, 9_000_000);
+        let all = drain_due(&mut wheel, 9_000_000);
         assert_eq!(all, [Timer::Fuzzy(1), Timer::Fuzzy(3), Timer::Fuzzy(2)]);
     }
 
@@ -210,7 +206,7 @@ mod tests {
         assert!(wheel.covers(tick, 9_000));
         assert!(!wheel.covers(tick, 500));
         assert!(!wheel.covers(NO_TICK, 500));
-        due(&mut wheel, 6_000);
+        drain_due(&mut wheel, 6_000);
         assert!(!wheel.covers(tick, 9_000), "handed out already");
     }
 
@@ -246,14 +242,13 @@ mod tests {
         let (first, _) = wheel.next_due(1_024).unwrap();
         assert_eq!((first, wheel.next_ms()), (Timer::Connection(0), Some(1_008)));
         for round in 1..5 {
-            // Each processed entry inserts one that is already late. Entries of the next tick must
-            // still get their turn.
+            // Each processed entry inserts an overdue one, which must not starve the next tick.
             wheel.insert(500, Timer::Connection(100));
             let (timer, tick) = wheel.next_due(1_024).unwrap();
             assert_eq!((timer, tick), (Timer::Connection(round), 63));
             assert!(!wheel.covers(tick, 9_000), "its entry is out of the wheel");
         }
-        let rest = due(&mut wheel, 1_024);
+        let rest = drain_due(&mut wheel, 1_024);
         assert!(!wheel.is_due(1_024));
         let late = [Timer::Connection(100); 4];
         assert!(rest.into_iter().eq((5..100).map(Timer::Connection).chain(late)));
@@ -267,7 +262,7 @@ mod tests {
         for number in 0..10 * BUCKETS as u32 {
             wheel.insert(u64::from(number) * BUCKET_MS / 10, Timer::Connection(number));
         }
-        assert_eq!(due(&mut wheel, BUCKETS as u64 * BUCKET_MS).len(), 10 * BUCKETS);
+        assert_eq!(drain_due(&mut wheel, BUCKETS as u64 * BUCKET_MS).len(), 10 * BUCKETS);
         assert!(wheel.buckets.iter().all(|bucket| bucket.capacity() == 0));
     }
 }

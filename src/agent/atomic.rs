@@ -14,7 +14,7 @@ const TEMPORARY_DIGITS: usize = 8;
 const SUFFIX: &str = ".tmp";
 const DEFAULT_MODE: u32 = 0o640;
 
-const ACL: &str = "system.posix_acl_access";
+const ACL_XATTR: &str = "system.posix_acl_access";
 /// Linux' limit for any extended attribute.
 const ACL_BYTES_MAX: usize = 64 << 10;
 
@@ -37,8 +37,7 @@ pub struct Replacement {
 /// A complete, synced file on the target's file system.
 pub struct PreparedFile {
     file: File,
-    /// The temporary name. `None` until the commit, if the file system supports unnamed files
-    /// (`O_TMPFILE`).
+    /// The temporary name; `None` until the commit if the file system supports `O_TMPFILE`.
     name: Option<TempPath>,
     target: PathBuf,
 }
@@ -115,7 +114,7 @@ impl Replacement {
     pub fn fill(&self, mut file: &File, acl_source: Option<&Path>) -> io::Result<()> {
         file.write_all(&self.content)?;
         if let Some((user, group)) = self.requested.owner.or(self.old.owner) {
-            // Only root may keep another user as the owner, but a member may keep the group.
+            // Only root may keep another user as the owner, but a group member may keep the group.
             match fchown(file, Some(user), Some(group)) {
                 Err(_) if self.requested.owner.is_none() => drop(fchown(file, None, Some(group))),
                 result => result?,
@@ -133,10 +132,10 @@ impl Replacement {
 
 fn copy_acl(source: &Path, file: &File) -> Result<(), Errno> {
     let mut acl = vec![0; ACL_BYTES_MAX];
-    match getxattr(source, ACL, &mut acl[..]) {
-        Ok(length) => fsetxattr(file, ACL, &acl[..length], XattrFlags::empty()),
+    match getxattr(source, ACL_XATTR, &mut acl[..]) {
+        Ok(length) => fsetxattr(file, ACL_XATTR, &acl[..length], XattrFlags::empty()),
         // The new file may have inherited the directory's default ACL.
-        Err(Errno::NODATA) => match fremovexattr(file, ACL) {
+        Err(Errno::NODATA) => match fremovexattr(file, ACL_XATTR) {
             Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
             result => result,
         },
@@ -160,8 +159,7 @@ impl PreparedFile {
         let name = match self.name {
             Some(name) => name,
             None => {
-                // `linkat` cannot overwrite the target, so link to a temporary name and rename
-                // that.
+                // `linkat` cannot overwrite the target, so link to a temporary name and rename it.
                 let path = temporary_path(&self.target);
                 linkat(CWD, descriptor_path(&self.file), CWD, &path, AtFlags::SYMLINK_FOLLOW)?;
                 TempPath(path)
@@ -199,7 +197,7 @@ pub fn remove_leftovers(target: &Path) {
 }
 
 /// Runs disk I/O on another thread, so that a slow disk does not delay checks and lease renewals.
-pub async fn unblock<T: Send + 'static>(
+pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await?

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-const FIRST: Duration = Duration::from_millis(100);
+const FIRST_DELAY: Duration = Duration::from_millis(100);
 
 pub struct Backoff {
     next: Duration,
@@ -12,7 +12,7 @@ pub struct Backoff {
 impl Backoff {
     /// The backoff for calls to a server, which must resume well within a lease.
     pub const fn short() -> Self {
-        Self { next: FIRST, max: Duration::from_secs(2) }
+        Self { next: FIRST_DELAY, max: Duration::from_secs(2) }
     }
 
     /// The backoff for commands, disk writes and logins.

@@ -63,8 +63,7 @@ impl Origin {
         Self { servers, namespace: connection.namespace.clone(), user }
     }
 
-    /// Returns true if namespace and user are equal and any server is shared. One suffices, because
-    /// the members of a cluster change.
+    /// Whether namespace and user are equal and one server is shared (cluster members change).
     fn matches(&self, other: &Self) -> bool {
         (&self.namespace, &self.user) == (&other.namespace, &other.user)
             && self.servers.iter().any(|server| other.servers.contains(server))
@@ -75,7 +74,7 @@ fn header(body: &[u8]) -> String {
     format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
 }
 
-/// Returns true if the file holds something other than a cache of any version, or a truncated one.
+/// Whether the file is unrelated: neither a cache of any version nor a truncated one.
 pub fn is_other_file(path: &Path) -> bool {
     let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
     let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
@@ -158,7 +157,7 @@ pub async fn save(context: &Context) -> bool {
         Replacement::new(&path, content, attributes)?
             .map_or(Ok(()), |it| it.write()?.commit()?.sync_all())
     };
-    let result = atomic::unblock(write).await;
+    let result = atomic::run_blocking(write).await;
     match &result {
         Ok(()) => context.report.clear(Component::Cache, &subject),
         Err(error) => context.report.fail(Component::Cache, &subject, error),
@@ -166,9 +165,8 @@ pub async fn save(context: &Context) -> bool {
     result.is_ok()
 }
 
-/// Serializes the cache. Inputs of files and of the environment are stored as they were last
-/// accepted, so that the application can start even if they have since become invalid or were
-/// deleted.
+/// Serializes the cache. Inputs of files and of the environment are stored as last accepted, so
+/// that the application can start even if they have since become invalid or were deleted.
 fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
     let (settings, store) = (&context.settings, &context.store);
     let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());

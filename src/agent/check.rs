@@ -1,13 +1,13 @@
 //! Health checks and their thresholds.
 
 use crate::client::HEALTH_CHECK;
-use crate::context::{Context, set, until};
+use crate::context::{Context, set_if_changed, until};
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::process::CommandError;
 use crate::report::Component;
 use crate::settings::service::{Check, Service};
 use crate::settings::value::Probe;
-use crate::{NAME, http_client};
+use crate::{USER_AGENT_NAME, http_client};
 use http::StatusCode;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
@@ -21,8 +21,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// The statuses with which a response reports a failure, in lower case and without separators.
-const DOWN: [&str; 16] = [
+/// The response statuses that mean failure, in lower case and without separators.
+const DOWN_STATUSES: [&str; 16] = [
     "critical",
     "dead",
     "down",
@@ -87,12 +87,12 @@ async fn monitor(context: &Context, index: usize) {
                 context.report.fail(Component::Check, &service.label(), error);
             }
         }
-        if successes >= service.successes || failures >= service.failures {
+        if successes >= service.success_threshold || failures >= service.failure_threshold {
             is_healthy = Some(failures == 0);
         }
         let is_in_maintenance = service.maintenance_file.as_ref().is_some_and(|it| it.exists());
         if let Some(desired) = if is_in_maintenance { Some(false) } else { is_healthy } {
-            set(&context.registrations[index].desired, Some(desired));
+            set_if_changed(&context.registrations[index].desired, Some(desired));
         }
         sleep(service.interval).await;
     }
@@ -146,7 +146,7 @@ async fn check_http(
         _ => String::from_utf8_lossy(body).into_owned(),
     };
     let word = status.replace(|it: char| !it.is_alphanumeric(), "").to_ascii_lowercase();
-    match DOWN.contains(&&*word) {
+    match DOWN_STATUSES.contains(&&*word) {
         true => Err(CheckError::Down(format!("{:.32}", status.trim()))),
         false => Ok(()),
     }
@@ -156,7 +156,7 @@ async fn check_grpc(endpoint: &Endpoint) -> Result<(), CheckError> {
     let options = grpc::Options {
         is_tls: false,
         authority: &endpoint.authority(),
-        user_agent: NAME,
+        user_agent: USER_AGENT_NAME,
         response_bytes_max: RESPONSE_BYTES_MAX,
         concurrent_calls: 1,
     };

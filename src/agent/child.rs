@@ -2,7 +2,7 @@
 
 mod environment;
 
-use crate::context::{Context, FileState, set, until};
+use crate::context::{Context, FileState, set_if_changed, until};
 use crate::error::Error;
 use crate::process::{self, Process};
 use crate::report::{Component, Event, Limit};
@@ -20,8 +20,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Polling interval for conditions that have no event: a process has installed a signal handler, or
-/// its group is empty.
+/// Polling interval for conditions without an event: an installed signal handler, an empty group.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the child until it exits or the agent is stopped. Returns the agent's exit code.
@@ -31,7 +30,7 @@ pub async fn supervise(
     signals: &Signals,
 ) -> Result<u8, Error> {
     let mut environment = tokio::select! {
-        environment = prerequisites(context, child) => environment,
+        environment = wait_for_inputs(context, child) => environment,
         () = signals.wait_for_stop(1) => return Ok(0),
     };
     loop {
@@ -43,7 +42,7 @@ pub async fn supervise(
             status = process.wait() => Some(status),
             () = signals.wait_for_stop(1) => None,
             () = signals.forward(&process) => None,
-            () = restart_due(context, child, &process, &environment) => None,
+            () = wait_for_restart(context, child, &process, &environment) => None,
         };
         let leave = async {
             tokio::select! {
@@ -67,7 +66,7 @@ pub async fn supervise(
 }
 
 /// Waits until all files exist and the environment is available.
-async fn prerequisites(context: &Context, child: &ChildSettings) -> Environment {
+async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environment {
     until(&context.files, |states| !states.contains(&FileState::Pending)).await;
     let mut changes = context.store.changes.subscribe();
     if let Some(slot) = child.env.as_ref().map(|key| &context.store.configs[key]) {
@@ -132,18 +131,18 @@ fn start(
     let process = context.processes.spawn(command.envs(environment));
     let process = process.map_err(|error| Error::Spawn(program.clone(), error))?;
     context.report.event(Event::ChildStarted, program);
-    set(&context.is_active, true);
+    set_if_changed(&context.is_active, true);
     Ok(process)
 }
 
 /// Reacts to changes of the files and of the environment. Completes when a restart is due.
-fn restart_due(
+fn wait_for_restart(
     context: &Context,
     child: &ChildSettings,
     process: &Process,
     started_with: &Environment,
 ) -> impl Future<Output = ()> {
-    let mut replacements = context.replacements.subscribe();
+    let mut replacements = context.file_replaced.subscribe();
     let mut config = child.env.as_ref().map(|key| context.store.configs[key].subscribe());
     async move {
         loop {

@@ -24,7 +24,7 @@ pub const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A call that times out while this much other data arrives does not cause a failover.
+/// A timeout causes no failover if at least this many bytes arrived during the call.
 const CONGESTED_BYTES: u64 = 1_024;
 
 pub struct Client {
@@ -33,8 +33,7 @@ pub struct Client {
     current: watch::Sender<Option<Rc<Connection>>>,
     /// True once every server has failed since the last connection.
     pub is_offline: watch::Sender<bool>,
-    /// The local address of the first connection, so that a failover does not change the registered
-    /// address.
+    /// The first connection's local address, so that a failover keeps the registered address.
     local_ip: OnceCell<IpAddr>,
     authorization: RefCell<Option<HeaderValue>>,
     /// True if the last login failed because of the credentials, not because of the server.
@@ -46,9 +45,9 @@ pub struct Client {
 pub struct Connection {
     channel: Channel,
     local_ip: IpAddr,
-    server: usize,
-    /// A call has timed out or was unavailable, so the next keepalive fails over.
-    is_suspect: Cell<bool>,
+    server_index: usize,
+    /// True if a call timed out or got UNAVAILABLE, so that the next keepalive fails over.
+    has_failed_call: Cell<bool>,
 }
 
 impl Connection {
@@ -83,14 +82,16 @@ impl Client {
 
     /// The address of the connected server.
     pub fn server(&self) -> Option<String> {
-        self.current.borrow().as_ref().map(|it| self.servers()[it.server].endpoint.authority())
+        self.current
+            .borrow()
+            .as_ref()
+            .map(|it| self.servers()[it.server_index].endpoint.authority())
     }
 
     pub fn local_ip(&self, connection: &Connection) -> IpAddr {
         *self.local_ip.get_or_init(|| connection.local_ip)
     }
 
-    /// Waits for a connection.
     pub async fn connection(&self) -> Rc<Connection> {
         let mut current = self.current.subscribe();
         loop {
@@ -114,8 +115,8 @@ impl Client {
         let (mut failures, mut backoff) = (0, Backoff::short());
         for index in (0..count).cycle().skip(rand::random_range(0..count)) {
             let started = Instant::now();
-            // A server that is not ready may still renew leases, so it is better than none.
-            let Err(error) = self.serve(index, failures + 1 >= count).await;
+            // The last candidate is accepted even if unready, since it may still renew leases.
+            let Err(error) = self.run_connection(index, failures + 1 >= count).await;
             let was_connected = self.current.send_replace(None).is_some();
             let server = &self.servers()[index];
             let error = format!("gRPC port {}: {error}", server.grpc_port);
@@ -131,15 +132,19 @@ impl Client {
         }
     }
 
-    async fn serve(
+    async fn run_connection(
         &self,
         server: usize,
         accepts_unready: bool,
     ) -> Result<std::convert::Infallible, CallError> {
         let connect = async { Ok(grpc::connect(&self.servers()[server]).await?) };
-        let (channel, driver, local_ip) = self.timed(connect).await?;
-        let connection =
-            Rc::new(Connection { channel, local_ip, server, is_suspect: false.into() });
+        let (channel, driver, local_ip) = self.with_timeout(connect).await?;
+        let connection = Rc::new(Connection {
+            channel,
+            local_ip,
+            server_index: server,
+            has_failed_call: false.into(),
+        });
         let keepalive = async {
             if !self.is_serving(&connection).await? && !accepts_unready {
                 return Err(CallError::NotServing);
@@ -150,7 +155,8 @@ impl Client {
             self.report.clear_all(Component::Server);
             loop {
                 sleep(KEEPALIVE_INTERVAL).await;
-                let is_usable = self.is_serving(&connection).await? && !connection.is_suspect.get();
+                let is_usable =
+                    self.is_serving(&connection).await? && !connection.has_failed_call.get();
                 if !is_usable && self.servers().len() > 1 {
                     return Err(CallError::NotServing);
                 }
@@ -171,7 +177,7 @@ impl Client {
             pin!(async { connection.open(HEALTH_CHECK, &request, None).await?.single().await });
         let response: HealthCheckResponse = loop {
             let before = channel.received_bytes();
-            match self.timed(call.as_mut()).await {
+            match self.with_timeout(call.as_mut()).await {
                 Err(CallError::Timeout) if channel.received_bytes() > before => {}
                 result => break result?,
             }
@@ -179,7 +185,7 @@ impl Client {
         Ok(response.status() == ServingStatus::Serving)
     }
 
-    async fn timed<T>(
+    async fn with_timeout<T>(
         &self,
         call: impl Future<Output = Result<T, CallError>>,
     ) -> Result<T, CallError> {
@@ -209,7 +215,7 @@ impl Client {
                 async { connection.open(path, request, authorization).await?.single().await };
             timeout(wait + self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
         };
-        self.authorized(connection, attempt).await.map_err(|error| error.explain(path))
+        self.with_auth(connection, attempt).await.map_err(|error| error.name_disabled_module(path))
     }
 
     /// Passes the responses of a streaming call to `read` until the call fails.
@@ -222,12 +228,12 @@ impl Client {
     ) -> Result<(), CallError> {
         let attempt =
             async |authorization| read(connection.open(path, request, authorization).await?).await;
-        self.authorized(connection, attempt).await.map_err(|error| error.explain(path))
+        self.with_auth(connection, attempt).await.map_err(|error| error.name_disabled_module(path))
     }
 
-    /// Repeats a call whenever a rejected token could be replaced. The server decides when a token
-    /// has expired, so the local clock does not matter.
-    async fn authorized<R>(
+    /// Runs a call, and retries it after a new login if the server rejects the token. The server
+    /// decides when a token has expired, so the local clock does not matter.
+    async fn with_auth<R>(
         &self,
         connection: &Connection,
         attempt: impl AsyncFn(Option<HeaderValue>) -> Result<R, CallError>,
@@ -236,7 +242,7 @@ impl Client {
             let used = self.authorization.borrow().clone();
             let before = connection.channel.received_bytes();
             let result = attempt(used.clone()).await;
-            // The responses to keepalives are too small to explain a timeout.
+            // Keepalive responses alone are too small to count as congestion.
             let is_congested = connection.channel.received_bytes() - before >= CONGESTED_BYTES;
             match &result {
                 Err(CallError::Timeout) if is_congested => {}
@@ -246,7 +252,7 @@ impl Client {
                     continue;
                 }
                 Err(CallError::Timeout | CallError::Status(UNAVAILABLE, _)) => {
-                    connection.is_suspect.set(true);
+                    connection.has_failed_call.set(true);
                 }
                 Err(CallError::TooLarge) => self.report.count_limit(Limit::MessageBytes),
                 _ => {}
@@ -260,7 +266,7 @@ impl Client {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;
         if *self.authorization.borrow() == rejected && Instant::now() >= *not_before {
-            let (settings, server) = (&self.settings, &self.servers()[connection.server]);
+            let (settings, server) = (&self.settings, &self.servers()[connection.server_index]);
             let login = login::authorization(settings, server, &self.report);
             let result = timeout(settings.timeout, login).await.unwrap_or(Err(LoginError::Timeout));
             self.has_bad_credentials.set(match &result {
@@ -284,7 +290,7 @@ impl Client {
                         *backoff = Backoff::long();
                     }
                     if matches!(error, LoginError::Http(_) | LoginError::Timeout) {
-                        connection.is_suspect.set(true);
+                        connection.has_failed_call.set(true);
                     }
                     self.report.fail(Component::Login, "token", error);
                 }

@@ -17,8 +17,7 @@ pub struct Context {
     pub store: Store,
     pub processes: Processes,
     pub cache_lock: Mutex<()>,
-    /// True while the application is expected to serve: false before the child starts, during its
-    /// restart and during shutdown.
+    /// Whether the application should be serving: false until the child starts, and while stopping.
     pub is_active: watch::Sender<bool>,
     /// True once the startup wait for the servers is over, so that older data may be used.
     pub may_fall_back: watch::Sender<bool>,
@@ -26,8 +25,7 @@ pub struct Context {
     pub registrations: Vec<Registration>,
     /// The state of each file, indexed like `Settings::files`.
     pub files: watch::Sender<Vec<FileState>>,
-    /// Signals that a file was replaced.
-    pub replacements: watch::Sender<()>,
+    pub file_replaced: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -63,21 +61,20 @@ impl Context {
             may_fall_back: watch::Sender::new(false),
             registrations: settings.services.iter().map(|_| Registration::default()).collect(),
             files: watch::Sender::new(vec![FileState::Pending; settings.files.len()]),
-            replacements: watch::Sender::new(()),
+            file_replaced: watch::Sender::new(()),
             settings,
             report,
         }
     }
 }
 
-/// Waits until a value of the context meets a condition.
+/// Waits until the value of a watch channel meets a condition.
 pub async fn until<T>(value: &watch::Sender<T>, condition: impl FnMut(&T) -> bool) {
     // The sender is borrowed, so the channel cannot close.
     let _ = value.subscribe().wait_for(condition).await;
 }
 
-/// Sets a value, and wakes its receivers only if it has changed.
-pub fn set<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+pub fn set_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     if *sender.borrow() != value {
         sender.send_replace(value);
     }

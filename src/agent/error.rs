@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The location of an invalid setting, and the remedy.
+    /// An invalid setting; the text says where it is and how to fix it.
     #[error("{0}")]
     Settings(String),
     #[error("failed to listen on {0}: {1}")]

@@ -42,19 +42,19 @@ pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
         let changes = Rc::new(Notify::new());
         // The first update compares the file with the cache, before a server has responded.
         changes.notify_one();
-        forward(context.may_fall_back.subscribe(), &changes);
+        notify_on_change(context.may_fall_back.subscribe(), &changes);
         for (_, key) in &file.configs {
-            forward(context.store.configs[key].subscribe(), &changes);
+            notify_on_change(context.store.configs[key].subscribe(), &changes);
         }
         for (_, key) in &file.services {
-            forward(context.store.services[key].subscribe(), &changes);
+            notify_on_change(context.store.services[key].subscribe(), &changes);
         }
         spawn_local(maintain(context.clone(), index, changes, reloader));
     }
     reloaders
 }
 
-fn forward<T: 'static>(mut source: watch::Receiver<T>, changes: &Rc<Notify>) {
+fn notify_on_change<T: 'static>(mut source: watch::Receiver<T>, changes: &Rc<Notify>) {
     let changes = changes.clone();
     spawn_local(async move {
         while source.changed().await.is_ok() {
@@ -87,14 +87,13 @@ async fn maintain(
                 backoff = Backoff::long();
                 state
             }
-            Err(FileError::Unknown(_)) if !*context.may_fall_back.borrow() => continue,
+            Err(FileError::NotReceived(_)) if !*context.may_fall_back.borrow() => continue,
             Err(error) => {
                 if matches!(error, FileError::Io(_) | FileError::Validation(_)) {
                     retry_delay = backoff.next_delay();
                 }
                 context.report.fail(Component::File, &subject, &error);
-                // Fall back to the last accepted data if the current data is deleted or invalid, as
-                // when no server is reachable.
+                // If the current data is deleted or invalid, fall back to the last accepted data.
                 let is_starting = matches!(previous, FileState::Pending | FileState::Cached);
                 let falls_back =
                     !matches!(error, FileError::Io(_)) && (is_starting || !file.path.exists());

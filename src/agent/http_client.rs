@@ -2,7 +2,7 @@
 
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::report::{Limit, Report};
-use crate::{NAME, atomic};
+use crate::{USER_AGENT_NAME, atomic};
 use http::StatusCode;
 use http::header::USER_AGENT;
 use nacre_transport::outbound::Trust;
@@ -21,12 +21,12 @@ pub async fn request(
     let client = single_use(trust, timeout, timeout);
     let exchange = move || {
         let response = match form {
-            Some(form) => client.post(url).header(USER_AGENT, NAME).send_form(form),
-            None => client.get(url).header(USER_AGENT, NAME).call(),
+            Some(form) => client.post(url).header(USER_AGENT, USER_AGENT_NAME).send_form(form),
+            None => client.get(url).header(USER_AGENT, USER_AGENT_NAME).call(),
         };
         Ok(response.and_then(|it| Ok((it.status(), read_body(it, RESPONSE_BYTES_MAX as u64)?))))
     };
-    let result = atomic::unblock(exchange).await.map_err(RequestError::Io)?;
+    let result = atomic::run_blocking(exchange).await.map_err(RequestError::Io)?;
     let result = result.map_err(|error| RequestError::new(error, timeout, timeout));
     if matches!(result, Err(RequestError::BodyTooLarge(_))) {
         report.count_limit(Limit::ResponseBytes);

@@ -38,5 +38,4 @@ pub use settings::options::Options;
 
 const LOG: &str = "nacre::agent";
 
-/// The user agent of all requests.
-const NAME: &str = "nacre-agent";
+const USER_AGENT_NAME: &str = "nacre-agent";

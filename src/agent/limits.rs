@@ -1,4 +1,4 @@
-//! Sizes and counts. The manual lists the response to each (`agent.md`, "Limits").
+//! Size and count limits. `agent.md` ("Limits") lists what happens when each is reached.
 
 /// Maximum watched configs and services. A server connection carries 256 concurrent calls, which
 /// must also cover one call per registered service, and the keepalive.
@@ -18,8 +18,7 @@ pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
 pub const TEMPLATE_BYTES_MAX: usize = 32 << 20;
 pub const TEMPLATE_FUEL: u64 = 5_000_000;
 
-/// Maximum connections to all local ports together; well below the usual limit of 1,024
-/// descriptors.
+/// Maximum connections to all local ports together; well below the usual 1,024 descriptors.
 pub const CONNECTIONS_MAX: usize = 512;
 
 /// Maximum size of a Redis command. This also bounds the recursion of the decoder.
@@ -28,12 +27,10 @@ pub const REDIS_COMMAND_BYTES_MAX: usize = 2_048;
 /// Maximum channels and patterns of one Redis connection.
 pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 
-/// Maximum total size of the variables from a config. Linux accepts this much under any stack
-/// limit.
+/// Maximum total size of the variables from a config. Linux accepts this under any stack limit.
 pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;
 
-/// Maximum size of a YAML or JSON config that is converted to variables, because it is parsed on
-/// the main thread.
+/// Maximum size of a YAML or JSON config for variables, because it is parsed on the main thread.
 pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum nesting depth of a YAML config, because the parser is recursive.

@@ -1,5 +1,4 @@
-//! The agent's local ports. They are read-only and serve only the configs and services listed in
-//! the settings.
+//! The agent's read-only local ports, which serve only the configs and services in the settings.
 
 mod dns;
 mod http;
@@ -32,8 +31,7 @@ pub fn start(context: &Rc<Context>) -> Result<(), Error> {
         listen(context, address, &permits, |context, stream| http::serve(context, stream, true))?;
     }
     if let Some(address) = local.status {
-        // The status port has its own connection limit, so remote clients cannot starve the other
-        // ports.
+        // The status port has its own limit, so remote clients cannot starve the other ports.
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX / 8));
         listen(context, address, &permits, |context, stream| http::serve(context, stream, false))?;
     }
@@ -87,8 +85,7 @@ fn listen<F: Future + 'static>(
     Ok(())
 }
 
-/// Returns a slot's value. Waits briefly for the first one, because a client may start at the same
-/// time as the agent.
+/// Returns a slot's value. Waits briefly for the first, as a client may start with the agent.
 async fn load<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
     let arrival = async {
         tokio::select! {

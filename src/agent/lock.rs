@@ -1,8 +1,7 @@
 //! `nacre lock`: runs a command while holding a distributed lock.
 //!
 //! This process acquires and renews the lock. Its child, the watchdog, runs the command and stops
-//! it before the lease expires. If either process is killed or suspended, the other one stops the
-//! command.
+//! it before the lease expires. If either process dies or is suspended, the other stops it.
 
 mod channel;
 mod clock;
@@ -44,7 +43,7 @@ const NAME_BYTES_MAX: usize = 512;
 /// enough for one failover.
 const FAILOVER_TIMEOUTS: u32 = 3;
 
-const EXPIRED: &str = "its lease could not be renewed in time";
+const EXPIRED_REASON: &str = "its lease could not be renewed in time";
 
 /// The command line of `nacre lock`.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -131,8 +130,7 @@ async fn run_locked(options: &Options, connection: ConnectionSettings) -> Result
     result
 }
 
-/// Runs the watchdog and renews the lease. Returns only when the command and all its descendants
-/// have exited.
+/// Runs the watchdog and renews the lease, until the command and all its descendants have exited.
 async fn supervise(
     options: &Options,
     lock: &Lock,
@@ -157,7 +155,7 @@ async fn supervise(
     let (reason, is_revoked) = tokio::select! {
         biased;
         _ = watchdog.wait() => ("the watchdog process was killed", false),
-        () = clock::sleep_until(|| grant.deadline.get()) => (EXPIRED, false),
+        () = clock::sleep_until(|| grant.deadline.get()) => (EXPIRED_REASON, false),
         () = renew => ("the server no longer has this grant", true),
         never = forward => never,
     };
@@ -166,7 +164,7 @@ async fn supervise(
         descendants.stop(Duration::ZERO).await;
     }
     match watchdog.wait().await.code() {
-        _ if sender.has_expired() => Err(Error::LockLost(options.name.clone(), EXPIRED)),
+        _ if sender.has_expired() => Err(Error::LockLost(options.name.clone(), EXPIRED_REASON)),
         Some(code) if !is_revoked => Ok(code as u8),
         _ => Err(Error::LockLost(options.name.clone(), reason)),
     }

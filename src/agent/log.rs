@@ -18,7 +18,7 @@ enum Job {
 }
 
 static QUEUE: OnceLock<SyncSender<Job>> = OnceLock::new();
-static DROPPED: AtomicU64 = AtomicU64::new(0);
+static DROPPED_LINES: AtomicU64 = AtomicU64::new(0);
 
 /// The destination of log events. Never blocks: a line is dropped if the queue is full.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let Some(queue) = QUEUE.get() else { return io::stderr().write(line) };
         if queue.try_send(Job::Line(line.to_vec())).is_err() {
-            DROPPED.fetch_add(1, Ordering::Relaxed);
+            DROPPED_LINES.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
     }
@@ -63,5 +63,5 @@ pub fn flush() {
 
 /// The number of lines that were dropped since the previous call.
 pub fn take_dropped() -> u64 {
-    DROPPED.swap(0, Ordering::Relaxed)
+    DROPPED_LINES.swap(0, Ordering::Relaxed)
 }

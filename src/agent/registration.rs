@@ -4,7 +4,7 @@ use crate::LOG;
 use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::client::grpc::{CallError, NOT_FOUND};
-use crate::context::{Context, set, until};
+use crate::context::{Context, set_if_changed, until};
 use crate::error::Error;
 use crate::report::{Component, Event};
 use crate::settings::Settings;
@@ -77,7 +77,7 @@ async fn maintain_on(context: &Context, index: usize, connection: &Connection) {
     }
     // Renewals and deregistrations have the same fields, and the server ignores the lease in them.
     let request = RegisterInstanceRequest {
-        service: Some(watch::service(context, &service.key)),
+        service: Some(watch::to_service(context, &service.key)),
         instance: Some(instance),
         lease_ms: service.lease.as_millis() as u32,
     };
@@ -125,18 +125,17 @@ async fn set_registered(
         if registers { (REGISTER, Event::Registered) } else { (DEREGISTER, Event::Deregistered) };
     // Re-registering does not reset the state of a registered instance to unknown.
     if *actual.borrow() != Some(registers) {
-        set(actual, None);
+        set_if_changed(actual, None);
     }
     context.client.call(connection, path, request).await?;
-    set(actual, Some(registers));
+    set_if_changed(actual, Some(registers));
     context.report.event(event, &context.settings.services[index].label());
     Ok(())
 }
 
-/// Stops the checks and deregisters all instances. Returns whether clients may still be using one
-/// of them.
+/// Stops the checks and deregisters all instances. Returns whether clients may still use one.
 pub async fn deregister_all(context: &Context) -> bool {
-    set(&context.is_active, false);
+    set_if_changed(&context.is_active, false);
     // An address that this run has never checked may belong to another process.
     let states = || context.registrations.iter().filter(|it| it.desired.borrow().is_some());
     let mut was_listed = false;

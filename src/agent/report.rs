@@ -1,4 +1,4 @@
-//! Current problems, and the metrics.
+//! Tracks the agent's current problems and its metrics.
 
 use crate::{LOG, log};
 use prometheus_client::metrics::counter::Counter;
@@ -74,7 +74,7 @@ label! {
 
 #[derive(Default)]
 pub struct Report {
-    /// Subjects come from the settings and the watches, so their number is bounded.
+    /// The error by component and subject. Bounded, since subjects come from settings and watches.
     problems: RefCell<BTreeMap<(Component, String), String>>,
     errors: Family<Labels, Counter>,
     events: Family<Labels, Counter>,
@@ -82,7 +82,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Records a failure. A repetition is counted, but not logged.
+    /// Records a failure. The same error again is counted, but not logged.
     pub fn fail(&self, component: Component, subject: &str, error: impl Display) {
         self.errors.get_or_create(&vec![("component", component.name())]).inc();
         let (key, error) = ((component, subject.to_owned()), error.to_string());
@@ -121,8 +121,7 @@ impl Report {
         problems.iter().map(|((kind, name), error)| (*kind, name.clone(), error.clone())).collect()
     }
 
-    /// Renders the metrics as OpenMetrics text. `gauges` are additional (name, help, value)
-    /// entries.
+    /// Renders the metrics as OpenMetrics text. `gauges` are extra (name, help, value) entries.
     pub fn metrics(&self, gauges: &[(&str, &str, i64)]) -> String {
         let mut registry = Registry::with_prefix("nacre_agent");
         let problems = Family::<Labels, Gauge>::default();

@@ -35,7 +35,7 @@ pub fn block_on(main: impl Future<Output = Result<u8, Error>>) -> Result<u8, Err
     log::start()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = LocalSet::new().block_on(&runtime, main);
-    // Does not wait for a name lookup or a disk that hangs.
+    // Do not wait for a DNS lookup or disk I/O that hangs.
     runtime.shutdown_background();
     log::flush();
     result
@@ -43,7 +43,7 @@ pub fn block_on(main: impl Future<Output = Result<u8, Error>>) -> Result<u8, Err
 
 async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
     if settings.once.is_some() {
-        // An init container can share its settings with the application's container.
+        // Ignore these, so that an init container can share the application's settings file.
         (settings.child, settings.services) = (None, Vec::new());
     }
     let (context, signals) = (Rc::new(Context::new(settings)), Signals::install()?);
@@ -115,7 +115,7 @@ async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> 
         let is_done = |state: &FileState| matches!(state, FileState::Current | FileState::Cached);
         until(&context.files, |states| states.iter().all(is_done)).await;
         for reloader in reloaders {
-            reloader.idle().await;
+            reloader.wait_until_idle().await;
         }
         Ok(())
     };
@@ -141,7 +141,7 @@ async fn print_files(context: &Context) -> Result<(), Error> {
         let content = loop {
             if render::source(context, file) != Source::Cache {
                 match render::content(context, file, &render::inputs(context, file)).await {
-                    Err(FileError::Unknown(_)) => {}
+                    Err(FileError::NotReceived(_)) => {}
                     result => break result,
                 }
             }

@@ -70,7 +70,7 @@ impl Settings {
     /// Loads and validates the settings. An error names the invalid setting and how to fix it.
     pub fn load(mut options: Options) -> Result<Self, String> {
         connection::apply_environment(&mut options.connection);
-        options.namespace = options.namespace.or_else(|| connection::variable("NACRE_NAMESPACE"));
+        options.namespace = options.namespace.or_else(|| connection::env_var("NACRE_NAMESPACE"));
         if let Some(path) = options.settings.clone() {
             options.merge(document::parse(&path)?);
         }
@@ -83,15 +83,15 @@ impl Settings {
             is_dry_run: options.dry_run,
             cache: options.cache.clone(),
             retain_instances: options.retain_instances.map_or(RETAIN_INSTANCES, |it| it.0),
-            services: services(&options, group)?,
+            services: parse_services(&options, group)?,
             drain: options.drain.map_or(Duration::from_secs(5), |it| it.0),
             keeps_registered: options.keep_registered,
-            files: files(&options, group)?,
+            files: parse_files(&options, group)?,
             debounce,
             debounce_max: options.debounce_max.map_or(debounce * 10, |it| it.0),
             command_timeout: options.command_timeout.map_or(Duration::from_secs(30), |it| it.0),
-            local: local(&options, group)?,
-            child: child(&options, group)?,
+            local: parse_local(&options, group)?,
+            child: parse_child(&options, group)?,
         };
         settings.validate()?;
         Ok(settings)
@@ -155,7 +155,7 @@ fn with_location(options: &Options, line: Option<u64>, reason: String) -> String
     }
 }
 
-fn services(options: &Options, group: &str) -> Result<Vec<Service>, String> {
+fn parse_services(options: &Options, group: &str) -> Result<Vec<Service>, String> {
     let flags = Some((None, &options.service)).filter(|(_, it)| **it != ServiceOptions::default());
     let listed = options.services.iter().map(|item| (Some(item.line), &item.value));
     let mut services: Vec<Service> = Vec::new();
@@ -175,7 +175,7 @@ fn services(options: &Options, group: &str) -> Result<Vec<Service>, String> {
     Ok(services)
 }
 
-fn files(options: &Options, group: &str) -> Result<Vec<File>, String> {
+fn parse_files(options: &Options, group: &str) -> Result<Vec<File>, String> {
     let has_files = !options.file.is_empty() || !options.template.is_empty();
     if !has_files && options.file_options != FileOptions::default() {
         return Err("flags such as --reload apply to --file and --template; add one".into());
@@ -203,7 +203,7 @@ fn files(options: &Options, group: &str) -> Result<Vec<File>, String> {
     Ok(files)
 }
 
-fn local(options: &Options, group: &str) -> Result<LocalSettings, String> {
+fn parse_local(options: &Options, group: &str) -> Result<LocalSettings, String> {
     let keys = |names: &[Name]| names.iter().map(|it| it.key(group)).collect::<BTreeSet<_>>();
     let configs = keys(&options.config);
     let data_ids: BTreeSet<_> = configs.iter().map(|key| &key.name).collect();
@@ -234,7 +234,7 @@ fn local(options: &Options, group: &str) -> Result<LocalSettings, String> {
     })
 }
 
-fn child(options: &Options, group: &str) -> Result<Option<ChildSettings>, String> {
+fn parse_child(options: &Options, group: &str) -> Result<Option<ChildSettings>, String> {
     if options.command.is_empty() {
         return match options.env.is_some() || options.on_change.is_some() {
             true => Err("`env` and `on-change` need a child; add a command after --".into()),

@@ -8,47 +8,46 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{broadcast, watch};
 use tokio::task::spawn_local;
 
-const STOPPING: [Signal; 2] = [Signal::TERM, Signal::INT];
+const STOP_SIGNALS: [Signal; 2] = [Signal::TERM, Signal::INT];
 const FORWARDED: [Signal; 5] =
     [Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::WINCH];
 
 pub struct Signals {
-    /// The number of stop signals so far.
-    stops: watch::Sender<u32>,
-    others: broadcast::Sender<Signal>,
+    stop_count: watch::Sender<u32>,
+    forwarded: broadcast::Sender<Signal>,
 }
 
 impl Signals {
-    /// Installs the handlers. PID 1 receives no signal without one.
+    /// Installs the signal handlers. PID 1 only receives signals for which it has a handler.
     pub fn install() -> io::Result<Self> {
         let (stops, others) = (watch::Sender::new(0_u32), broadcast::Sender::new(FORWARDED.len()));
-        for kind in STOPPING.into_iter().chain(FORWARDED) {
+        for kind in STOP_SIGNALS.into_iter().chain(FORWARDED) {
             let mut received = signal(SignalKind::from_raw(kind.as_raw()))?;
             let (stops, others) = (stops.clone(), others.clone());
             spawn_local(async move {
                 while received.recv().await.is_some() {
-                    match STOPPING.contains(&kind) {
+                    match STOP_SIGNALS.contains(&kind) {
                         true => stops.send_modify(|count| *count = count.saturating_add(1)),
                         false => drop(others.send(kind)),
                     }
                 }
             });
         }
-        Ok(Self { stops, others })
+        Ok(Self { stop_count: stops, forwarded: others })
     }
 
     /// Waits until SIGTERM or SIGINT has been received this many times.
     pub async fn wait_for_stop(&self, count: u32) {
-        until(&self.stops, |stops| *stops >= count).await;
+        until(&self.stop_count, |stops| *stops >= count).await;
     }
 
     pub fn is_stopping(&self) -> bool {
-        *self.stops.borrow() > 0
+        *self.stop_count.borrow() > 0
     }
 
     /// Forwards the signals in `FORWARDED` to the process. Never completes.
     pub async fn forward(&self, process: &Process) {
-        let mut signals = self.others.subscribe();
+        let mut signals = self.forwarded.subscribe();
         loop {
             if let Ok(signal) = signals.recv().await {
                 process.signal(signal);

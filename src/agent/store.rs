@@ -50,8 +50,8 @@ pub struct Instance {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// The enabled instances, in a stable order.
-pub fn instances(received: Vec<naming::Instance>) -> Vec<Instance> {
+/// Converts the enabled instances and sorts them in a stable order.
+pub fn enabled_instances(received: Vec<naming::Instance>) -> Vec<Instance> {
     let convert = |it: naming::Instance| {
         Some(Instance {
             service: String::new(),

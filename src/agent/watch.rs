@@ -30,7 +30,7 @@ pub fn start(context: &Rc<Context>) {
     }
 }
 
-pub fn service(context: &Context, key: &Key) -> Service {
+pub fn to_service(context: &Context, key: &Key) -> Service {
     let namespace = context.settings.connection.namespace.clone();
     Service { namespace, group: key.group.clone(), name: key.name.clone() }
 }

@@ -46,7 +46,7 @@ pub enum Node {
 }
 
 /// The text of a scalar; empty for any other node. `1.10` does not become `1.1`.
-pub fn text<'a>(node: &'a Spanned<Node>, document: &'a str) -> &'a str {
+pub fn scalar_text<'a>(node: &'a Spanned<Node>, document: &'a str) -> &'a str {
     let span = node.defined.span();
     match (&node.value, span.byte_offset(), span.byte_len()) {
         (Node::String(text), ..) => text,

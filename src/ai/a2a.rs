@@ -78,7 +78,7 @@ impl ResourceType for Agent {
     }
 
     fn foreign_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
-        layout::names(store, namespace)
+        layout::agent_names(store, namespace)
     }
 
     fn foreign_keys(_: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
@@ -104,12 +104,12 @@ impl ResourceType for Agent {
 }
 
 /// An optional parameter. The Python maintainer SDK sends an absent one as `None`.
-fn optional<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
+fn optional_param<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
     cx.param(name).filter(|value| *value != "None")
 }
 
 fn registration(cx: &Context) -> Result<Option<Registration>> {
-    optional(cx, "registrationType").map(Registration::parse).transpose()
+    optional_param(cx, "registrationType").map(Registration::parse).transpose()
 }
 
 /// Returns the agent card as Nacos' `AgentCardDetailInfo`.
@@ -126,8 +126,7 @@ async fn query(
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
     let encode = |content: Content| {
-        // Complete the card again: an earlier release may have stored fewer members of the other
-        // A2A version.
+        // Complete the card again: one stored by an older release may lack 0.x or 1.0 fields.
         let mut card = Content::new(content.card, content.registration)?.into_json();
         let names = endpoints::ADDRESS_MEMBERS.into_iter().chain(["registrationType"]);
         let variable = names.map(|name| (name, document::remove(&mut card, name))).collect();
@@ -137,7 +136,7 @@ async fn query(
     let mut card = entry.copy_tree()?;
     let stored = || Registration::parse(card["registrationType"].as_str().unwrap_or_default());
     if registration.map_or_else(stored, Ok)? == Registration::Service {
-        endpoints::inject(cx, name, &version.version, &mut card).await?;
+        endpoints::inject_endpoints(cx, name, &version.version, &mut card).await?;
     }
     card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();
     Document::new(&entry.encoded, &card)
@@ -154,7 +153,9 @@ async fn query_rpc(cx: &Context) -> Result<Document> {
 }
 
 async fn get(cx: &Context) -> Result<Response> {
-    query(cx, optional(cx, "version"), optional(cx, "registrationType")).await?.into_response()
+    query(cx, optional_param(cx, "version"), optional_param(cx, "registrationType"))
+        .await?
+        .into_response()
 }
 
 /// Stores a version that does not exist yet. `check` may reject the agent's current state.
@@ -238,7 +239,7 @@ async fn update(cx: &Context) -> Result<Response> {
 async fn delete(cx: &Context) -> Result<Response> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
     let Some(record) = resources.find(name).await? else { return Ok(Response::ok()) };
-    match optional(cx, "version") {
+    match optional_param(cx, "version") {
         None => resources.delete(name).await?,
         Some(version) if record.version(version).is_some() => {
             resources.update(name, |record| record.remove_version(version)).await?;

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 const GROUP_PREFIX: &str = "agentspec__";
 const NAME_CHARS_MAX: usize = 64;
 
-/// The manifest in the form of a resource, which is how the Java client 3.2 reads it.
+/// Data ID of the manifest stored as a resource file, which is how the Java client 3.2 reads it.
 const MANIFEST_RESOURCE: &str = "manifest_resource.json";
 
 #[derive(Debug)]
@@ -37,10 +37,10 @@ pub fn routes() -> Vec<Route> {
 
 async fn get(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("name")?).await?;
-    let version = read::resolve(cx, &record)?;
+    let version = read::resolve_version(cx, &record)?;
     let headers = ["x-nacos-agentspec-md5", "x-nacos-agentspec-resolved-version"];
     let card = read::card::<AgentSpec>(cx, &record, version, true);
-    read::conditional(cx, version, headers, card).await
+    read::respond_if_changed(cx, version, headers, card).await
 }
 
 async fn search(cx: &Context) -> Result<Response> {
@@ -50,7 +50,8 @@ async fn search(cx: &Context) -> Result<Response> {
 /// Returns a version's card without the content of its resources.
 async fn version_meta(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
-    read::card::<AgentSpec>(cx, &record, read::select(&record, cx.param("version"))?, false).await
+    read::card::<AgentSpec>(cx, &record, read::select_version(&record, cx.param("version"))?, false)
+        .await
 }
 
 fn index_key(record: &Record) -> Key {
@@ -99,7 +100,7 @@ impl ResourceType for AgentSpec {
             config(MANIFEST_RESOURCE, manifest.to_string()),
         ];
         for (id, (path, file)) in bundle.resources(Self::MAIN_FILE) {
-            files.push(config(&resource_data_id(&id), file.resource(path).to_string()));
+            files.push(config(&resource_data_id(&id), file.to_resource(path).to_string()));
         }
         Ok(files)
     }
@@ -145,7 +146,7 @@ impl BundleType for AgentSpec {
         )))
     }
 
-    fn manifest(text: &str, _: &Files) -> Result<Manifest> {
+    fn parse_manifest(text: &str, _: &Files) -> Result<Manifest> {
         let members: Map<String, Value> = work::parse(text.as_bytes())?.map_err(|error| {
             Error::invalid(format!("manifest.json is not a JSON object: {error}"))
         })?;
@@ -176,7 +177,7 @@ impl BundleType for AgentSpec {
 
     fn config_bytes(path: &str, bundle: &Bundle) -> usize {
         match bundle.files.get(path) {
-            Some(file) if path != Self::MAIN_FILE => file.resource(path).to_string().len(),
+            Some(file) if path != Self::MAIN_FILE => file.to_resource(path).to_string().len(),
             _ => main_config(bundle).map_or(0, |config| config.len()),
         }
     }

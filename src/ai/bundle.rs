@@ -15,10 +15,10 @@ use crate::lifecycle::{self, ResourceType, Resources};
 use crate::{Context, Response, Result, Route};
 use archive::Files;
 
-pub use upload::{batch, precheck};
+pub use upload::{precheck, upload_batch};
 
 /// Space in an upload request for the multipart framing and the other fields.
-const FORM_BYTES: usize = 64 * 1024;
+const FORM_OVERHEAD_BYTES: usize = 64 * 1024;
 
 /// The bundle metadata declared in the main file.
 #[derive(Debug, Default)]
@@ -36,17 +36,16 @@ pub trait BundleType: ResourceType<Content = Bundle> {
     const NAME_SOURCE: &'static str;
     /// The form field with the JSON form of a bundle, called a card.
     const CARD_FIELD: &'static str;
-    /// The member of a card that has the text of the main file.
+    /// The card field that holds the text of the main file.
     const MAIN_MEMBER: &'static str;
 
     fn upload_bytes_max() -> usize;
 
     fn check_name(name: &str) -> Result<()>;
 
-    fn manifest(text: &str, files: &Files) -> Result<Manifest>;
+    fn parse_manifest(text: &str, files: &Files) -> Result<Manifest>;
 
-    /// Builds the main file from a card, which may specify the name and description only as
-    /// members.
+    /// Builds the main file from a card, whose `text` may lack the name and description.
     fn main_text(text: String, name: &str, description: &str) -> String;
 
     /// Size of the config that stores a file.
@@ -54,7 +53,7 @@ pub trait BundleType: ResourceType<Content = Bundle> {
 }
 
 pub fn body_limit<T: BundleType>() -> usize {
-    T::upload_bytes_max().saturating_add(FORM_BYTES)
+    T::upload_bytes_max().saturating_add(FORM_OVERHEAD_BYTES)
 }
 
 /// The admin and console routes that skills and agent specs share.
@@ -79,12 +78,15 @@ pub fn routes<T: BundleType>() -> Vec<Route> {
         Route::admin(Get, &path("/version/download"), read::download::<T>)
             .named(name)
             .parameters(format!("{name}! version").leak()),
-        Route::admin(Post, &path("/draft"), draft::create::<T>).authenticated().large().parameters(
-            format!("&{name} &{card} &basedOnVersion &targetVersion &commitMsg").leak(),
-        ),
+        Route::admin(Post, &path("/draft"), draft::create::<T>)
+            .authenticated()
+            .large_body()
+            .parameters(
+                format!("&{name} &{card} &basedOnVersion &targetVersion &commitMsg").leak(),
+            ),
         Route::admin(Put, &path("/draft"), draft::update::<T>)
             .authenticated()
-            .large()
+            .large_body()
             .parameters(format!("&{card}! &{name} &version &commitMsg").leak()),
         Route::admin(Post, &path("/upload"), upload::upload_one::<T>)
             .authenticated()

@@ -14,14 +14,13 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// A generation's size is limited to this many bytes and to a share of the buffer memory.
+/// A generation holds at most this many bytes, and at most 1/`MEMORY_DIVISOR` of buffer memory.
 const GENERATION_BYTES_MAX: u64 = 32 << 20;
-const GENERATION_SHARE: u64 = 16;
+const MEMORY_DIVISOR: u64 = 16;
 
-const GENERATION_TIME: Duration = Duration::from_secs(60);
+const ROTATION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Memory of an entry apart from its key and data.
-const ENTRY_BYTES: usize = 256;
+const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub struct Entry {
@@ -70,7 +69,7 @@ impl Cache {
     }
 
     fn put(&mut self, key: String, entry: &Rc<Entry>, bytes_max: usize) {
-        let bytes = ENTRY_BYTES + key.len() + entry.encoded.len() + entry.tree_bytes;
+        let bytes = ENTRY_OVERHEAD_BYTES + key.len() + entry.encoded.len() + entry.tree_bytes;
         if bytes > bytes_max {
             return;
         }
@@ -93,7 +92,7 @@ thread_local! {
 }
 
 fn generation_bytes() -> usize {
-    (heap::limit() / GENERATION_SHARE).min(GENERATION_BYTES_MAX) as usize
+    (heap::limit() / MEMORY_DIVISOR).min(GENERATION_BYTES_MAX) as usize
 }
 
 pub fn get(key: &str) -> Option<Rc<Entry>> {
@@ -134,7 +133,7 @@ pub fn clear() -> bool {
 /// Drops unused entries, such as those of deleted resources. Never returns.
 pub async fn expire() {
     loop {
-        executor::sleep(GENERATION_TIME).await;
+        executor::sleep(ROTATION_INTERVAL).await;
         CACHE.with_borrow_mut(Cache::rotate);
     }
 }

@@ -20,9 +20,8 @@ use std::rc::Rc;
 
 /// A parsed parameter may use at most 1/N of the buffer memory. The margin ensures that stored data
 /// can be read back when less memory is free.
-const TREE_SHARE: u64 = 8;
+const MEMORY_DIVISOR: u64 = 8;
 
-/// Maximum items per page.
 const PAGE_SIZE_MAX: usize = 500;
 
 #[derive(Debug)]
@@ -63,8 +62,7 @@ impl Page {
     }
 }
 
-/// The namespace with this ID; the default one if it is blank.
-pub fn namespace(id: &str) -> &str {
+pub fn namespace_or_default(id: &str) -> &str {
     Some(id.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC)
 }
 
@@ -79,13 +77,14 @@ pub struct AuthorizedRequest {
 }
 
 impl AuthorizedRequest {
-    /// Runs `handler` on the registry's thread, once the tables are current.
+    /// Runs `handler` on the AI registry's thread, once the replicated tables are up to date.
     pub async fn handle<T: Send + 'static>(
         self,
         handler: impl FnOnce(Context) -> LocalBoxFuture<'static, Result<T>> + Send + 'static,
     ) -> Result<T> {
         let Self { session, caller, action, is_durable, parameters } = self;
-        let namespace = namespace(parameters.get("namespaceId").map_or("", |id| id)).to_owned();
+        let namespace =
+            namespace_or_default(parameters.get("namespaceId").map_or("", |id| id)).to_owned();
         let store = Store::begin(&session, &namespace, is_durable).await?;
         let has_policy_service = session.backend.authenticator.ext_authz().is_some();
         let start = move |core: CoreHandle| -> LocalBoxFuture<'static, Result<T>> {
@@ -108,7 +107,7 @@ impl Context {
 
     /// A copy of this context for another namespace.
     pub fn in_namespace(&self, id: &str) -> Self {
-        Self { namespace: namespace(id).to_owned(), shared: Rc::clone(&self.shared) }
+        Self { namespace: namespace_or_default(id).to_owned(), shared: Rc::clone(&self.shared) }
     }
 
     fn subject(&self) -> Option<&Subject> {
@@ -133,7 +132,7 @@ impl Context {
         &self.shared.store
     }
 
-    /// Whether the parameters are too large to be processed outside a job.
+    /// Whether the parameters are large enough to be processed in a background job.
     pub fn is_large(&self) -> bool {
         self.shared.parameters.bytes() > work::INLINE_BYTES_MAX
     }
@@ -177,7 +176,7 @@ impl Context {
         let is_large = text.len() > work::INLINE_BYTES_MAX;
         let parse = move || {
             let (bytes, bytes_max) =
-                (work::tree_bytes(text.as_bytes()), heap::limit() / TREE_SHARE);
+                (work::tree_bytes(text.as_bytes()), heap::limit() / MEMORY_DIVISOR);
             if bytes as u64 > bytes_max {
                 metrics::limit_reached("parsed_bytes");
                 return Err(Error::too_large(format!(
@@ -189,7 +188,7 @@ impl Context {
             }
             let _reservation = work::reserve(bytes * (work::COPIES + 1))?;
             serde_json::from_str(&text).map_err(|error| {
-                let reason = parameters::reason(&error);
+                let reason = parameters::truncated_message(&error);
                 Error::invalid(format!("parameter '{name}' is invalid: {reason}"))
             })
         };
@@ -249,8 +248,7 @@ impl Context {
         Ok(self.store().core().call(consult).await??)
     }
 
-    /// Checks the caller's permissions and queries the policy service. An empty name means all
-    /// names.
+    /// Checks the caller's permissions, then the policy service. An empty name means all names.
     pub async fn authorize(&self, action: Action, name: &str) -> Result<()> {
         self.check(action, &for_ai(&self.namespace, name)).await
     }
@@ -259,7 +257,10 @@ impl Context {
     /// document that is the only source of the resource name.
     pub fn authorize_any_write(&self) -> Result<()> {
         let may_write = |user| {
-            self.store().identities().granted(user).may_act_in(Action::Write, &self.namespace)
+            self.store()
+                .identities()
+                .permissions_of(user)
+                .may_act_in(Action::Write, &self.namespace)
         };
         if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
     }
@@ -290,8 +291,7 @@ impl Context {
             }
     }
 
-    /// Whether the caller may write the resource. Only a hint for the console: it ignores the
-    /// policy service.
+    /// Whether the caller may write the resource. A console hint only: ignores the policy service.
     pub fn is_writable(&self, record: &Record) -> bool {
         let resource = for_ai(&record.namespace, &record.name);
         self.is_visible(record) && self.check_permissions(Action::Write, &resource).is_ok()
@@ -303,7 +303,7 @@ impl Context {
         service: &Service,
         instances: Vec<Instance>,
     ) -> Result<()> {
-        self.on_connection(Request::BatchInstance(BatchInstanceRequest {
+        self.call_naming(Request::BatchInstance(BatchInstanceRequest {
             namespace: Some(service.namespace.clone().into()),
             group_name: Some(service.group.clone().into()),
             service_name: Some(service.name.clone().into()),
@@ -314,7 +314,7 @@ impl Context {
     }
 
     pub async fn deregister_endpoints(&self, service: &Service) -> Result<()> {
-        self.on_connection(Request::Instance(InstanceRequest {
+        self.call_naming(Request::Instance(InstanceRequest {
             namespace: Some(service.namespace.clone().into()),
             group_name: Some(service.group.clone().into()),
             service_name: Some(service.name.clone().into()),
@@ -324,7 +324,7 @@ impl Context {
         .await
     }
 
-    async fn on_connection(&self, request: Request<'static>) -> Result<()> {
+    async fn call_naming(&self, request: Request<'static>) -> Result<()> {
         let user = self.subject().cloned();
         let call = |session: Rc<Session>| async move {
             let Some(connection) = &session.connection else {

@@ -62,7 +62,7 @@ impl JsonType {
     }
 }
 
-/// A string that is not blank.
+/// Returns the value if it is a non-blank string.
 pub fn text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.trim().is_empty())
 }
@@ -84,8 +84,7 @@ pub fn merge(object: &mut Value, members: Value) {
     }
 }
 
-/// An object with the members of `members` that are not null.
-pub fn compact(members: Value) -> Value {
+pub fn without_nulls(members: Value) -> Value {
     let mut object = Value::Object(serde_json::Map::new());
     merge(&mut object, members);
     object
@@ -93,11 +92,11 @@ pub fn compact(members: Value) -> Value {
 
 /// Copies the named members of `object` into a new object.
 pub fn pick(object: &Value, names: &[&str]) -> Value {
-    compact(names.iter().map(|name| (*name, object[name].clone())).collect())
+    without_nulls(names.iter().map(|name| (*name, object[name].clone())).collect())
 }
 
 /// Sets a member of an object if it is absent or empty.
-pub fn fill(object: &mut Value, name: &str, value: Value) {
+pub fn set_if_empty(object: &mut Value, name: &str, value: Value) {
     if object.is_object() && !value.is_null() && (object[name].is_null() || object[name] == "") {
         object[name] = value;
     }
@@ -116,14 +115,14 @@ pub fn truncate(text: &str, chars_max: usize) -> String {
 }
 
 /// A port, given as a number or as text.
-pub fn port(path: &str, value: &Value) -> Result<u16> {
+pub fn parse_port(path: &str, value: &Value) -> Result<u16> {
     let number = value.as_u64().or_else(|| value.as_str()?.trim().parse().ok());
     let port = number.and_then(|number| u16::try_from(number).ok()).filter(|port| *port != 0);
     port.ok_or_else(|| Error::invalid(format!("`{path}` must be a port from 1 to 65535")))
 }
 
 /// Parses a host name or an IP address, and strips the brackets of an IPv6 address.
-pub fn host(path: &str, value: &Value) -> Result<String> {
+pub fn parse_host(path: &str, value: &Value) -> Result<String> {
     let host = text(value).ok_or_else(|| Error::missing(path))?.trim_matches(['[', ']']);
     let is_name = (1..=253).contains(&host.len())
         && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
@@ -145,12 +144,12 @@ pub fn check_version(version: &str) -> Result<()> {
 }
 
 /// Formats milliseconds since the epoch as `2025-01-31T12:00:00Z`.
-pub fn date(ms: u64) -> String {
+pub fn format_date(ms: u64) -> String {
     let time = DateTime::from_timestamp_millis(ms as i64).unwrap_or_default();
     time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
-/// The inverse of [`date`].
+/// The inverse of [`format_date`].
 pub fn parse_date(value: &Value) -> Option<u64> {
     DateTime::parse_from_rfc3339(value.as_str()?).ok()?.timestamp_millis().try_into().ok()
 }

@@ -1,5 +1,4 @@
-//! Routes that belong to no resource type: capabilities, review pipelines, and the unsupported
-//! agent discovery.
+//! Routes of no resource type: capabilities, review pipelines and (unsupported) agent discovery.
 
 use crate::Verb::{Any, Get};
 use crate::{Context, Error, Response, Result, Route};
@@ -24,7 +23,7 @@ pub fn routes() -> Vec<Route> {
         "/agents/endpoints/heartbeat",
     ];
     // Require only authentication, because a 403 would make the client log in again.
-    let unsupported = |path| Route::client(Any, path, rad).action(crate::Action::Read);
+    let unsupported = |path| Route::client(Any, path, reject_discovery).action(crate::Action::Read);
     routes.extend(rad_paths.map(|path| unsupported(path).authenticated()));
     routes
 }
@@ -46,6 +45,6 @@ async fn pipeline(cx: &Context) -> Result<Response> {
     Err(Error::not_found("pipeline execution not found: this server has no review pipeline"))
 }
 
-async fn rad(_: &Context) -> Result<Response> {
+async fn reject_discovery(_: &Context) -> Result<Response> {
     Err(Error::unsupported(RAD_UNSUPPORTED))
 }

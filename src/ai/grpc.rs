@@ -25,7 +25,7 @@ use std::sync::LazyLock;
 const REQUESTS_MAX: usize = 4_096;
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
-/// Larger requests are split into their members in a job.
+/// Larger request bodies are parsed in a background job.
 const INLINE_BYTES_MAX: usize = 8 << 10;
 
 static RPCS: LazyLock<Vec<Rpc>> = LazyLock::new(crate::rpcs);
@@ -99,8 +99,7 @@ fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'
     .detach();
 }
 
-/// Handles one request. Authenticates before reading the body, and authorizes before parsing any
-/// value.
+/// Authenticates a request before reading its body, and authorizes it before parsing any value.
 async fn handle(backend: Backend, request: Request) -> Result<Json> {
     let Request { rpc, body, credentials, peer, client_ip, connection } = request;
     let (authenticator, credentials) = (backend.authenticator.clone(), credentials.borrowed());
@@ -119,7 +118,7 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
     }
     let [namespace, name] =
         ["namespaceId", rpc.name_field].map(|it| parameters.get(it).cloned().unwrap_or_default());
-    let namespace = context::namespace(&namespace);
+    let namespace = context::namespace_or_default(&namespace);
     let (resource, connection) = (for_ai(namespace, &name), Some(connection));
     let session = Session { backend, claims: claims.clone(), source: peer, connection };
     if let Some(claims) = &claims {

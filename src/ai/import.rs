@@ -49,7 +49,7 @@ impl From<FetchError> for Error {
 /// As in Nacos, a failure is an HTTP 200 response with an error code.
 async fn import_tools(cx: &Context) -> Result<Response> {
     let (transport, base) = (cx.required("transportType")?, cx.required("baseUrl")?);
-    Ok(fetch_tools(cx, transport, base).await.map_or_else(Response::failure, Response::data))
+    Ok(fetch_tools(cx, transport, base).await.map_or_else(Response::error_with_200, Response::data))
 }
 
 async fn fetch_tools(cx: &Context, transport: &str, base: &str) -> Result<Vec<Value>> {

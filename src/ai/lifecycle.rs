@@ -39,13 +39,12 @@ const RECORDS_PER_STEP: usize = 32;
 
 /// The type-specific parts of the resource lifecycle.
 pub trait ResourceType: 'static {
-    /// The content of a version. Its JSON must be deterministic: the digest identifies a repeated
-    /// request.
+    /// A version's content. Its JSON must be deterministic, since its digest identifies a retry.
     type Content: Serialize + DeserializeOwned + Send + 'static;
 
-    /// The prefix of its records' data IDs.
+    /// The prefix of the data IDs of this type's records.
     const KIND: &'static str;
-    /// The base path of its admin routes.
+    /// The base path of this type's admin routes.
     const PATH: &'static str;
     /// The parameter that names a resource.
     const NAME_FIELD: &'static str;
@@ -100,8 +99,7 @@ pub trait ResourceType: 'static {
         Ok(Vec::new())
     }
 
-    /// Builds a record from the configs in Nacos' layout. The last argument is the stored record,
-    /// if any.
+    /// Builds a record from the configs in Nacos' layout. `_known` is the stored record, if any.
     fn foreign_record(
         _store: &Store,
         _namespace: &str,
@@ -117,7 +115,7 @@ pub trait ResourceType: 'static {
         Err(Error::internal(format!("version {version} of {name} has no content")))
     }
 
-    /// `data` of the response to a transition.
+    /// The `data` field of the response to a status transition.
     fn transition_data(_record: &Record, version: &str, transition: Transition) -> Value {
         if transition == Transition::Submit { version } else { "ok" }.into()
     }
@@ -172,9 +170,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         (is_free || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
     }
 
-    /// All records by name, regardless of the caller's visibility. Unreadable ones are logged and
-    /// skipped.
-    async fn all(&self) -> Result<BTreeMap<String, Record>> {
+    /// All records by name, including those hidden from the caller. Logs and skips unreadable ones.
+    async fn all_records(&self) -> Result<BTreeMap<String, Record>> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         let (mut records, foreign) = (BTreeMap::new(), T::foreign_names(store, namespace)?);
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
@@ -182,7 +179,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
             // Tombstones are skipped: looking each up in Nacos' layout would scan all of it.
             if let Some(Snapshot { record, .. }) = unless_damaged(self.read(key))?.flatten()
                 && !record.is_new()
-                && let Some(record) = unless_damaged(self.with_foreign(record))?
+                && let Some(record) = unless_damaged(self.merge_foreign(record))?
             {
                 records.insert(record.name.clone(), record);
             }
@@ -201,7 +198,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
 
     /// The visible resources, sorted by name.
     pub async fn list(&self) -> Result<Vec<Record>> {
-        let records = self.all().await?;
+        let records = self.all_records().await?;
         let is_all_allowed = self.is_allowed("").await?;
         let mut visible = Vec::new();
         for record in records.into_values().filter(|it| !it.is_new() && self.cx.is_visible(it)) {
@@ -259,25 +256,24 @@ impl<'a, T: ResourceType> Resources<'a, T> {
             let namespace = self.cx.namespace().to_owned();
             Snapshot { record: Record { namespace, ..Record::new(name) }, md5: None }
         });
-        Ok(Snapshot { record: self.with_foreign(record)?, md5 })
+        Ok(Snapshot { record: self.merge_foreign(record)?, md5 })
     }
 
     fn read(&self, key: &Key) -> Result<Option<Snapshot>> {
         let namespace = self.cx.namespace();
         let Some(stored) = self.cx.store().get(namespace, key) else { return Ok(None) };
         let _reservation = work::reserve(stored.content.len() * RECORD_EXPANSION)?;
-        let mut record =
-            Record::parse(&stored.content).map_err(|reason| unreadable(namespace, key, &reason))?;
+        let mut record = Record::parse(&stored.content)
+            .map_err(|reason| report_unreadable(namespace, key, &reason))?;
         if record_key::<T>(&record.name) != *key {
-            return Err(unreadable(namespace, key, "its name does not match its data ID"));
+            return Err(report_unreadable(namespace, key, "its name does not match its data ID"));
         }
         record.namespace = namespace.to_owned();
         Ok(Some(Snapshot { record, md5: Some(stored.md5) }))
     }
 
-    /// Whether the index is stale: this node has the record, but not yet the index that was written
-    /// with it.
-    fn is_outdated(&self, foreign: &Record, record: &Record) -> bool {
+    /// Whether this node has the record, but not yet the index that was written with it.
+    fn is_index_stale(&self, foreign: &Record, record: &Record) -> bool {
         let modified_ms = |key: &Key| self.cx.store().modified_ms(&record.namespace, key);
         self.cx.store().may_lag() && {
             let record_ms = modified_ms(&record_key::<T>(&record.name));
@@ -287,14 +283,14 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 
     /// Adds the versions that another program has written in Nacos' layout.
-    fn with_foreign(&self, mut record: Record) -> Result<Record> {
+    fn merge_foreign(&self, mut record: Record) -> Result<Record> {
         // While work is pending, Nacos' layout may still list deleted versions.
         if record.pending.is_some() {
             return Ok(record);
         }
         let existing = Some(&record).filter(|record| !record.is_new());
         let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, existing);
-        let foreign = foreign.map(|it| it.filter(|foreign| !self.is_outdated(foreign, &record)));
+        let foreign = foreign.map(|it| it.filter(|foreign| !self.is_index_stale(foreign, &record)));
         if record.is_new() {
             return Ok(match foreign? {
                 Some(foreign) => {
@@ -318,8 +314,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 }
 
-/// Yields to other requests every `RECORDS_PER_STEP` iterations, and then fails if memory is
-/// exhausted.
+/// Every `RECORDS_PER_STEP` iterations, yields to other requests and checks the memory limit.
 async fn yield_periodically(index: usize) -> Result<()> {
     if (index + 1).is_multiple_of(RECORDS_PER_STEP) {
         nacre_runtime::executor::sleep(std::time::Duration::from_micros(100)).await;
@@ -361,8 +356,7 @@ fn blob_key<T: ResourceType>(name: &str, id: &str, part: usize) -> Key {
     Key::new(AI_CONTENT_GROUP, format!("{}{id}.{part}", key_prefix::<T>(name)))
 }
 
-/// Reports a damaged record or blob.
-fn unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
+fn report_unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
     let Key { group, data_id } = key;
     metrics::count_unreadable();
     tracing::warn!(target: "nacre::ai", namespace, %group, %data_id, reason, "unreadable config");

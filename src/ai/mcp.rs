@@ -10,7 +10,7 @@ pub(crate) mod spec;
 pub(crate) mod write;
 
 use crate::cache::Entry;
-use crate::document::{self, date};
+use crate::document::{self, format_date};
 use crate::lifecycle::{ResourceType, Resources, Transition};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, FixedService, Key, Service, Store};
@@ -122,9 +122,9 @@ pub(crate) fn is_latest(record: &Record, version: &Version) -> bool {
 
 /// Nacos' `ServerVersionDetail`.
 fn version_detail(record: &Record, version: &Version) -> Value {
-    document::compact(json!({
+    document::without_nulls(json!({
         "version": version.version,
-        "release_date": (version.publish_time != 0).then(|| date(version.publish_time)),
+        "release_date": (version.publish_time != 0).then(|| format_date(version.publish_time)),
         "is_latest": is_latest(record, version),
     }))
 }
@@ -149,7 +149,7 @@ fn version_summary(record: &Record, version: &Version) -> Value {
 /// Nacos' `McpServerBasicInfo`.
 fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     let mut info = content.server.clone();
-    let mut detail = document::compact(document::remove(&mut info, "versionDetail"));
+    let mut detail = document::without_nulls(document::remove(&mut info, "versionDetail"));
     document::merge(&mut detail, version_detail(record, version));
     let members = json!({
         "namespaceId": record.namespace,
@@ -170,9 +170,9 @@ pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) ->
     Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
 }
 
-/// How a response represents the members that are not set.
+/// How a response represents unset JSON fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Unset {
+enum UnsetFields {
     /// As in Nacos' gRPC.
     Omitted,
     /// As in Nacos' HTTP API.
@@ -184,16 +184,16 @@ async fn detail(
     cx: &Context,
     record: &Record,
     version: &Version,
-    unset: Unset,
+    unset: UnsetFields,
 ) -> Result<Document> {
     let encode = move |content: Content| {
         let mut members = json!({});
         for (name, part) in [("toolSpec", content.tools), ("resourceSpec", content.resources)] {
-            if part.is_some() || unset == Unset::Null {
+            if part.is_some() || unset == UnsetFields::Null {
                 members[name] = part.unwrap_or_default();
             }
         }
-        if unset == Unset::Null {
+        if unset == UnsetFields::Null {
             nulls::add_to_tools(&mut members["toolSpec"]);
         }
         Ok(Entry::new(work::encode(b"", &members, b"")?, content.server))
@@ -207,7 +207,7 @@ async fn detail(
         (info["backendEndpoints"], info["frontendEndpoints"]) = (backend.into(), frontend.into());
     }
     info["allVersions"] = online_versions(record);
-    if unset == Unset::Null {
+    if unset == UnsetFields::Null {
         nulls::add_to_detail(&mut info);
     }
     Document::new(&entry.encoded, &info)

@@ -27,7 +27,10 @@ impl Parameters {
         let members =
             parser.deserialize_map(MembersVisitor).and_then(|it| parser.end().map(|()| it));
         members.map_err(|error| {
-            Error::invalid(format!("the request is not a valid JSON object: {}", reason(&error)))
+            Error::invalid(format!(
+                "the request is not a valid JSON object: {}",
+                truncated_message(&error)
+            ))
         })
     }
 
@@ -49,7 +52,7 @@ impl Parameters {
 }
 
 /// The parser's error message, truncated because it may quote a value of any length.
-pub fn reason(error: &serde_json::Error) -> String {
+pub fn truncated_message(error: &serde_json::Error) -> String {
     error.to_string().chars().take(256).collect()
 }
 

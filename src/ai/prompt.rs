@@ -61,24 +61,25 @@ pub fn routes() -> Vec<Route> {
         Route::admin(Get, "/prompt/version", read::version).parameters("promptKey! version"),
         Route::admin(Get, "/prompt/version/download", read::download)
             .parameters("promptKey! version"),
-        Route::admin(Post, "/prompt/draft", write::create_draft).large().parameters(
+        Route::admin(Post, "/prompt/draft", write::create_draft).large_body().parameters(
             format!("&promptKey! &template {content} &basedOnVersion &targetVersion").leak(),
         ),
         Route::admin(Put, "/prompt/draft", write::update_draft)
-            .large()
+            .large_body()
             .parameters(format!("&promptKey! &template! {content} &version").leak()),
-        // The one-step forms of Nacos 3.2.0.
+        // Routes of Nacos 3.2.0 that work without drafts.
         Route::admin_only(Post, "/prompt", write::publish)
-            .large()
+            .large_body()
             .parameters(format!("&promptKey! &version! &template! {content}").leak()),
         Route::admin_only(Get, "/prompt/metadata", read::describe).parameters("promptKey!"),
         Route::admin_only(Put, "/prompt/metadata", write::update_metadata)
             .parameters("promptKey! description bizTags"),
         Route::admin_only(Get, "/prompt/detail", read::detail)
             .parameters("promptKey! version label"),
-        Route::admin_only(Put, "/prompt/label", write::bind)
+        Route::admin_only(Put, "/prompt/label", write::bind_label)
             .parameters("promptKey! label! version!"),
-        Route::admin_only(Delete, "/prompt/label", write::unbind).parameters("promptKey! label!"),
+        Route::admin_only(Delete, "/prompt/label", write::unbind_label)
+            .parameters("promptKey! label!"),
     ];
     let mut routes = vec![
         Route::client(Get, "/prompt/search", read::search)

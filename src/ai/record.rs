@@ -36,8 +36,7 @@ impl Scope {
     }
 }
 
-/// Without a review pipeline no version stays in `Reviewing` or `Reviewed`, but the format has
-/// all states of Nacos.
+/// All of Nacos' states. Without a review pipeline, no version stays `Reviewing` or `Reviewed`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
@@ -133,12 +132,11 @@ pub struct Version {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RetiredVersion {
     pub version: Version,
-    /// [`Record::extra`] at the time of retirement. The names of the version's configs are derived
-    /// from it.
+    /// [`Record::extra`] at retirement, from which the version's config names are derived.
     pub extra: Map<String, Value>,
 }
 
-/// A fixed service in the record's namespace.
+/// A reference to a [`FixedService`] in the record's namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServiceRef {
     pub group: String,
@@ -158,7 +156,7 @@ impl From<&FixedService> for ServiceRef {
     }
 }
 
-/// Work that follows a commit. Any later write of the resource completes it.
+/// Config updates and cleanup still due after a commit. Any later write completes them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PendingWork {
@@ -203,8 +201,7 @@ pub struct Record {
     pub biz_tags: Vec<String>,
     /// Label to version, including [`LATEST`].
     pub labels: BTreeMap<String, String>,
-    /// The versions, oldest first. A record without versions is the tombstone of a deleted
-    /// resource.
+    /// Oldest first. A record without versions is the tombstone of a deleted resource.
     pub versions: Vec<Version>,
     /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
@@ -239,7 +236,7 @@ impl Record {
 
     /// A copy with the longest encoding that disabling, hiding or taking versions offline can
     /// produce, without pending work.
-    pub fn widest(&self) -> Self {
+    pub fn largest_variant(&self) -> Self {
         let mut widest = self.clone();
         (widest.revision, widest.enabled, widest.scope) = (u64::MAX, false, Scope::Private);
         widest.pending = None;
@@ -261,7 +258,7 @@ impl Record {
         self.versions.iter_mut().find(|it| it.version == version)
     }
 
-    fn existing(&self, version: &str) -> Result<&Version> {
+    fn require_version(&self, version: &str) -> Result<&Version> {
         self.version(version).ok_or_else(|| {
             let truncated: String = version.chars().take(NAME_CHARS_MAX).collect();
             Error::not_found(format!("version {truncated} of {} not found", self.name))
@@ -272,7 +269,7 @@ impl Record {
         self.version(self.labels.get(LATEST)?)
     }
 
-    pub fn editing(&self) -> Option<&Version> {
+    pub fn draft(&self) -> Option<&Version> {
         self.versions.iter().find(|it| it.status == Status::Draft)
     }
 
@@ -281,7 +278,7 @@ impl Record {
     }
 
     /// The version that is not published yet. There is at most one.
-    fn unpublished(&self) -> Option<&Version> {
+    fn unpublished_version(&self) -> Option<&Version> {
         self.versions.iter().find(|it| !it.status.is_published())
     }
 
@@ -298,7 +295,8 @@ impl Record {
 
     /// The patch release after the greatest semantic version.
     pub fn next_version(&self) -> String {
-        let greatest = self.versions.iter().filter_map(|it| version::core(&it.version)).max();
+        let greatest =
+            self.versions.iter().filter_map(|it| version::semver_core(&it.version)).max();
         let [major, minor, patch] = greatest.unwrap_or_default();
         format!("{major}.{minor}.{}", patch.saturating_add(1))
     }
@@ -320,7 +318,7 @@ impl Record {
     }
 
     pub fn add_draft(&mut self, version: &str) -> Result<&mut Version> {
-        if let Some(working) = self.unpublished() {
+        if let Some(working) = self.unpublished_version() {
             return Err(Error::conflict(format!(
                 "{} already has the unpublished version {}; update, submit or delete it first",
                 self.name, working.version
@@ -341,7 +339,7 @@ impl Record {
 
     /// The version of the draft, which must be `version` if that is given.
     pub fn require_draft(&self, version: Option<&str>) -> Result<String> {
-        let draft = self.editing().map(|draft| draft.version.as_str());
+        let draft = self.draft().map(|draft| draft.version.as_str());
         match (draft, version) {
             (None, _) => Err(Error::not_found(format!("{} has no draft", self.name))),
             (Some(draft), Some(version)) if draft != version => {
@@ -352,7 +350,7 @@ impl Record {
     }
 
     pub fn remove_version(&mut self, version: &str) -> Result<()> {
-        self.existing(version)?;
+        self.require_version(version)?;
         self.versions.retain(|it| it.version != version);
         self.labels.retain(|_, target| target != version);
         self.repair_latest();
@@ -360,7 +358,7 @@ impl Record {
     }
 
     pub fn set_latest(&mut self, version: &str) -> Result<()> {
-        if self.existing(version)?.status != Status::Online {
+        if self.require_version(version)?.status != Status::Online {
             return Err(Error::invalid(format!("version {version} is not online")));
         }
         self.labels.insert(LATEST.to_owned(), version.to_owned());
@@ -388,7 +386,7 @@ impl Record {
         }
         for (label, version) in &labels {
             check_name("label", label)?;
-            if !self.existing(version)?.status.is_published() {
+            if !self.require_version(version)?.status.is_published() {
                 let message = format!("label {label}: version {version} is not published");
                 return Err(Error::invalid(message));
             }
@@ -402,9 +400,9 @@ impl Record {
     /// Repeating a transition succeeds, so a client can retry after a timeout.
     pub fn apply(&mut self, transition: Transition, version: Option<&str>) -> Result<String> {
         let entry = match version {
-            Some(version) => self.existing(version)?,
+            Some(version) => self.require_version(version)?,
             None => self
-                .unpublished()
+                .unpublished_version()
                 .ok_or_else(|| Error::not_found(format!("{} has no draft", self.name)))?,
         };
         let (version, status) = (entry.version.clone(), entry.status);
@@ -445,7 +443,7 @@ mod tests {
     fn record_round_trips_through_json() {
         let record = Record::parse(FIXTURE).unwrap();
         assert_eq!(record.resolve(None, Some("stable")).unwrap().version, "1.0.0");
-        assert_eq!(record.editing().unwrap().version, "1.1.0");
+        assert_eq!(record.draft().unwrap().version, "1.1.0");
         let expected: Value = serde_json::from_str(FIXTURE).unwrap();
         assert_eq!(serde_json::to_value(&record).unwrap(), expected);
     }

@@ -60,8 +60,7 @@ fn is_served(record: &Record) -> bool {
     record.scope == Scope::Public && record.resolve(None, None).is_some()
 }
 
-/// Encodes one version as a registry entry. Returns `None` for a `deleted` version, unless the
-/// request includes deleted ones.
+/// Encodes a version as a registry entry. `None` if it is deleted and those are not requested.
 async fn entry(
     cx: &Context,
     api: Api,
@@ -126,18 +125,18 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     };
     let search = cx.param("search").unwrap_or_default().to_lowercase();
     let has_text = |name: &str| name.to_lowercase().contains(&search);
-    let name_matches =
-        |name: &str| has_text(name) || api == Api::Official && has_text(&schema::qualified(name));
+    let name_matches = |name: &str| {
+        has_text(name) || api == Api::Official && has_text(&schema::qualified_name(name))
+    };
     let (mut records, mut names) = (records(cx, name_matches).await?, HashSet::new());
-    // Keep only the first server of each name, because the other routes look up by name and find
-    // that one.
+    // Keep the first server of each name, which is the one that lookups by name find.
     records.retain(|record| match api {
         Api::Nacos => names.insert(record.name.clone()),
-        Api::Official => names.insert(schema::qualified(&record.name)),
+        Api::Official => names.insert(schema::qualified_name(&record.name)),
     });
     let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
     let matched: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
-    let (mut servers, mut offset) = (Vec::new(), position(cx.param("cursor"), &matched)?);
+    let (mut servers, mut offset) = (Vec::new(), cursor_index(cx.param("cursor"), &matched)?);
     while servers.len() < limit.min(LIMIT_MAX) as usize
         && let Some((record, version)) = matched.get(offset)
     {
@@ -154,7 +153,7 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
 
 /// The index at which to resume listing. A cursor names the next entry, so earlier insertions and
 /// deletions skip nothing. A numeric cursor is an offset, as in Nacos.
-fn position(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result<usize> {
+fn cursor_index(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result<usize> {
     let cursor = cursor.unwrap_or("0");
     if let Ok(offset) = cursor.parse() {
         return Ok(offset);
@@ -193,7 +192,7 @@ async fn find(cx: &Context) -> Result<Record> {
     if !name.starts_with(schema::LOCAL_PREFIX) {
         return Err(not_found());
     }
-    let candidates = records(cx, |stored| schema::qualified(stored) == name).await?;
+    let candidates = records(cx, |stored| schema::qualified_name(stored) == name).await?;
     candidates.into_iter().next().ok_or_else(not_found)
 }
 

@@ -67,7 +67,7 @@ impl Response {
 
     /// `data` in Nacos' `Result` envelope.
     pub fn data(data: impl Serialize) -> Self {
-        Self::encoded(work::encode(ENVELOPE, &data, b"}"))
+        Self::from_encoded(work::encode(ENVELOPE, &data, b"}"))
     }
 
     pub fn ok() -> Self {
@@ -76,10 +76,10 @@ impl Response {
 
     /// JSON without an envelope.
     pub fn json(value: impl Serialize) -> Self {
-        Self::encoded(work::encode(b"", &value, b""))
+        Self::from_encoded(work::encode(b"", &value, b""))
     }
 
-    fn encoded(json: Result<Vec<u8>>) -> Self {
+    fn from_encoded(json: Result<Vec<u8>>) -> Self {
         json.map_or_else(|error| Self::error(&error), |json| Self::bytes(JSON, json))
     }
 
@@ -93,7 +93,7 @@ impl Response {
     }
 
     /// An error with HTTP status 200, as some of Nacos' console routes send it.
-    pub fn failure(error: Error) -> Self {
+    pub fn error_with_200(error: Error) -> Self {
         let code = error.code.number();
         let response = Self::json(json!({ "code": code, "message": error.message, "data": null }));
         Self { has_failed: true, ..response }

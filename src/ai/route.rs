@@ -97,8 +97,7 @@ impl Route {
         Self { requirement: Requirement::Nothing, ..route }
     }
 
-    /// The parameter that names the resource. Without it, the caller needs the permission for all
-    /// names.
+    /// The parameter that names the resource. Without it, permission for all names is required.
     pub fn named(self, name_field: &'static str) -> Self {
         Self { name_field, ..self }
     }
@@ -134,7 +133,7 @@ impl Route {
     }
 
     /// Accepts a form as large as that of a config.
-    pub fn large(self) -> Self {
+    pub fn large_body(self) -> Self {
         self.body_limit(extension::CONTENT_BYTES_MAX)
     }
 
@@ -210,10 +209,9 @@ impl Route {
     }
 }
 
-/// The path parameters of a route that ends with `{*name}`. The HTTP API extracts those of all
-/// other routes.
+/// The path parameters of a route ending in `{*name}`. The HTTP API extracts all others.
 fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str>)>> {
-    if !pattern.contains(http::REST) {
+    if !pattern.contains(http::WILDCARD) {
         return Ok(Vec::new());
     }
     let segments = path.splitn(pattern.split('/').count(), '/');
@@ -228,8 +226,7 @@ fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str
     Ok(parameters)
 }
 
-/// The rows of the main and console ports, and those of the registry port. They live as long as
-/// the process.
+/// Builds and leaks two route tables: for the main and console ports, and the registry port.
 pub fn rows(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
     let (mut rows, mut registry_rows) = (Vec::new(), Vec::new());
     let routes: &'static [Route] = routes.leak();
@@ -281,8 +278,7 @@ impl Rpc {
         Self { request, response, action: Action::Read, name_field, is_durable: false, handler }
     }
 
-    /// Marks a write whose effect ends with the connection. It needs no quorum and has no audit
-    /// record.
+    /// Marks a write whose effect ends with the connection: it needs no quorum and is not audited.
     pub fn ephemeral(self) -> Self {
         Self { is_durable: false, ..self }
     }

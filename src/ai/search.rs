@@ -19,7 +19,7 @@ pub fn routes() -> Vec<Route> {
     vec![Route::client(Get, "/resources/search", resources).authenticated().parameters(parameters)]
 }
 
-fn text<'a>(cx: &'a Context, name: &str) -> Result<&'a str> {
+fn query_param<'a>(cx: &'a Context, name: &str) -> Result<&'a str> {
     let text = cx.param(name).unwrap_or_default();
     if text.chars().count() > QUERY_CHARS_MAX {
         return Err(Error::invalid(format!("{name} has more than {QUERY_CHARS_MAX} characters")));
@@ -28,7 +28,7 @@ fn text<'a>(cx: &'a Context, name: &str) -> Result<&'a str> {
 }
 
 /// Whether `text` contains `pattern`, in which `*` stands for any text. Case is ignored.
-fn contains(text: &str, pattern: &str) -> bool {
+fn contains_pattern(text: &str, pattern: &str) -> bool {
     let text = text.to_lowercase();
     let pattern = pattern.to_lowercase();
     let mut parts = pattern.split('*');
@@ -37,7 +37,7 @@ fn contains(text: &str, pattern: &str) -> bool {
 
 /// The visible records that match the filters of an admin list.
 pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
-    let name = text(cx, T::NAME_FIELD)?;
+    let name = query_param(cx, T::NAME_FIELD)?;
     let is_exact = match cx.param("search").map(str::to_ascii_lowercase).as_deref() {
         Some("accurate") => !name.is_empty(),
         Some("blur") | None => false,
@@ -50,17 +50,19 @@ pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
     let (tags, scope, owner) = (tags.unwrap_or_default(), cx.param("scope"), cx.param("owner"));
     let mut records = Resources::<T>::new(cx).list().await?;
     records.retain(|record| {
-        let has_name = if is_exact { record.name == name } else { contains(&record.name, name) };
+        let has_name =
+            if is_exact { record.name == name } else { contains_pattern(&record.name, name) };
         has_name
-            && tags.iter().all(|tag| record.biz_tags.iter().any(|biz_tag| contains(biz_tag, tag)))
+            && tags
+                .iter()
+                .all(|tag| record.biz_tags.iter().any(|biz_tag| contains_pattern(biz_tag, tag)))
             && scope.is_none_or(|scope| scope.eq_ignore_ascii_case(record.scope.as_str()))
             && owner.is_none_or(|owner| owner == record.owner)
     });
     Ok(records)
 }
 
-/// The latest version's description, which clients see. The record's own description may come from
-/// a draft.
+/// The latest version's description, for clients. The record's own may come from a draft.
 pub fn description(record: &Record) -> &str {
     let published = record.latest().and_then(|version| version.extra.get("description"));
     published.and_then(Value::as_str).unwrap_or(&record.description)
@@ -69,7 +71,7 @@ pub fn description(record: &Record) -> &str {
 /// The visible, enabled records with an online version that have all `tagsAll`, and each word of
 /// the parameter `query_name` in their name, description or tags.
 pub async fn online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Vec<Record>> {
-    let (query, tags) = (text(cx, query_name)?, cx.params("tagsAll"));
+    let (query, tags) = (query_param(cx, query_name)?, cx.params("tagsAll"));
     if tags.len() > TAGS_MAX {
         return Err(Error::invalid(format!("tagsAll has more than {TAGS_MAX} values")));
     }

@@ -38,7 +38,7 @@ pub fn routes() -> Vec<Route> {
             .authenticated()
             .body_limit(limit)
             .parameters("%file!"),
-        Route::admin(Post, "/skills/upload/batch", bundle::batch::<Skill>)
+        Route::admin(Post, "/skills/upload/batch", bundle::upload_batch::<Skill>)
             .authenticated()
             .body_limit(limit)
             .parameters("%file! overwrite:b commitMsg"),
@@ -50,9 +50,9 @@ pub fn routes() -> Vec<Route> {
 
 async fn download(cx: &Context) -> Result<Response> {
     let record = Resources::<Skill>::new(cx).get(cx.required("name")?).await?;
-    let version = read::resolve(cx, &record)?;
+    let version = read::resolve_version(cx, &record)?;
     let headers = ["x-nacos-skill-md5", "x-nacos-skill-resolved-version"];
-    read::conditional(cx, version, headers, read::zip::<Skill>(cx, &record, version)).await
+    read::respond_if_changed(cx, version, headers, read::zip::<Skill>(cx, &record, version)).await
 }
 
 async fn search(cx: &Context) -> Result<Response> {
@@ -138,7 +138,7 @@ impl BundleType for Skill {
         )))
     }
 
-    fn manifest(text: &str, files: &Files) -> Result<Manifest> {
+    fn parse_manifest(text: &str, files: &Files) -> Result<Manifest> {
         let front = front_matter::parse(text)
             .map_err(|error| Error::invalid(format!("SKILL.md: {error}")))?;
         let present = |text: Option<String>| {

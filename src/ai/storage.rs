@@ -22,7 +22,7 @@ pub fn routes() -> Vec<Route> {
         Route::admin_only(Get, "/storage", get).parameters(KEY),
         Route::admin_only(Delete, "/storage", remove).parameters(KEY),
         Route::admin_only(Post, "/storage", put)
-            .large()
+            .large_body()
             .parameters("&groupName! &dataId! &content! &type &appName &configTags @casMd5"),
     ];
     routes.map(|route| route.resource(RESOURCE.to_owned())).into()
@@ -71,8 +71,7 @@ async fn list(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-/// Returns a stored config, or `null` if it is missing. A 404 would mean that the server lacks this
-/// route.
+/// Returns a stored config, or `null` if it is missing: a 404 means that this route is missing.
 async fn get(cx: &Context) -> Result<Response> {
     let entry = cx.store().entry(cx.namespace(), &key(cx)?);
     Ok(Response::data(entry.and_then(|entry| describe(&entry, true))))

@@ -36,8 +36,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// A CAS succeeds if the config is absent or has the given MD5. No content has this MD5, so it
-/// means "only if absent".
+/// No content has this MD5, so a CAS with it succeeds only if the config is absent.
 const ABSENT_MD5: &str = "00000000000000000000000000000000";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -259,7 +258,7 @@ impl Store {
         let capacities = self.tables.capacities();
         let capacity = capacities
             .get(Scope::Namespace, namespace)
-            .map(|capacity| capacity.sizes.content_bytes);
+            .map(|capacity| capacity.limits.content_bytes);
         let quota = capacity.filter(|bytes| *bytes > 0).unwrap_or(quotas.content_bytes);
         rules.content_units_max.min(quota as usize)
     }
@@ -296,7 +295,7 @@ impl Store {
         request.cas_md5 = Some(md5.to_owned().into());
         nacre_node::hooks::hash_content(&mut request).await;
         let call =
-            ConfigCall::RegistryPublish { request: Box::new(request), source: self.writer() };
+            ConfigCall::RegistryPublish { request: Box::new(request), source: self.write_source() };
         self.commit(Call::Config(call)).await?;
         self.remove_grays(namespace, &file.key).await
     }
@@ -305,25 +304,30 @@ impl Store {
     pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
         self.remove_grays(namespace, key).await?;
         let request = remove_request(namespace, key, None);
-        self.commit(Call::Config(ConfigCall::RegistryRemove { request, source: self.writer() }))
-            .await
+        self.commit(Call::Config(ConfigCall::RegistryRemove {
+            request,
+            source: self.write_source(),
+        }))
+        .await
     }
 
     /// Removes the gray releases of a config, which clients would get instead of it.
     pub async fn remove_grays(&self, namespace: &str, key: &Key) -> Result<()> {
-        // Skip internal configs: their gray releases, which older versions accepted, are never
-        // served.
+        // Older versions accepted gray releases of internal configs, but they are never served.
         let entry = self.entry(namespace, key).filter(|_| !is_internal_group(&key.group));
         let Some(entry) = entry else { return Ok(()) };
         for gray in &*entry.grays {
             let request = remove_request(namespace, key, Some(&gray.name));
-            self.commit(Call::Config(ConfigCall::RemoveGray { request, source: self.writer() }))
-                .await?;
+            self.commit(Call::Config(ConfigCall::RemoveGray {
+                request,
+                source: self.write_source(),
+            }))
+            .await?;
         }
         Ok(())
     }
 
-    fn writer(&self) -> WriteSource {
+    fn write_source(&self) -> WriteSource {
         let client_ip = self.source.to_string().into();
         WriteSource { client_ip, user: self.user.clone(), purpose: Purpose::Http }
     }

@@ -22,14 +22,14 @@ fn number(text: &str) -> Option<u64> {
 }
 
 /// The numbers of `x.y.z`, with or without a pre-release or build suffix.
-pub fn core(version: &str) -> Option<[u64; 3]> {
+pub fn semver_core(version: &str) -> Option<[u64; 3]> {
     let numbers: Option<Vec<u64>> =
         version.split(['-', '+']).next()?.split('.').map(number).collect();
     numbers?.try_into().ok()
 }
 
 fn rank(version: &str) -> Rank<'_> {
-    let Some(core) = core(version) else {
+    let Some(core) = semver_core(version) else {
         return version.strip_prefix('v').and_then(number).map_or(Rank::Text, Rank::Numbered);
     };
     let pre_release = version.split('+').next().and_then(|rest| rest.split_once('-'));

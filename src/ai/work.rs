@@ -20,8 +20,7 @@ use tokio::sync::Mutex;
 /// Larger documents are processed in a job.
 pub const INLINE_BYTES_MAX: usize = 32 << 10;
 
-/// The number of trees that may exist at once for one document: the parsed one, and those built
-/// from it.
+/// How many trees of one document may exist at a time: the parsed one and those derived from it.
 pub const COPIES: usize = 3;
 
 /// Memory of a parsed object, array, element and member, apart from the bytes of its strings.
@@ -125,11 +124,11 @@ pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> 
 
 /// Encodes JSON between `before` and `after`, if there is memory for it.
 pub fn encode(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec<u8>> {
-    let mut buffer = Buffer(before.to_vec(), None);
+    let mut buffer = BudgetedBuffer(before.to_vec(), None);
     let written = serde_json::to_writer(&mut buffer, value).map_err(io::Error::from);
     match (written.and_then(|()| buffer.write_all(after)), buffer) {
-        (Ok(()), Buffer(json, _)) => Ok(json),
-        (Err(_), Buffer(_, Some(error))) => Err(error),
+        (Ok(()), BudgetedBuffer(json, _)) => Ok(json),
+        (Err(_), BudgetedBuffer(_, Some(error))) => Err(error),
         (Err(error), _) => Err(Error::internal(format!("failed to encode JSON: {error}"))),
     }
 }
@@ -141,10 +140,10 @@ pub fn to_raw_json(element: &impl Serialize) -> Result<Box<RawValue>> {
         .map_err(|error| Error::internal(format!("failed to encode JSON: {error}")))
 }
 
-/// A buffer that grows only within the memory budget, and the reason why it could not.
-struct Buffer(Vec<u8>, Option<Error>);
+/// A buffer that grows only within the memory budget, and the error if it could not grow.
+struct BudgetedBuffer(Vec<u8>, Option<Error>);
 
-impl Write for Buffer {
+impl Write for BudgetedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let length = self.0.len() + bytes.len();
         if length > self.0.capacity()

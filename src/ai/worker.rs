@@ -22,10 +22,10 @@ use tokio::sync::{mpsc, oneshot};
 /// Capacity of the queues between the threads. A sender waits while one is full.
 const QUEUED_MAX: usize = 64;
 
-type Start = Box<dyn FnOnce() + Send>;
+type StartHandler = Box<dyn FnOnce() + Send>;
 type CoreCall = Box<dyn FnOnce(Rc<Session>) -> LocalBoxFuture<'static, ()> + Send>;
 
-static THREAD: OnceLock<mpsc::Sender<Start>> = OnceLock::new();
+static THREAD: OnceLock<mpsc::Sender<StartHandler>> = OnceLock::new();
 
 /// The part of a request that stays on its core.
 #[derive(Debug)]
@@ -100,12 +100,12 @@ pub async fn run<T: Send + 'static>(
 }
 
 /// Returns the queue of the `ai` thread, and starts the thread on first use.
-async fn thread() -> Result<&'static mpsc::Sender<Start>> {
+async fn thread() -> Result<&'static mpsc::Sender<StartHandler>> {
     if let Some(thread) = THREAD.get() {
         return Ok(thread);
     }
     let ((starts, mut received), (confirm, confirmed)) =
-        (mpsc::channel::<Start>(QUEUED_MAX), oneshot::channel());
+        (mpsc::channel::<StartHandler>(QUEUED_MAX), oneshot::channel());
     let serve = move || async move {
         let _expiry = executor::spawn(cache::expire());
         _ = confirm.send(());
@@ -113,8 +113,7 @@ async fn thread() -> Result<&'static mpsc::Sender<Start>> {
             start();
         }
     };
-    // Spawn from the blocking thread, because a thread that a core starts would inherit the core's
-    // CPU affinity.
+    // Spawn from the blocking thread, so as not to inherit a core's CPU affinity.
     let spawn = move || executor::spawn_thread("ai", None, serve).is_ok();
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));

@@ -11,14 +11,13 @@ use std::io::Read;
 include!(concat!(env!("OUT_DIR"), "/pages.rs"));
 
 /// Content Security Policy: allows only our own scripts and requests to this server.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
 const INDEX_PATHS: [&str; 2] = ["", "index.html"];
 
-/// Directories of Nacos' other consoles. They redirect to the index page, because its URLs are
-/// relative.
+/// Paths of Nacos' other consoles. They redirect to the index page, whose URLs are relative.
 const OTHER_CONSOLES: [&str; 2] = ["next", "legacy"];
 
 /// The request headers that affect the response.
@@ -79,7 +78,7 @@ fn file(name: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
 
 fn with_cache_and_security(reply: Reply, cache_control: &'static str) -> Reply {
     let reply = with_header(reply, header::CACHE_CONTROL, cache_control);
-    let reply = with_header(reply, header::CONTENT_SECURITY_POLICY, POLICY);
+    let reply = with_header(reply, header::CONTENT_SECURITY_POLICY, CONTENT_POLICY);
     let reply = with_header(reply, header::REFERRER_POLICY, "no-referrer");
     let reply = with_header(reply, header::VARY, "accept-encoding");
     with_header(reply, HeaderName::from_static("cross-origin-opener-policy"), "same-origin")
@@ -141,7 +140,7 @@ mod tests {
     }
 
     /// The files that `index.html` refers to. Vite lists every statically imported script there.
-    fn first_load() -> Vec<String> {
+    fn initial_files() -> Vec<String> {
         let html = text_of("index.html");
         html.split('"').filter_map(|part| part.strip_prefix("./")).map(str::to_owned).collect()
     }
@@ -149,7 +148,7 @@ mod tests {
     #[test]
     #[cfg_attr(not(console_built), ignore = "built without the console")]
     fn initial_load_is_at_most_150_kb_and_cached() {
-        let names = first_load();
+        let names = initial_files();
         for extension in [".js", ".css", ".svg"] {
             assert!(names.iter().any(|name| name.ends_with(extension)), "{names:?}");
         }
@@ -165,7 +164,7 @@ mod tests {
     #[test]
     #[cfg_attr(not(console_built), ignore = "built without the console")]
     fn the_editor_and_the_charts_load_on_demand() {
-        let first = first_load();
+        let first = initial_files();
         // A CSS class of CodeMirror, and an event of uPlot.
         for marker in ["cm-announced", "dppxchange"] {
             let names = PAGES.iter().map(|(name, ..)| *name);

@@ -52,7 +52,7 @@ use bytes::Bytes;
 pub use config::archive;
 pub use console_api::ProblemCache;
 use consul::Handler as ConsulHandler;
-use extension::number_of;
+use extension::route_index;
 pub use extension::rows;
 use futures_lite::future::BoxedLocal;
 use http::request::Parts;
@@ -88,7 +88,7 @@ use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCo
 use nacre_transport::http1::{gzip, header, limits, pause};
 pub use node_info::{NodeInfo, Ports, Switches};
 use operation::{BoxedHandler, Handler, Inline, Operation};
-use request::{FORWARDED, decodable_encodings, header_str, parameters, source};
+use request::{PROXY_HEADERS, decodable_encodings, header_str, parameters, source};
 use route::{Label, Route, RouteMatch, Routes};
 use std::io;
 use std::net::TcpListener;
@@ -170,8 +170,7 @@ impl Api {
         Self { read_barrier, ..self }
     }
 
-    /// Handles a query from another cluster node. The reply is empty if the query is not
-    /// understood.
+    /// Handles a query from another cluster node. An unknown query gets an empty reply.
     pub fn handle_node_query(&self, query: Bytes) -> BoxedLocal<Bytes> {
         let api = self.clone();
         Box::pin(async move { console_api::nodes::handle_query(&api, &query).await })
@@ -183,7 +182,7 @@ impl Api {
     }
 
     /// The number of exports that are still being sent.
-    pub fn exports(&self) -> usize {
+    pub fn active_exports(&self) -> usize {
         self.exports.in_use()
     }
 
@@ -208,7 +207,7 @@ impl Api {
         let (head, body) = request.into_parts();
         let path = head.uri.path();
         if let Err(reason) = sites::check(&head, self.info.hosts.as_deref()) {
-            audit::deny_site(&self, &head, conn.peer.ip(), reason);
+            audit::record_origin_denial(&self, &head, conn.peer.ip(), reason);
             return response::with_security_headers(
                 response::error(StatusCode::FORBIDDEN, reason, path),
                 false,
@@ -220,7 +219,8 @@ impl Api {
         let (mut number, mut series) = (usize::MAX, None);
         let reply = match self.routes.find(&head.method, path) {
             RouteMatch::Route(route) => {
-                (number, series) = (number_of(route), route.operation.histogram.map(Series::Http));
+                (number, series) =
+                    (route_index(route), route.operation.histogram.map(Series::Http));
                 let reply = match admission::disabled_module(self.function_mode(), route) {
                     Some(module) => Box::pin(admission::reject(route, module)).await,
                     None => self.serve(route, conn, &head, body).await,
@@ -239,7 +239,7 @@ impl Api {
         let reply = if self.is_registry { extension::cross_origin(reply) } else { reply };
         let reply = gzip::compressed(reply, decodable_encodings(&head.headers));
         let elapsed_us = epoch.elapsed_us().saturating_sub(start_us);
-        counters.path(number, head.method.as_str(), reply.status().as_u16(), elapsed_us);
+        counters.record_http(number, head.method.as_str(), reply.status().as_u16(), elapsed_us);
         if let Some(series) = series {
             counters.latency(series, elapsed_us * 1_000);
         }
@@ -323,7 +323,7 @@ impl Api {
             accept: header_str(head, header::ACCEPT),
             method: head.method.clone(),
             headers: &head.headers,
-            forwarded: FORWARDED.iter().any(|name| head.headers.contains_key(name)),
+            forwarded: PROXY_HEADERS.iter().any(|name| head.headers.contains_key(name)),
             claims: None,
             namespace_access: NamespaceAccess::default(),
         };
@@ -333,7 +333,7 @@ impl Api {
             let scope_filter = Box::pin(permissions::namespace_access(self, route, &input)).await;
             allowed = scope_filter.map(|scope_filter| input.namespace_access = scope_filter);
         }
-        let audited = audit::request(self, (route, &input), conn.peer.ip(), allowed.err());
+        let audited = audit::start_record(self, (route, &input), conn.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
             if route.operation.is_poll() || denial.status() == 503 {
@@ -372,8 +372,7 @@ impl Api {
             Ok(reply) => reply,
             Err(rejection) => {
                 if rejection.reason == ErrorKind::Busy {
-                    // As with gRPC, delay the rejection to slow down clients that retry
-                    // immediately.
+                    // As with gRPC, slow down clients that retry immediately.
                     pause(REJECT_DELAY).await;
                 }
                 response::rejection_reply(&rejection, input.version)
@@ -457,7 +456,7 @@ impl Api {
     async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), CallError> {
         match self.call_shard(call).await? {
             CallResult::Instances { view, filter } => Ok((view, filter)),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_result(&other)),
         }
     }
 
@@ -473,7 +472,8 @@ impl Api {
     /// Nacos' parameter check, for names that no shard validates.
     fn check_names(&self, params: &Params<'_>) -> Result<(), CallError> {
         match self.info.config.param_check {
-            true => check::params(params, 0).map_err(|error| CallError::param(error.to_string())),
+            true => check::validate_params(params, 0)
+                .map_err(|error| CallError::invalid_param(error.to_string())),
             false => Ok(()),
         }
     }
@@ -503,7 +503,7 @@ impl Api {
                 Err(CallError::new(reason, rejection.code, rejection.text))
             }
             CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
-            other => Err(unexpected(&other)),
+            other => Err(unexpected_result(&other)),
         }
     }
 
@@ -541,7 +541,7 @@ impl Api {
         rows: &[Route],
         indexes: &[usize],
     ) -> Reply {
-        let allow = route::allow(rows, indexes);
+        let allow = route::allow_header(rows, indexes);
         let allow = header::HeaderValue::from_str(&allow).expect("made of method names");
         let mut reply = if method == Method::OPTIONS {
             reply::text(StatusCode::OK, "")
@@ -585,7 +585,7 @@ fn no_such_api(method: &Method, path: &str) -> Reply {
 type Outcome = Result<Reply, CallError>;
 
 /// The error for a shard reply whose type does not match the call.
-fn unexpected(reply: &CallResult) -> CallError {
+fn unexpected_result(reply: &CallResult) -> CallError {
     debug_assert!(false, "unexpected reply: {reply:?}");
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }

@@ -13,10 +13,10 @@ use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::ownership;
 
-/// Attempts to replace one record while other requests change it.
+/// Maximum attempts to update a record that is being changed concurrently.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Commits a change of users with `put`, together with its effect on ownership.
+/// Commits a user change through `put`, together with its effect on resource ownership.
 pub async fn commit<E>(
     tables: &Tables,
     change: IdentityChange<'_>,
@@ -24,26 +24,26 @@ pub async fn commit<E>(
 ) -> Result<CommandReply, E> {
     if let IdentityChange::CreateUser { name, .. } = change
         && tables.identities().load().user(name).is_none()
-        && let Some(rejection) = release(tables, name, put).await?
+        && let Some(rejection) = clear_owner(tables, name, put).await?
     {
         return Ok(rejection);
     }
     let reply = put(Command::Identity(change).encode()).await?;
     match (change, &reply) {
         (IdentityChange::DeleteUser { name }, CommandReply::Done { .. }) => {
-            Ok(release(tables, name, put).await?.unwrap_or(reply))
+            Ok(clear_owner(tables, name, put).await?.unwrap_or(reply))
         }
         _ => Ok(reply),
     }
 }
 
 /// Removes `user` as the owner of all resources. Returns the rejection if one of the updates fails.
-async fn release<E>(
+async fn clear_owner<E>(
     tables: &Tables,
     user: &str,
     put: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
 ) -> Result<Option<CommandReply>, E> {
-    for key in ownership::owned_by(tables, user) {
+    for key in ownership::records_owned_by(tables, user) {
         for attempt in 1..=ATTEMPTS_MAX {
             let Some(command) = ownership::release(tables, &key, user) else { break };
             let CommandReply::Rejected(rejection) = put(command).await? else { break };

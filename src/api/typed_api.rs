@@ -133,7 +133,7 @@ pub struct TypedApi {
     pub authenticator: Authenticator,
     /// The config tables that all cores read.
     pub tables: Arc<Tables>,
-    pub rules: ConfigSettings,
+    pub config_settings: ConfigSettings,
     pub plugins: Arc<Plugins>,
     pub limits: Arc<RateLimits>,
     pub readiness: Readiness,
@@ -143,7 +143,7 @@ pub struct TypedApi {
     pub feeds: Rc<Feeds>,
     pub metrics: metrics::Core,
     pub epoch: Epoch,
-    pub redo: RedoWindow,
+    pub redo_window: RedoWindow,
     pub cores: u16,
 }
 
@@ -193,8 +193,7 @@ impl Handler for TypedApi {
 
     fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
         let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST_METHOD_ID)].1);
-        // A future is as large as its largest branch, and streams are long-lived, so each kind of
-        // stream has its own future.
+        // A future is as large as its largest branch, so each long-lived stream gets its own.
         match op {
             // The server ends a stream only with an error; otherwise the client ends it.
             Op::Hold => Box::pin(serve(api, op, call, naming::hold)),
@@ -231,7 +230,7 @@ fn serve<M: Into<EncodedMessage>>(
             .then(Box::<Grant>::default);
         let grant = grant.as_deref();
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
-        let audited = audit::request(op, call.peer);
+        let audited = audit::start_request(op, call.peer);
         if is_large(&call.message) {
             let mut check = Box::pin(check_large(op, &caller, &call.message));
             if let Err(error) = scope(audited.clone(), check.as_mut()).await {
@@ -315,16 +314,16 @@ impl TypedApi {
 
 /// Decodes a request, if there is memory for the worst case: an element of a repeated field may
 /// have two bytes on the wire and 24 in memory.
-pub fn read<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+pub fn decode<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     const EXPANSION: usize = 24;
     let bytes = if is_large(message) { message.len() * EXPANSION } else { 0 };
     let _reservation = heap::reserve_parsed(bytes)
         .map_err(|error| RpcError::new(Status::ResourceExhausted, error.to_string()))?;
-    read_flat(message)
+    decode_flat(message)
 }
 
 /// Decodes a request that has no repeated fields.
-fn read_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+fn decode_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     M::decode(message).map_err(|error| RpcError::invalid("", format!("malformed: {error}")))
 }
 

@@ -78,12 +78,11 @@ pub struct AuthCounters {
     pub throttled: u64,
     /// Attempts rejected without a comparison because the password thread's queue was full.
     pub busy: u64,
-    /// Attempts that joined an identical check in progress. They are also counted under their
-    /// result.
+    /// Attempts that joined an identical check in progress; also counted under their result.
     pub shared: u64,
     /// Jobs rejected because the identity provider's queue was full.
     pub provider_queue_full: u64,
-    /// Unbound tokens rejected because the baselines were full and had no entry for their user.
+    /// Tokens without a credential claim that were rejected because `Baselines` was full.
     pub baselines_full: u64,
 }
 
@@ -117,7 +116,7 @@ struct PendingWork {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Identification {
     User(Rc<Claims>),
-    /// A name and a password that must be compared, which takes some 50 ms.
+    /// A user name and password that must be verified, which takes about 50 ms.
     NeedsPasswordCheck,
     /// A token that is signed with an unknown key of the identity provider.
     NeedsKeyRefresh,
@@ -312,10 +311,7 @@ impl Authenticator {
     }
 
     /// Queries the policy service about several resources of one request. Returns a decision for
-    /// each, or none if the service controls none of them.
-    ///
-    /// # Errors
-    /// None of them is allowed.
+    /// each, or none if the service controls none of them. Fails if all are denied.
     pub async fn check_policy_each(
         &self,
         claims: Option<&Claims>,
@@ -336,10 +332,7 @@ impl Authenticator {
         service.check_all(&checks, from, protocol).await
     }
 
-    /// The policy service's decisions on the checks from [`Authenticator::authorize`].
-    ///
-    /// # Errors
-    /// No part of the request is allowed.
+    /// Runs the policy checks from [`Authenticator::authorize`]. Fails if all are denied.
     pub async fn run_policy_checks(
         &self,
         checks: &[Option<AuthzCheck>],
@@ -411,7 +404,7 @@ impl Authenticator {
             };
         }
         let pair = credentials.username.zip(credentials.password);
-        let Some((user, password)) = pair else { return Err(Denial::Unknown) };
+        let Some((user, password)) = pair else { return Err(Denial::BadCredentials) };
         let all = self.identities().load();
         if let Some(name) =
             state.passwords.get((user, password), all.fingerprint(user), now.tick_ms)
@@ -438,29 +431,30 @@ impl Authenticator {
             let is_expired = cached.claims.expires_s < now_s;
             return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
         }
-        let claims = self.bind(self.verify(state, token, now)?, all).map_err(TokenError::Denied)?;
+        let claims = self
+            .bind_credential(self.verify_token(state, token, now)?, all)
+            .map_err(TokenError::Denied)?;
         Ok(state.tokens.add(token, claims))
     }
 
     /// Verifies a token of this server, or else one of the identity provider.
-    fn verify(&self, state: &State, token: &str, now: Now) -> Result<Claims, TokenError> {
+    fn verify_token(&self, state: &State, token: &str, now: Now) -> Result<Claims, TokenError> {
         let policy = &self.0.policy;
         let ours = match state.active_key.signer() {
             Some(signer) => signer.verify(token, now.unix_ms / 1_000),
-            None => Err(Denial::Invalid),
+            None => Err(Denial::InvalidToken),
         };
         match (ours, &policy.oidc) {
             // This server and the provider use disjoint algorithms.
-            (Err(Denial::Algorithm), Some(oidc)) => oidc.verify(token, now),
+            (Err(Denial::BadAlgorithm), Some(oidc)) => oidc.verify(token, now),
             (Ok(claims), _) if !policy.has_local_users() && !claims.is_oidc() => {
-                Err(TokenError::Denied(Denial::Unknown))
+                Err(TokenError::Denied(Denial::BadCredentials))
             }
             (ours, _) => ours.map_err(TokenError::Denied),
         }
     }
 
-    /// Selects the signer again if one of the keys may have changed. A new key invalidates all
-    /// tokens.
+    /// Reselects the signer if a key may have changed. A new key invalidates all tokens.
     fn refresh_signer(&self, state: &mut State, all: &Identities) {
         let keys = &self.0.policy.keys;
         let since = Some((keys.version(), all.epoch()));
@@ -495,7 +489,7 @@ impl Authenticator {
         from: IpAddr,
     ) -> Result<Subject, Denial> {
         if !self.0.policy.has_local_users() {
-            return Err(Denial::Unknown);
+            return Err(Denial::BadCredentials);
         }
         let now_ms = self.now().tick_ms;
         let (hash, credential) = {
@@ -510,7 +504,7 @@ impl Authenticator {
             from,
             now_ms,
         };
-        let result = self.check_once(attempt, credential).await;
+        let result = self.check_shared(attempt, credential).await;
         let (mut state, all) = (self.0.state.borrow_mut(), self.identities().load());
         let (count, outcome) = match result {
             // The password may have been reset during the comparison.
@@ -520,11 +514,11 @@ impl Authenticator {
             Some(JobResult::CorrectInLdap) => {
                 (&mut state.counts.correct, Ok(self.ldap_user_name(name)))
             }
-            Some(JobResult::Unreachable) => (&mut state.counts.busy, Err(Denial::Unreachable)),
+            Some(JobResult::Unreachable) => (&mut state.counts.busy, Err(Denial::LdapUnreachable)),
             Some(JobResult::Throttled | JobResult::AddressThrottled) => {
                 (&mut state.counts.throttled, Err(Denial::Throttled))
             }
-            Some(_) => (&mut state.counts.wrong, Err(Denial::Unknown)),
+            Some(_) => (&mut state.counts.wrong, Err(Denial::BadCredentials)),
             None => (&mut state.counts.busy, Err(Denial::Busy)),
         };
         *count += 1;
@@ -541,10 +535,8 @@ impl Authenticator {
         self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.local_name(user).into())
     }
 
-    /// # Errors
-    /// Hashes a password on the password thread. Fails with `Denial::Busy` (503) if its queue is
-    /// full.
-    pub async fn hash(&self, password: Password) -> Result<Option<String>, Denial> {
+    /// Hashes a password on the password thread. Fails with `Denial::Busy` if the queue is full.
+    pub async fn hash_password(&self, password: Password) -> Result<Option<String>, Denial> {
         match self.run_on_worker(AuthJob::Hash(password)).await {
             Some(JobResult::Hashed(hash)) => Ok(hash),
             _ => Err(Denial::Busy),
@@ -580,8 +572,7 @@ impl Authenticator {
             }
             claims => claims?,
         };
-        // This server is not notified when an external user is disabled, so a renewal keeps the
-        // original expiry.
+        // A renewal keeps an external user's expiry: this server never learns if it is disabled.
         let until_s = if is_reserved(&claims.user.name) { claims.expires_s } else { u64::MAX };
         self.begin_session(&claims.user, until_s)
     }
@@ -591,14 +582,14 @@ impl Authenticator {
         let is_administrator = self.is_administrator(user);
         let now_s = self.now().unix_ms / 1_000;
         let expires_s = self.0.policy.expires_s(now_s).min(until_s);
-        let token = self.issue(user, expires_s)?;
+        let token = self.issue_token(user, expires_s)?;
         let is_stored = user.credential.is_some_and(|it| it != Fingerprint::ABSENT);
         let (ttl_s, user) = (expires_s.saturating_sub(now_s), user.name.to_string());
         Ok(Login { token, ttl_s, is_administrator, user, is_stored })
     }
 
     /// Exchanges an authorization code from the identity provider for a token.
-    pub async fn exchange(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
+    pub async fn exchange_code(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
         match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
             Some(JobResult::Exchanged(Ok(claims))) => self.begin_session(&claims.user, u64::MAX),
@@ -609,11 +600,11 @@ impl Authenticator {
 
     /// The identity provider's metadata, fetched if it is not cached.
     pub async fn provider_metadata(&self) -> Result<Arc<ProviderMetadata>, Denial> {
-        let oidc = self.0.policy.oidc.as_ref().ok_or(Denial::NoProvider)?;
+        let oidc = self.0.policy.oidc.as_ref().ok_or(Denial::IdpUnreachable)?;
         if oidc.metadata().is_none() {
             self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
         }
-        oidc.metadata().ok_or(Denial::NoProvider)
+        oidc.metadata().ok_or(Denial::IdpUnreachable)
     }
 
     /// Like [`Authenticator::identify`], but also verifies passwords that are not cached.
@@ -638,7 +629,7 @@ impl Authenticator {
                 self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
                 match self.identify(credentials, self.now())? {
                     Identification::User(claims) => Ok(claims),
-                    _ => Err(Denial::Invalid),
+                    _ => Err(Denial::InvalidToken),
                 }
             }
         }
@@ -676,10 +667,10 @@ impl Authenticator {
         AuthCounters { baselines_full, shared, ..self.0.state.borrow().counts }
     }
 
-    fn issue(&self, user: &Subject, expires_s: u64) -> Result<String, Denial> {
+    fn issue_token(&self, user: &Subject, expires_s: u64) -> Result<String, Denial> {
         let mut state = self.0.state.borrow_mut();
         self.refresh_signer(&mut state, &self.identities().load());
-        Ok(state.active_key.signer().ok_or(Denial::Unsigned)?.issue(user, expires_s))
+        Ok(state.active_key.signer().ok_or(Denial::NoSigningKey)?.issue(user, expires_s))
     }
 
     async fn run_on_worker(&self, work: AuthJob) -> Option<JobResult> {
@@ -710,8 +701,8 @@ impl Authenticator {
         .await
     }
 
-    /// Wakes the tasks that wait for a worker's result or for a change of the identity table;
-    /// called once a turn. Returns their number.
+    /// Wakes the tasks that wait for a worker's result or an identity table change, and returns
+    /// their number. Called once per event-loop iteration.
     pub fn wake_tasks(&self) -> usize {
         let mut woken = self.wake_watchers();
         let mut state = self.0.state.borrow_mut();

@@ -50,8 +50,7 @@ fn truncated(fingerprint: Fingerprint) -> u32 {
 }
 
 impl Baselines {
-    /// Loads the replicated record from its switch entry. A value in an unknown format counts as
-    /// empty.
+    /// Loads the replicated record from its switch entry. An unknown format counts as empty.
     pub fn load(tables: &Tables) -> Self {
         Self::decode(tables.switches().load().baselines())
     }
@@ -69,9 +68,8 @@ impl Baselines {
         format!("{FORMAT}{}", STANDARD_NO_PAD.encode(bytes))
     }
 
-    /// Whether this is the first credential of a name. A name without an entry is new, unless the
-    /// record is full.
-    pub fn is_first(&self, name: &str, credential: Fingerprint) -> bool {
+    /// Whether `credential` is the name's baseline. True for a new name, unless the record is full.
+    pub fn is_baseline(&self, name: &str, credential: Fingerprint) -> bool {
         match self.0.get(&truncated(Fingerprint::new(name))) {
             Some(baseline) => *baseline == truncated(credential),
             None => !self.is_full(),
@@ -105,8 +103,7 @@ impl Baselines {
     }
 }
 
-/// Keeps the replicated record up to date for as long as the node runs. `propose` commits a
-/// command.
+/// Keeps the replicated record up to date while the node runs. `propose` commits a command.
 pub async fn maintain<E: Display>(
     authenticator: &Authenticator,
     tables: &Tables,
@@ -158,12 +155,12 @@ mod tests {
     fn second_credential_revokes_the_name_permanently() {
         let mut baselines = Baselines::default();
         baselines.merge(entry("bob", "one"));
-        assert!(baselines.is_first("bob", Fingerprint::new("one")));
-        assert!(!baselines.is_first("bob", Fingerprint::new("two")));
-        assert!(baselines.is_first("eve", Fingerprint::new("two")));
+        assert!(baselines.is_baseline("bob", Fingerprint::new("one")));
+        assert!(!baselines.is_baseline("bob", Fingerprint::new("two")));
+        assert!(baselines.is_baseline("eve", Fingerprint::new("two")));
         baselines.merge(entry("bob", "two"));
         baselines.merge(entry("bob", "one"));
-        assert!(!baselines.is_first("bob", Fingerprint::new("one")));
+        assert!(!baselines.is_baseline("bob", Fingerprint::new("one")));
     }
 
     #[test]
@@ -171,9 +168,9 @@ mod tests {
         let mut baselines = Baselines::default();
         (0..BASELINES_MAX + 9).for_each(|at| baselines.merge(entry(&at.to_string(), "hash")));
         assert!(baselines.encode().len() <= SWITCH_VALUE_BYTES_MAX);
-        assert!(baselines.is_first("0", Fingerprint::new("hash")));
+        assert!(baselines.is_baseline("0", Fingerprint::new("hash")));
         assert!(!baselines.is_over_limit("0") && baselines.is_over_limit("further"));
-        assert!(!baselines.is_first(&BASELINES_MAX.to_string(), Fingerprint::new("hash")));
+        assert!(!baselines.is_baseline(&BASELINES_MAX.to_string(), Fingerprint::new("hash")));
     }
 
     #[test]

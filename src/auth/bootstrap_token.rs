@@ -38,7 +38,6 @@ impl BootstrapToken {
         Self { path, text }
     }
 
-    /// The file in which an operator finds the token.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -50,9 +49,10 @@ impl BootstrapToken {
         candidate.len() == self.text.len() && differences == 0
     }
 
+    /// Writes the token to its file.
+    ///
     /// # Errors
-    /// Writes the token to its file. If that fails, the first administrator can only be created
-    /// from localhost.
+    /// The write fails; the first administrator can then only be created from localhost.
     pub fn save(&self) -> io::Result<()> {
         if read(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());
@@ -63,7 +63,7 @@ impl BootstrapToken {
         writeln!(file, "{}", self.text)
     }
 
-    /// Deletes the file, once the token is used.
+    /// Deletes the token file.
     pub fn remove(&self) {
         let _ = fs::remove_file(&self.path);
     }

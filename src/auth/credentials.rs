@@ -9,7 +9,7 @@ pub const PASSWORD: &str = "password";
 /// Prefix of a token in `Authorization`.
 const BEARER: &str = "Bearer ";
 
-/// The credentials of a request that waits for the password thread.
+/// An owned copy of [`Credentials`], for a request that waits for the password thread.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OwnedCredentials([Option<Box<str>>; 3]);
 
@@ -26,7 +26,7 @@ impl OwnedCredentials {
     }
 }
 
-/// The credentials that a request has. Blank values count as absent.
+/// The credentials of a request. Blank values count as absent.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Credentials<'a> {
     bearer: Option<&'a str>,
@@ -46,8 +46,7 @@ impl std::fmt::Debug for Credentials<'_> {
 }
 
 impl<'a> Credentials<'a> {
-    /// Adds a header or parameter, if it has one of the names above. If one occurs twice, the last
-    /// one wins.
+    /// Records a header or parameter if it is a credential. The last duplicate wins.
     pub fn add(&mut self, name: &str, value: &'a str) {
         // Comparing lengths first excludes almost every header.
         let slot = match name.len() {

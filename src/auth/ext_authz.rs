@@ -1,8 +1,6 @@
-//! External authorization by a policy service that speaks Envoy's `ext_authz` protocol, such as
-//! Open Policy Agent. It checks reads and writes in the configured namespaces.
-//!
-//! The service is queried only after the user's own permissions have allowed a request, so it can
-//! only restrict access.
+//! External authorization of reads and writes in the configured namespaces, by a policy service
+//! that speaks Envoy's `ext_authz` protocol, such as Open Policy Agent. The service is queried only
+//! after the user's own permissions have allowed a request, so it can only restrict access.
 
 pub mod address;
 mod cache;
@@ -38,9 +36,8 @@ pub struct ExtAuthzSettings {
 }
 
 impl ExtAuthzSettings {
-    /// The index of a namespace in the list, if the service controls it. Surrounding spaces are
-    /// ignored, as they are when requests are executed.
-    fn position(&self, namespace: &str) -> Option<usize> {
+    /// The index of a controlled namespace. Trims spaces, as request execution does.
+    fn namespace_index(&self, namespace: &str) -> Option<usize> {
         let namespace = match namespace.trim() {
             "" => PUBLIC,
             namespace => namespace,
@@ -50,13 +47,13 @@ impl ExtAuthzSettings {
 
     pub fn applies_to(&self, resource: &Resource<'_>) -> bool {
         match resource {
-            Resource::Item { namespace, .. } => self.position(namespace).is_some(),
+            Resource::Item { namespace, .. } => self.namespace_index(namespace).is_some(),
             Resource::Named(_) => false,
         }
     }
 }
 
-/// Check results since the start of a core.
+/// Per-core counters of authorization check results.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ExtAuthzCounters {
     pub allowed: u64,
@@ -81,7 +78,7 @@ struct Inner {
     counts: Cell<ExtAuthzCounters>,
 }
 
-/// Capacity for some in-flight checks, released on drop.
+/// Reserves in-flight capacity for a number of checks; released on drop.
 struct Permit<'a>(&'a Cell<usize>, usize);
 
 impl Drop for Permit<'_> {
@@ -126,12 +123,10 @@ impl ExtAuthz {
         self.decide(authz, from, protocol).await
     }
 
-    /// Runs the checks of one request concurrently, and returns a decision for each. `None` needs
-    /// no check and is allowed.
+    /// Runs a request's checks concurrently and returns each decision. `None` entries are allowed.
     ///
     /// # Errors
-    /// All checks are denied, or one got no response. A retry gets the completed decisions from the
-    /// cache.
+    /// All checks are denied, or one got no response. Completed decisions are cached for a retry.
     pub async fn check_all(
         &self,
         checks: &[Option<AuthzCheck>],
@@ -154,12 +149,12 @@ impl ExtAuthz {
             for task in tasks {
                 allowed.push(match task.await {
                     Ok(()) => true,
-                    Err(Denial::Policy) => false,
+                    Err(Denial::PolicyDenied) => false,
                     Err(denial) => return Err(denial),
                 });
             }
         }
-        if allowed.contains(&true) { Ok(allowed.into()) } else { Err(Denial::Policy) }
+        if allowed.contains(&true) { Ok(allowed.into()) } else { Err(Denial::PolicyDenied) }
     }
 
     fn reserve(&self, checks: usize) -> Result<Permit<'_>, Denial> {
@@ -190,7 +185,7 @@ impl ExtAuthz {
                 let Some(allows) = client.check(message.clone(), rules.timeout).await else {
                     self.count(|counts| counts.unavailable += 1);
                     let fail_open = rules.fail_open;
-                    return if fail_open { Ok(()) } else { Err(Denial::NoPolicy) };
+                    return if fail_open { Ok(()) } else { Err(Denial::PolicyUnavailable) };
                 };
                 self.count(|counts| match allows {
                     true => counts.allowed += 1,
@@ -202,18 +197,16 @@ impl ExtAuthz {
                 allows
             }
         };
-        if allows { Ok(()) } else { Err(Denial::Policy) }
+        if allows { Ok(()) } else { Err(Denial::PolicyDenied) }
     }
 }
 
-/// The policy service's per-namespace decisions for one caller, for requests that read or write
-/// many resources.
+/// The policy service's per-namespace decisions for one caller, for multi-resource requests.
 #[derive(Debug, Clone, Default)]
 pub struct NamespaceAccess {
     /// `None` if no policy service is configured.
     settings: Option<Arc<ExtAuthzSettings>>,
-    /// The `[read, write]` decisions, in the order of the configured namespaces. Empty if the
-    /// service was not queried.
+    /// `[read, write]` decisions per configured namespace. Empty if the service was not queried.
     allowed: Box<[[bool; 2]]>,
 }
 
@@ -226,9 +219,10 @@ impl NamespaceAccess {
         }
     }
 
+    /// Queries the service about these actions in each namespace that it controls.
+    ///
     /// # Errors
-    /// Queries the service about these actions in each namespace that it controls. Fails if too
-    /// many checks are in flight.
+    /// Too many checks are in flight.
     pub async fn query(
         service: &ExtAuthz,
         caller: &Rc<Principal>,
@@ -266,7 +260,7 @@ impl NamespaceAccess {
     }
 
     fn allows_in(&self, action: Action, namespace: &str) -> bool {
-        let position = self.settings.as_ref().and_then(|rules| rules.position(namespace));
+        let position = self.settings.as_ref().and_then(|rules| rules.namespace_index(namespace));
         let allowed = |at: usize| Some(self.allowed.get(at)?[action_index(action)]);
         position.is_none_or(|at| allowed(at).unwrap_or(false))
     }

@@ -22,7 +22,7 @@ const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJh
 pub struct KnownPasswords(ArcSwap<Vec<Subject>>);
 
 impl KnownPasswords {
-    /// The names of these users. A user is omitted as soon as the password has changed.
+    /// The names of users with a well-known password, except those who have since changed it.
     pub fn users(&self, all: &Identities) -> Vec<String> {
         let subjects = self.0.load();
         subjects.iter().filter(|it| !all.is_revoked(it)).map(|it| it.name.to_string()).collect()
@@ -38,7 +38,7 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// Checks the credentials that are new in this table, and logs and publishes the findings.
+    /// Checks credentials added since the last call, then logs and publishes the findings.
     pub fn check(&mut self, all: &Identities, policy: &Policy) {
         if self.epoch.replace(all.epoch()) == Some(all.epoch()) || !policy.has_local_users() {
             return;

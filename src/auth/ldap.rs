@@ -75,7 +75,7 @@ impl Directory {
         (self.logins.fetch_add(1, Relaxed) < DIRECTORY_LOGINS_MAX).then_some(permit)
     }
 
-    /// Tries the servers in turn until one decides.
+    /// Tries each server until one accepts or rejects the login.
     async fn check(&self, name: &str, password: &str) -> LdapOutcome {
         let (servers, first) = (&self.config.servers, self.preferred.load(Relaxed));
         for index in (first..servers.len()).chain(0..first) {
@@ -89,7 +89,7 @@ impl Directory {
                     return if is_valid { LdapOutcome::Accepted } else { LdapOutcome::Rejected };
                 }
                 Err(DirectoryError::Down(error)) => {
-                    if self.postpone(&self.skip_until_ms[index]) {
+                    if self.start_backoff(&self.skip_until_ms[index]) {
                         tracing::warn!(
                             target: "nacre::auth",
                             %server,
@@ -99,7 +99,7 @@ impl Directory {
                     }
                 }
                 Err(DirectoryError::Inconclusive(error)) => {
-                    if self.postpone(&self.quiet_until_ms) {
+                    if self.start_backoff(&self.quiet_until_ms) {
                         tracing::warn!(target: "nacre::auth", %server, %error, "LDAP login failed");
                     }
                 }
@@ -108,9 +108,8 @@ impl Directory {
         LdapOutcome::Unreachable
     }
 
-    /// Sets `until_ms` to [`DIRECTORY_BACKOFF_MS`] from now if it has passed. Returns whether it
-    /// was updated.
-    fn postpone(&self, until_ms: &AtomicU64) -> bool {
+    /// Starts a [`DIRECTORY_BACKOFF_MS`] backoff unless one is running. Returns true if started.
+    fn start_backoff(&self, until_ms: &AtomicU64) -> bool {
         let now_ms = self.epoch.elapsed_ms();
         let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_BACKOFF_MS);
         until_ms.fetch_update(Relaxed, Relaxed, later).is_ok()
@@ -140,7 +139,7 @@ impl Permit {
         let outcome = panic::isolate("ldap", || runtime.block_on(check));
         // Dropping the runtime would wait for a DNS query that hangs.
         runtime.shutdown_background();
-        if matches!(outcome, Ok(Err(_))) && self.0.postpone(&self.0.quiet_until_ms) {
+        if matches!(outcome, Ok(Err(_))) && self.0.start_backoff(&self.0.quiet_until_ms) {
             tracing::warn!(target: "nacre::auth", ?deadline, "LDAP login timed out");
         }
         outcome.ok().and_then(Result::ok).unwrap_or(LdapOutcome::Unreachable)

@@ -19,8 +19,7 @@ pub const KEY_BYTES_HS512: usize = 64;
 /// Bytes of the key that is generated at the first start.
 pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 
-/// Maximum jobs queued for the password thread: three seconds of work. Further ones are rejected
-/// with 503.
+/// Maximum jobs queued for the password thread: three seconds of work. Further ones get 503.
 pub const PASSWORD_JOBS_MAX: usize = 64;
 
 /// The work factor of Nacos' hashes, and the highest accepted in a stored one. Each step doubles
@@ -28,27 +27,25 @@ pub const PASSWORD_JOBS_MAX: usize = 64;
 pub const BCRYPT_COST: u32 = 10;
 pub const BCRYPT_COST_MAX: u32 = 12;
 
-/// How long a correct password is cached, milliseconds.
+/// How long a correct password is cached.
 pub const PASSWORD_CACHE_MS: u64 = 10_000;
 
-/// Identical password checks of different cores share a comparison if they begin within this time,
-/// milliseconds: about the longest wait for the password thread.
-pub const SAME_BURST_MS: u64 = 3_000;
+/// Identical password checks from different cores share one bcrypt comparison if they start within
+/// this window: about the longest wait for the password thread.
+pub const PASSWORD_DEDUP_MS: u64 = 3_000;
 
-/// Maximum correct passwords cached per core. A full cache drops its expired entries, or all
-/// entries if none has expired.
+/// Maximum cached passwords per core. A full cache drops expired entries, or else all entries.
 pub const PASSWORDS_CACHED_MAX: usize = 1_024;
 
 /// Failed logins of one user, and from one address, before further attempts are delayed.
 pub const USER_FAILURES: u64 = 10;
 pub const ADDRESS_FAILURES: u64 = 30;
 
-/// How long one failed login counts against a user and an address, milliseconds.
+/// How long one failed login counts against a user and an address.
 pub const USER_FAILURE_MS: u64 = 3_000;
 pub const ADDRESS_FAILURE_MS: u64 = 1_000;
 
-/// Entries in the table of failures, for users and for addresses each; keys with the same hash
-/// share an entry.
+/// Size of each login failure table (users, addresses). Colliding keys share a slot.
 pub const FAILURE_SLOTS: usize = 16_384;
 
 /// Maximum user names with a credential baseline: as many as fit one switch entry. Tokens without a
@@ -73,11 +70,10 @@ pub const DIRECTORY_REFERRALS_MAX: usize = 4;
 /// A login's deadline is this many LDAP timeouts, plus one per configured server.
 pub const DIRECTORY_DEADLINE_TIMEOUTS: u32 = 2;
 
-/// Maximum bytes of a name or password sent to an LDAP directory. The longest e-mail address has
-/// 254.
+/// Maximum size of a name or password sent to LDAP. An e-mail address has at most 254 bytes.
 pub const DIRECTORY_TEXT_BYTES_MAX: usize = 1_024;
 
-/// How long logins skip an LDAP server after it has failed, milliseconds.
+/// How long logins skip an LDAP server after it has failed.
 pub const DIRECTORY_BACKOFF_MS: u64 = 1_000;
 
 /// Jobs that wait for the identity provider's thread. Further ones get 503.
@@ -92,11 +88,11 @@ pub const PROVIDER_BODY_BYTES_MAX: u64 = 262_144;
 /// Keys of a provider that are used; further ones are ignored. Providers have two or three.
 pub const PROVIDER_KEYS_MAX: usize = 32;
 
-/// Timeout of one request to the provider, and of a job's wait in its queue, milliseconds.
+/// Timeout of one request to the provider, and of a job's wait in its queue.
 pub const PROVIDER_TIMEOUT_MS: u64 = 3_000;
 
-/// Pause after a failed request to a provider, and between two fetches for unknown keys,
-/// milliseconds. A new key is accepted after this time at the latest.
+/// Minimum interval after a failed provider request, and between fetches for unknown keys. Bounds
+/// the delay until a new key is accepted.
 pub const PROVIDER_BACKOFF_MS: u64 = 5_000;
 
 /// Bytes of a provider's error code that are logged.
@@ -117,8 +113,7 @@ pub const POLICY_CHECKS_MAX: usize = 1_024;
 /// single check's timeout. A client that listens to more configs waits a little longer.
 pub const POLICY_BATCH_MAX: usize = 32;
 
-/// Maximum namespaces that the policy service may control. A list that spans namespaces needs a
-/// check for each.
+/// Maximum namespaces under the policy service's control. Cross-namespace lists check each one.
 pub const POLICY_NAMESPACES_MAX: usize = 64;
 
 /// Maximum size of a policy service response. Only its status is used.
@@ -127,11 +122,10 @@ pub const POLICY_REPLY_BYTES_MAX: usize = 32_768;
 /// Decisions in one generation of a core's cache, about 48 bytes each.
 pub const POLICY_CACHE_MAX: usize = 8_192;
 
-/// Backoff after the policy service was unreachable, milliseconds. Meanwhile requests immediately
-/// get the configured fallback decision.
+/// After a connection failure to the policy service, requests get the fallback decision this long.
 pub const POLICY_BACKOFF_MS: u64 = 1_000;
 
-/// Idle timeout of the connection to the policy service, milliseconds.
+/// Idle timeout of the connection to the policy service.
 pub const POLICY_IDLE_MS: u64 = 60_000;
 
 const _: () = assert!(PROVIDER_ROLES_BYTES_MAX * 4 / 3 < PROVIDER_TOKEN_BYTES_MAX);

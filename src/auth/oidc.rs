@@ -1,4 +1,4 @@
-//! Users of an OpenID provider (`auth.md` 17).
+//! OpenID Connect authentication (`auth.md` 17).
 //!
 //! Programs can send the provider's tokens wherever a token of this server is accepted. Each core
 //! verifies them with the provider's published keys. Console users log in with the authorization
@@ -30,7 +30,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Prefix of these users' names, so that none of them can impersonate a local user.
+/// Prefix of OIDC user names, so that they cannot impersonate local users.
 pub const PREFIX: &str = "OIDC_";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,8 +42,7 @@ pub struct OidcSettings {
     pub client_secret: Password,
     /// The scopes that the console's login requests.
     pub scope: String,
-    /// The URI to which the provider redirects browsers after a login. Empty disables single
-    /// sign-on in the console.
+    /// Where the provider redirects browsers after login. Empty disables single sign-on.
     pub redirect_uri: String,
     /// The accepted audiences of tokens that programs send.
     pub audiences: Vec<String>,
@@ -96,7 +95,7 @@ impl Oidc {
     pub fn verify(&self, token: &str, now: Now) -> Result<Claims, TokenError> {
         let metadata = self.metadata.load();
         let Some(metadata) = metadata.as_ref() else {
-            return Err(self.unknown_key_error(now, Denial::NoProvider));
+            return Err(self.unknown_key_error(now, Denial::IdpUnreachable));
         };
         let result = metadata.verify_token(
             token,
@@ -108,7 +107,7 @@ impl Oidc {
             Ok(payload) => {
                 claims::from_payload(&payload, &self.settings).map_err(TokenError::Denied)
             }
-            Err(TokenError::UnknownKey) => Err(self.unknown_key_error(now, Denial::Invalid)),
+            Err(TokenError::UnknownKey) => Err(self.unknown_key_error(now, Denial::InvalidToken)),
             Err(denied) => Err(denied),
         }
     }
@@ -127,7 +126,7 @@ impl Oidc {
 }
 
 /// Percent-encodes a string for a URL or a form.
-pub fn encoded(text: &str) -> impl fmt::Display {
+pub fn url_encode(text: &str) -> impl fmt::Display {
     const ESCAPED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(text, ESCAPED)

@@ -100,8 +100,7 @@ mod tests {
         }
     }
 
-    /// Covers the hash in Nacos' schema (password `nacos`) and the prefixes of other bcrypt
-    /// libraries.
+    /// Covers the hash in Nacos' schema (password `nacos`) and other libraries' prefixes.
     #[test]
     fn hashes_of_other_bcrypt_libraries_verify() {
         let java = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";

@@ -1,5 +1,4 @@
-//! Per-core cache of recently verified passwords, for clients that send their password with every
-//! request.
+//! Per-core cache of verified passwords, for clients that send one with every request.
 
 use super::limits::{PASSWORD_CACHE_MS, PASSWORDS_CACHED_MAX};
 use nacre_shards::auth::Fingerprint;
@@ -27,8 +26,7 @@ impl PasswordCache {
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// Returns the cached user for a login, unless the entry has expired or the stored credential
-    /// has changed.
+    /// Returns the cached user, unless the entry has expired or the stored credential has changed.
     pub fn get(&self, login: (&str, &str), credential: Fingerprint, now_ms: u64) -> Option<&str> {
         let entry = self.entries.get(&self.digest(login))?;
         (entry.credential == credential && now_ms < entry.until_ms).then_some(&entry.user)

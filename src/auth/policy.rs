@@ -1,5 +1,4 @@
-//! The authentication policy: which APIs require authentication, and the token settings (`auth.md`
-//! 1). Shared by all cores.
+//! Which APIs require authentication, and the token settings (`auth.md` 1). Shared by all cores.
 
 use super::baselines::UnboundTokens;
 use super::ext_authz;
@@ -30,9 +29,7 @@ pub struct Policy {
     /// If true, a user's logins return the same token until a tenth of its lifetime is left.
     pub token_cache: bool,
     pub unbound_tokens: UnboundTokens,
-    /// The LDAP directory, if configured.
     pub directory: Option<LdapConfig>,
-    /// The OIDC identity provider, if configured.
     pub oidc: Option<Arc<Oidc>>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     /// The token signing key from the settings. If none is set, the replicated key is used.

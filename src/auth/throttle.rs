@@ -13,15 +13,18 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 struct Failures {
     /// For each entry, the time until which its failures count, in `tick_ms`.
     until_ms: Box<[AtomicU64]>,
-    /// Time until one failure expires.
-    each_ms: u64,
+    failure_ttl_ms: u64,
     /// Number of failures before attempts are rejected.
     allowed: u64,
 }
 
 impl Failures {
     fn new(allowed: u64, each_ms: u64) -> Self {
-        Self { until_ms: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(), each_ms, allowed }
+        Self {
+            until_ms: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            failure_ttl_ms: each_ms,
+            allowed,
+        }
     }
 
     fn slot(&self, hash: u64) -> usize {
@@ -30,17 +33,16 @@ impl Failures {
 
     fn admits(&self, hash: u64, now_ms: u64) -> bool {
         let ahead = self.until_ms[self.slot(hash)].load(Relaxed).saturating_sub(now_ms);
-        ahead <= (self.allowed - 1) * self.each_ms
+        ahead <= (self.allowed - 1) * self.failure_ttl_ms
     }
 
     fn record_failure(&self, hash: u64, now_ms: u64) {
         let until_ms = &self.until_ms[self.slot(hash)];
         until_ms.fetch_max(now_ms, Relaxed);
-        until_ms.fetch_add(self.each_ms, Relaxed);
+        until_ms.fetch_add(self.failure_ttl_ms, Relaxed);
     }
 }
 
-/// Failed logins by user and by address.
 #[derive(Debug)]
 pub struct Throttle {
     users: Failures,
@@ -79,8 +81,7 @@ impl Throttle {
     }
 }
 
-/// The key of an address: the whole IPv4 address, or the 64-bit network of an IPv6 one, since one
-/// client usually has a whole network.
+/// The throttling key: an IPv4 address, or an IPv6 /64, since one client usually owns a whole /64.
 fn network(address: IpAddr) -> u128 {
     match address.to_canonical() {
         IpAddr::V4(address) => u128::from(u32::from(address)),

@@ -12,8 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Sha256, Sha384, Sha512};
 use std::fmt;
 
-/// Publicly known keys from documentation, container images and old defaults, as they appear in
-/// settings.
+/// Publicly known keys from documentation, container images and old defaults, as configured.
 const PUBLISHED_KEYS: [&str; 6] = [
     "SecretKey012345678901234567890123456789012345678901234567890123456789",
     "SecretKey01234567890123456789012345345678999987654901234567890123456789",
@@ -141,8 +140,7 @@ pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<b
 }
 
 impl Signer {
-    /// A signer for this key; the key's length selects the algorithm. `None` if the key is too
-    /// short.
+    /// The key's length selects the algorithm. `None` if the key is too short.
     pub fn new(key: &[u8]) -> Option<Self> {
         let keyed = if key.len() < KEY_BYTES_MIN {
             return None;
@@ -197,10 +195,10 @@ impl Signer {
         if exp < now_s {
             Err(Denial::Expired)
         } else if now_s < nbf {
-            Err(Denial::Invalid)
+            Err(Denial::InvalidToken)
         } else {
             let number = nacre_cred.map(|digits| u64::from_str_radix(&digits, 16)).transpose();
-            let credential = number.map_err(|_| Denial::Invalid)?.map(Fingerprint);
+            let credential = number.map_err(|_| Denial::InvalidToken)?.map(Fingerprint);
             let user = Subject { name: sub.into(), roles: nacre_roles, credential };
             Ok(Claims { user, expires_s: exp })
         }
@@ -208,34 +206,33 @@ impl Signer {
 
     fn parse_verified(&self, token: &str) -> Result<ParsedPayload, Denial> {
         if token.len() > TOKEN_BYTES_MAX {
-            return Err(Denial::Invalid);
+            return Err(Denial::InvalidToken);
         }
-        let (signed, signature) = token.rsplit_once('.').ok_or(Denial::Invalid)?;
-        let (header, payload) = signed.split_once('.').ok_or(Denial::Invalid)?;
+        let (signed, signature) = token.rsplit_once('.').ok_or(Denial::InvalidToken)?;
+        let (header, payload) = signed.split_once('.').ok_or(Denial::InvalidToken)?;
         self.check_header(header)?;
-        let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| Denial::Invalid)?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| Denial::InvalidToken)?;
         if !self.is_valid_signature(signed.as_bytes(), &signature) {
-            return Err(Denial::Invalid);
+            return Err(Denial::InvalidToken);
         }
-        let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| Denial::Invalid)?;
+        let payload = URL_SAFE_NO_PAD.decode(payload).map_err(|_| Denial::InvalidToken)?;
         let received: ParsedPayload =
-            serde_json::from_slice(&payload).map_err(|_| Denial::Invalid)?;
+            serde_json::from_slice(&payload).map_err(|_| Denial::InvalidToken)?;
         if received.sub.trim().is_empty() || received.nbf > received.exp {
-            return Err(Denial::Invalid);
+            return Err(Denial::InvalidToken);
         }
         Ok(received)
     }
 
-    /// Checks that the header names the key's algorithm. Extra fields are allowed, because other
-    /// issuers add `typ`.
+    /// Checks that the header names the key's algorithm. Allows extra fields, such as `typ`.
     fn check_header(&self, header: &str) -> Result<(), Denial> {
         if header == self.header() {
             return Ok(());
         }
-        let bytes = URL_SAFE_NO_PAD.decode(header).map_err(|_| Denial::Algorithm)?;
-        let header: Header = serde_json::from_slice(&bytes).map_err(|_| Denial::Algorithm)?;
+        let bytes = URL_SAFE_NO_PAD.decode(header).map_err(|_| Denial::BadAlgorithm)?;
+        let header: Header = serde_json::from_slice(&bytes).map_err(|_| Denial::BadAlgorithm)?;
         let is_ours = header.alg == self.algorithm() && !header.crit;
-        if is_ours { Ok(()) } else { Err(Denial::Algorithm) }
+        if is_ours { Ok(()) } else { Err(Denial::BadAlgorithm) }
     }
 
     fn sign(&self, text: &[u8]) -> Vec<u8> {

@@ -16,25 +16,24 @@ pub struct VerifiedToken {
     pub claims: Rc<Claims>,
     granted: RefCell<Option<UserPermissions>>,
     /// The epoch of the latest identity table in which the user was not revoked.
-    valid_in: Cell<Option<u64>>,
+    valid_epoch: Cell<Option<u64>>,
 }
 
 impl VerifiedToken {
     pub fn new(claims: Rc<Claims>) -> Self {
-        Self { claims, granted: RefCell::new(None), valid_in: Cell::new(None) }
+        Self { claims, granted: RefCell::new(None), valid_epoch: Cell::new(None) }
     }
 
     /// Whether the token is revoked. Costs one comparison unless the table has changed.
     pub fn is_revoked(&self, all: &Identities) -> bool {
         let epoch = Some(all.epoch());
-        if self.valid_in.get() != epoch && !all.is_revoked(&self.claims.user) {
-            self.valid_in.set(epoch);
+        if self.valid_epoch.get() != epoch && !all.is_revoked(&self.claims.user) {
+            self.valid_epoch.set(epoch);
         }
-        self.valid_in.get() != epoch
+        self.valid_epoch.get() != epoch
     }
 
-    /// Checks a permission against the given table. Cached permissions are recomputed if the table
-    /// has changed.
+    /// Checks a permission, recomputing the cached permissions if the identity table has changed.
     pub fn decide(
         &self,
         all: &Identities,
@@ -45,13 +44,12 @@ impl VerifiedToken {
         if let Some(granted) = granted.as_ref().filter(|granted| granted.epoch() == all.epoch()) {
             return granted.decide(action, resource);
         }
-        granted.insert(all.granted(&self.claims.user)).decide(action, resource)
+        granted.insert(all.permissions_of(&self.claims.user)).decide(action, resource)
     }
 }
 
-/// Hashes only a token's last bytes, with random keys. These bytes are part of a verified
-/// signature, so they are random. The other 180 or so bytes are read only once, by the equality
-/// check.
+/// Hashes only a token's last bytes, with random keys. They are part of a verified signature, and
+/// so are random. Only the equality check reads the other 180 or so bytes.
 #[derive(Debug, Clone)]
 struct SuffixHashState([u64; 2]);
 
@@ -91,8 +89,7 @@ impl Hasher for SuffixHasher {
             }
         };
         let once = folded_multiply(high ^ self.keys[0], low ^ self.keys[1]);
-        // A single multiplication is not enough: with some keys, tokens whose ends differ in a few
-        // bits would collide.
+        // With one multiplication, some keys make suffixes that differ in a few bits collide.
         self.hash = folded_multiply(once, MULTIPLIER);
     }
 
@@ -124,8 +121,7 @@ pub struct TokenCache {
 }
 
 impl TokenCache {
-    /// Finds a verified token; the caller checks whether it has expired. A hit costs a hash of
-    /// sixteen bytes and one comparison.
+    /// Finds a verified token with one 16-byte hash and one comparison. The caller checks expiry.
     pub fn get(&mut self, token: &str) -> Option<Rc<VerifiedToken>> {
         if let Some(verified) = self.young.get(token) {
             return Some(Rc::clone(verified));

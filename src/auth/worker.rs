@@ -6,7 +6,8 @@
 
 use super::ldap::{Directory, LdapOutcome};
 use super::limits::{
-    DIRECTORY_LOGINS_MAX, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX, PROVIDER_TIMEOUT_MS, SAME_BURST_MS,
+    DIRECTORY_LOGINS_MAX, PASSWORD_DEDUP_MS, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX,
+    PROVIDER_TIMEOUT_MS,
 };
 use super::oidc::client::{Client, CodeGrant};
 use super::password::{self, Password};
@@ -89,8 +90,7 @@ struct ResultSender {
 
 impl ResultSender {
     fn send(&self, ticket: u64, result: JobResult) {
-        // Sending fails only if the core has ended: the channel has capacity for all unfinished
-        // jobs.
+        // Fails only if the core has exited: the channel has capacity for all unfinished jobs.
         if self.sender.try_send((ticket, result)).is_ok() {
             self.finished.fetch_add(1, Ordering::Release);
             self.core_waker.wake_if_asleep();
@@ -110,7 +110,7 @@ pub struct JobSender {
 pub struct JobQueue(Receiver<Job>);
 
 /// Creates the queue of the password thread.
-pub fn pair() -> (JobSender, JobQueue) {
+pub fn password_queue() -> (JobSender, JobQueue) {
     let (passwords, receiver) = sync_channel(PASSWORD_JOBS_MAX);
     (JobSender { passwords, provider: None }, JobQueue(receiver))
 }
@@ -125,8 +125,7 @@ impl JobSender {
 }
 
 impl JobQueue {
-    /// Calls `handle` with each job, and with `None` at the start and after each `idle` period
-    /// without a job.
+    /// Calls `handle` with each job, and with `None` at the start and after each `idle` period.
     fn serve(&self, idle: Duration, mut handle: impl FnMut(Option<Job>)) {
         handle(None);
         loop {
@@ -186,8 +185,7 @@ fn execute(
     }
 }
 
-/// Caches recent password comparisons, so that a burst of identical checks from several cores runs
-/// bcrypt only once.
+/// Caches recent password comparisons, so that a burst of identical checks runs bcrypt once.
 #[derive(Default)]
 struct RecentComparisons {
     hashers: [ahash::RandomState; 2],
@@ -200,7 +198,8 @@ impl RecentComparisons {
         let PasswordAttempt { user, password: Password(password), hash, now_ms, .. } = attempt;
         let digest = self.hashers.each_ref().map(|hasher| hasher.hash_one((user, password, hash)));
         let mut same = self.results.iter().filter(|(known, ..)| *known == digest);
-        if let Some(result) = same.find(|(_, at_ms, _)| now_ms.abs_diff(*at_ms) < SAME_BURST_MS) {
+        if let Some(result) = same.find(|(_, at_ms, _)| now_ms.abs_diff(*at_ms) < PASSWORD_DEDUP_MS)
+        {
             return result.2;
         }
         let matches = compare();
@@ -289,7 +288,7 @@ fn exchange(
 ) -> Result<Claims, Denial> {
     // Without this deadline, every queued login would add its timeout to the wait of the next.
     if provider.now_ms() >= now_ms + PROVIDER_TIMEOUT_MS {
-        return Err(Denial::NoProvider);
+        return Err(Denial::IdpUnreachable);
     }
     let user = from.to_string();
     if !throttle.admits(&user, from, now_ms) {
@@ -297,7 +296,7 @@ fn exchange(
     }
     let outcome = provider.exchange(grant);
     // An outage must not throttle the local logins from this address.
-    if outcome.as_ref().is_err_and(|denial| *denial != Denial::NoProvider) {
+    if outcome.as_ref().is_err_and(|denial| *denial != Denial::IdpUnreachable) {
         throttle.record_failure(&user, from, now_ms);
     }
     outcome
@@ -348,7 +347,7 @@ mod tests {
     use super::*;
 
     fn client() -> (PasswordClient, JobQueue) {
-        let (counter, inbox) = pair();
+        let (counter, inbox) = password_queue();
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         (PasswordClient::new(counter, core_waker), inbox)
     }
@@ -399,7 +398,7 @@ mod tests {
         drop(jobs);
         run(inbox, &Arc::default(), None, Duration::from_secs(1), || {});
         let mut client = PasswordClient {
-            jobs: pair().0,
+            jobs: password_queue().0,
             results,
             receiver: arrived,
             received_count: taken,
@@ -422,7 +421,7 @@ mod tests {
             ("q", "hash", 5, false),
             ("p", "new hash", 5, false),
             ("p", "hash", 4, true),
-            ("p", "hash", 5 + SAME_BURST_MS, false),
+            ("p", "hash", 5 + PASSWORD_DEDUP_MS, false),
         ] {
             let matches = recent.matches(&attempt(password, Some(hash), now_ms), || false);
             assert_eq!(matches, is_reused, "{password} {hash} {now_ms}");

@@ -1,9 +1,9 @@
-//! `nacre check-config`: loads the settings as a start does, and reports them. Writes no file.
+//! `nacre check-config`: loads the settings as at startup and reports them. Writes no file.
 
 use crate::cli::command::Command;
 use crate::cli::load;
 use crate::settings::Settings;
-use crate::settings::inventory::{Effective, Ignored};
+use crate::settings::inventory::{EffectiveSetting, IgnoredSetting};
 use crate::settings::source::Origin;
 use crate::settings::text::escape_invisible;
 use nacre_runtime::process::failure::FatalError;
@@ -65,11 +65,11 @@ fn text(settings: &Settings, all: bool) -> String {
     let inventory = &settings.inventory;
     let summary = summary(settings).map(|(name, value)| format!("{name:<15} {value}"));
     let effective = inventory.effective.iter().filter(|it| all || it.origin != Origin::Default);
-    let effective =
-        effective.map(|Effective { key, value, origin }| format!("{key} = {value}  [{origin}]"));
+    let effective = effective
+        .map(|EffectiveSetting { key, value, origin }| format!("{key} = {value}  [{origin}]"));
     let ignored = inventory.ignored.iter();
-    let ignored =
-        ignored.map(|Ignored { name, origin, reason }| format!("{name}: {reason}  [{origin}]"));
+    let ignored = ignored
+        .map(|IgnoredSetting { name, origin, reason }| format!("{name}: {reason}  [{origin}]"));
     let sections = [
         ("Node", summary.to_vec()),
         ("Effective settings", effective.collect()),
@@ -87,10 +87,10 @@ fn text(settings: &Settings, all: bool) -> String {
 
 fn json(settings: &Settings) -> Value {
     let node = summary(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
-    let effective = settings.inventory.effective.iter().map(|Effective { key, value, origin }| {
+    let effective = settings.inventory.effective.iter().map(|EffectiveSetting { key, value, origin }| {
         json!({ "key": key, "value": value, "source": origin.to_string() })
     });
-    let ignored = settings.inventory.ignored.iter().map(|Ignored { name, origin, reason }| {
+    let ignored = settings.inventory.ignored.iter().map(|IgnoredSetting { name, origin, reason }| {
         json!({ "name": name, "reason": reason.to_string(), "source": origin.to_string() })
     });
     json!({

@@ -216,7 +216,7 @@ pub enum NodeCommand {
     },
 }
 
-/// The lists.
+/// The subcommands of `nacre inspect`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Inspect {
     /// List services, with their instances and subscribers (running node)
@@ -249,7 +249,7 @@ pub struct ListOptions {
     pub from: Option<String>,
 }
 
-/// Whose notifications to show.
+/// The subcommands of `nacre trace`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Trace {
     /// Show the notifications to a service's subscribers
@@ -373,8 +373,7 @@ impl Command {
         }
     }
 
-    /// The settings given as flags: key, value and flag name. `-D` comes first, so that a dedicated
-    /// flag overrides it.
+    /// The settings given as flags, as (key, value, flag). `-D` is first, so other flags win.
     pub fn flags(&self) -> Vec<(String, String, String)> {
         let server = self.server();
         let mut flags: Vec<_> = server
@@ -422,7 +421,7 @@ fn long_help() -> String {
         help.push_str(&key.value_type.allowed());
         help.push_str(")\n");
     }
-    help.push_str(SOURCES);
+    help.push_str(SOURCES_HELP);
     help.push_str(EXIT_CODES);
     help
 }
@@ -451,7 +450,7 @@ Examples:
       Set any key in the environment or on the command line.
 ";
 
-const SOURCES: &str = "
+const SOURCES_HELP: &str = "
 In the environment, write a key as it is or in upper case with underscores for dots and dashes:
 nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
 Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.

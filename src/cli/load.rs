@@ -28,8 +28,7 @@ pub fn settings(
     Ok(read(command, environment)?.1)
 }
 
-/// Like [`settings()`], for a node that is starting: also fetches the members from an address
-/// server.
+/// Like [`settings()`], for a starting node: also fetches the members from an address server.
 pub fn settings_to_serve(
     command: &Command,
     environment: Vec<(String, String)>,
@@ -80,8 +79,7 @@ fn read(
         sources.file = Some((path, bytes));
     }
     let file = sources.file.as_ref().map(|(path, _)| path.as_path());
-    // Without a settings file, also search `./conf`: the working directory may be a Nacos
-    // installation.
+    // Without a settings file, search `./conf` too: this may be a Nacos installation.
     let working = file.is_none().then(|| PathBuf::from("conf"));
     let searched: Vec<_> = directories.iter().cloned().chain(working).collect();
     sources.unread_files = unread::files(&searched, file);
@@ -94,8 +92,7 @@ fn read(
     };
     let mut settings = Settings::read(&sources).map_err(settings_error)?;
     if let Some(failure) = unread {
-        // The member file may be partially written. It is not needed if the settings list the
-        // members.
+        // The member file may be partially written, but is optional if the settings list members.
         if settings.cluster.is_none() {
             return Err(failure);
         }

@@ -7,7 +7,7 @@ use bridge::{BridgeCommand, ResolveCommand};
 use clap::{Args, Subcommand, ValueEnum};
 use nacre_api::local_admin::wire::CommandError;
 use nacre_migrate::configs::Name;
-use nacre_migrate::copy_configs::Policy;
+use nacre_migrate::copy_configs::ConflictPolicy;
 use nacre_migrate::http::{HttpClient, HttpError, Limits, Login};
 use nacre_migrate::import::{Import, ImportOptions};
 use nacre_migrate::parallel::JOBS_MAX;
@@ -63,7 +63,7 @@ fn config_name(text: &str) -> Result<Name, &'static str> {
     }
 }
 
-/// What to import.
+/// The options of `nacre import`.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct ImportCommand {
     /// Address of the old server, such as http://old:8848, or an exported zip file
@@ -94,8 +94,8 @@ pub struct ImportCommand {
     pub jobs: u16,
 }
 
-/// The new server, and who logs in to both. Passwords are never flags, because every user of the
-/// machine can read a command line.
+/// The new server's address, and credentials for both servers. Passwords are never flags, because
+/// every local user can read a command line.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Servers {
     /// Address of the new server
@@ -125,7 +125,7 @@ pub struct Servers {
     pub state: Option<PathBuf>,
 }
 
-/// What happens to things that the new server has with other content.
+/// The action for an item that exists on the new server with different content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Conflict {
     /// Write nothing
@@ -136,7 +136,7 @@ pub enum Conflict {
     Overwrite,
 }
 
-impl From<Conflict> for Policy {
+impl From<Conflict> for ConflictPolicy {
     fn from(conflict: Conflict) -> Self {
         match conflict {
             Conflict::Abort => Self::Abort,
@@ -229,7 +229,7 @@ fn import(
     let node = TargetNode::find(data, target.http.base());
     let from = source.server().map_or("file", |side| side.http.base());
     let bases = [from, target.http.base()];
-    let state = match command.servers.state(bases, data, environment, options.dry_run) {
+    let state = match command.servers.state_directory(bases, data, environment, options.dry_run) {
         // A read-only container cannot store the state; the plan reports the consequences.
         Err(_) if command.servers.state.is_none() => None,
         state => Some(state?),
@@ -238,13 +238,13 @@ fn import(
     let import = Import { source, target, options, node, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
     print!("{}", nacre_runtime::escape::output(&import.render_plan(&plan)));
-    if plan.has_conflicts() && options.policy == Policy::Abort {
+    if plan.has_conflicts() && options.policy == ConflictPolicy::Abort {
         let text = "nothing was written: --conflict skip keeps what the new server has, --conflict \
                     overwrite replaces it\n";
         return Ok((text.to_owned(), 1));
     }
     let deletions = plan.deletions();
-    if options.policy == Policy::Overwrite && deletions > options.deletions_max {
+    if options.policy == ConflictPolicy::Overwrite && deletions > options.deletions_max {
         let text = format!(
             "nothing was written: {deletions} items would be deleted on the new server; confirm \
              with --max-deletions {deletions}\n"
@@ -255,8 +255,7 @@ fn import(
         let text = "nothing was written: this was a dry run\n";
         return Ok((text.to_owned(), u8::from(plan.has_failures())));
     }
-    // From here on, SIGINT and SIGTERM are deferred while an old version of a config is the current
-    // one.
+    // From here on, SIGINT and SIGTERM are deferred while a config's history is being replayed.
     let (signals, stopped) = (Signals::take()?, AtomicBool::new(false));
     let is_stopped = &|| {
         stopped.fetch_or(signals.is_pending(), Ordering::Relaxed);
@@ -285,7 +284,7 @@ fn read_archive(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
 impl Servers {
     /// The state directory for two base URLs: that of `--state`, or the first default that exists
     /// or can be created. A dry run creates none.
-    fn state(
+    fn state_directory(
         &self,
         [old, new]: [&str; 2],
         data: &Path,
@@ -327,12 +326,12 @@ fn login(
     environment: &Environment,
 ) -> Result<Login, Error> {
     if let Some(token) = token {
-        return Ok(Login::Token(secret(token)?));
+        return Ok(Login::Token(read_secret(token)?));
     }
     let Some(user) = user else { return Ok(Login::None) };
     let from_env = environment.iter().find(|(name, _)| name == variable);
     let password = match (password, from_env) {
-        (Some(file), _) => secret(file)?,
+        (Some(file), _) => read_secret(file)?,
         (None, Some((_, password))) => password.clone(),
         (None, None) => {
             prompt::existing_password(&format!("{user} on {server}")).map_err(|error| {
@@ -343,6 +342,6 @@ fn login(
     Ok(Login::Password { user: user.to_owned(), password })
 }
 
-fn secret(path: &Path) -> Result<String, Error> {
+fn read_secret(path: &Path) -> Result<String, Error> {
     prompt::secret_file(path).map_err(Error::cannot_run)
 }

@@ -261,8 +261,7 @@ fn lock_directory(path: &Path) -> Result<LockedDirectory, CommandError> {
     LockedDirectory::open(path).map_err(|unusable| CommandError::cannot_run(unusable.0))
 }
 
-/// Sends a request to the node that runs on the directory. If there is none, serves it from the
-/// files.
+/// Sends a request to the directory's node, or serves it from the files if none is running.
 fn send_request(
     path: &Path,
     request: &Request,
@@ -312,9 +311,9 @@ fn show_store(path: &Path, as_json: bool) -> ToolResult {
 
 fn show_list(path: &Path, what: &Inspect, as_json: bool) -> ToolResult {
     let (name, rows, request) = match what {
-        Inspect::Services(rows) => ("services", rows, Request::Services(listing(rows))),
-        Inspect::Clients(rows) => ("clients", rows, Request::Clients(listing(rows))),
-        Inspect::Configs(rows) => ("configs", rows, Request::Configs(listing(rows))),
+        Inspect::Services(rows) => ("services", rows, Request::Services(list_request(rows))),
+        Inspect::Clients(rows) => ("clients", rows, Request::Clients(list_request(rows))),
+        Inspect::Configs(rows) => ("configs", rows, Request::Configs(list_request(rows))),
         Inspect::Backups { directory } => {
             let rows = backup::list(directory)?;
             let all = serde_json::json!({ "backups": rows });
@@ -339,7 +338,7 @@ fn send_change(path: &Path, request: &Request) -> ToolResult {
     Ok((format!("{}\n", result["done"].as_str().unwrap_or_default()), EXIT_OK))
 }
 
-fn listing(rows: &ListOptions) -> ListRequest {
+fn list_request(rows: &ListOptions) -> ListRequest {
     let ListOptions { namespace, name, limit, from } = rows.clone();
     ListRequest { namespace, name, limit, from }
 }
@@ -361,7 +360,7 @@ fn run_user_command(path: &Path, what: &User) -> ToolResult {
             let (parts, _) = collect_response(path, &Request::Users)?;
             let all: Value = parts.iter().filter_map(Value::as_array).flatten().cloned().collect();
             let all = serde_json::json!({ "users": all });
-            return Ok((render(*json, &all, || users::text(&parts)), EXIT_OK));
+            return Ok((render(*json, &all, || users::format_table(&parts)), EXIT_OK));
         }
         User::Remove { name } => (UserChange::Remove { name: name.clone() }, None),
         User::Admin(source) => {
@@ -396,7 +395,7 @@ fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), C
     };
     let password = match source.generate {
         true => password::random(),
-        false => Password(prompt::password().map_err(read_error)?),
+        false => Password(prompt::new_password().map_err(read_error)?),
     };
     password::check(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
     let hash = password::hash(&password.0)
@@ -418,12 +417,11 @@ fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>)
     Ok((restore::restore(backup, (&manifest, key), data.path(), options)?, EXIT_OK))
 }
 
-/// Reading a corrupt file can panic. The check reports that as a finding, so the panic message is
-/// suppressed.
+/// Suppresses the message of panics caused by corrupt files, which the check reports itself.
 fn silence_check_panics() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if check::reading().is_none() {
+        if check::current_file().is_none() {
             previous_hook(panic);
         }
     }));

@@ -4,7 +4,7 @@
 //! recovered.
 
 use crate::startup::data::{DataDirError, DataDirectory};
-use nacre_api::local_admin::reset::REPLACED;
+use nacre_api::local_admin::reset::REPLACED_PREFIX;
 use nacre_api::local_admin::restore::LOCK_FILE;
 use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, Uid, fchown, fstat, open, openat};
 use rustix::io::{Errno, Result};
@@ -15,13 +15,12 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 
 /// The commands create only entries with these prefixes. Others, such as `conf`, keep their owner.
-const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED, LOCK_FILE];
+const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED_PREFIX, LOCK_FILE];
 
 /// Maximum recursion depth. The store and backups have no subdirectories.
 const DEPTH_MAX: usize = 2;
 
-/// A data directory that a command has locked. New files are chowned to its owner before it is
-/// unlocked.
+/// A locked data directory. On drop, new files are chowned to its owner before unlocking.
 pub struct LockedDirectory(DataDirectory);
 
 impl LockedDirectory {
@@ -36,7 +35,7 @@ impl LockedDirectory {
 
 impl Drop for LockedDirectory {
     fn drop(&mut self) {
-        if let Err(error) = assign_to_owner(self.path()) {
+        if let Err(error) = chown_to_owner(self.path()) {
             let path = self.path().display();
             // Ignore a failed write to standard error: it cannot be reported anywhere.
             let _ = writeln!(
@@ -49,23 +48,23 @@ impl Drop for LockedDirectory {
 }
 
 /// Does nothing unless root runs the command on another user's directory.
-fn assign_to_owner(data: &Path) -> Result<()> {
+fn chown_to_owner(data: &Path) -> Result<()> {
     let directory = open(data, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
     let status = fstat(&directory)?;
     let owner = (Uid::from_raw(status.st_uid), Gid::from_raw(status.st_gid));
     if !geteuid().is_root() || owner.0.is_root() {
         return Ok(());
     }
-    assign_entries(&directory, owner, 1)
+    chown_entries(&directory, owner, 1)
 }
 
-fn assign_entries(directory: &OwnedFd, owner: (Uid, Gid), depth: usize) -> Result<()> {
+fn chown_entries(directory: &OwnedFd, owner: (Uid, Gid), depth: usize) -> Result<()> {
     for entry in Dir::read_from(directory)? {
         let entry = entry?;
         let name = entry.file_name().to_bytes();
         let is_ours = PREFIXES.iter().any(|prefix| name.starts_with(prefix.as_bytes()));
         if is_ours || (depth > 1 && name != b"." && name != b"..") {
-            assign(directory, entry.file_name(), owner, depth)?;
+            chown_entry(directory, entry.file_name(), owner, depth)?;
         }
     }
     Ok(())
@@ -73,7 +72,7 @@ fn assign_entries(directory: &OwnedFd, owner: (Uid, Gid), depth: usize) -> Resul
 
 /// Chowns one entry, recursively. Skips symbolic and hard links, because the directory's owner
 /// could use them to take over other files.
-fn assign(parent: &OwnedFd, name: &CStr, owner: (Uid, Gid), depth: usize) -> Result<()> {
+fn chown_entry(parent: &OwnedFd, name: &CStr, owner: (Uid, Gid), depth: usize) -> Result<()> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match openat(parent, name, flags, Mode::empty()) {
         // A symbolic link or a socket.
@@ -82,7 +81,7 @@ fn assign(parent: &OwnedFd, name: &CStr, owner: (Uid, Gid), depth: usize) -> Res
     };
     let status = fstat(&file)?;
     match FileType::from_raw_mode(status.st_mode) {
-        FileType::Directory if depth < DEPTH_MAX => assign_entries(&file, owner, depth + 1)?,
+        FileType::Directory if depth < DEPTH_MAX => chown_entries(&file, owner, depth + 1)?,
         FileType::RegularFile if status.st_nlink == 1 => {}
         _ => return Ok(()),
     }

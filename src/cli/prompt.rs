@@ -11,9 +11,8 @@ const LINE_BYTES_MAX: u64 = 1_024;
 /// The character that Ctrl-C produces when terminal signals are disabled.
 const INTERRUPT: char = '\u{3}';
 
-/// # Errors
 /// Reads a new password. At a terminal it must be entered twice.
-pub fn password() -> io::Result<String> {
+pub fn new_password() -> io::Result<String> {
     let input = io::stdin();
     if !input.is_terminal() {
         return read_line();
@@ -62,8 +61,7 @@ fn read_line() -> io::Result<String> {
 fn read_without_echo(prompt: &str) -> io::Result<String> {
     let saved = tcgetattr(io::stdin())?;
     let mut no_echo = saved.clone();
-    // Disable signals too, as getpass(3) does: otherwise Ctrl-C would leave the terminal without
-    // echo.
+    // Disable signals too, as getpass(3) does, or Ctrl-C would leave echo off.
     no_echo.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     no_echo.local_modes.insert(LocalModes::ECHONL);
     let _restored = TermiosGuard(saved);

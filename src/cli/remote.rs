@@ -24,7 +24,7 @@ pub fn run(
 ) -> Result<ExitCode, FatalError> {
     let needs_password = matches!(tool, Remote::Login { .. });
     let context = context(tool.connection(), needs_password, command, environment);
-    exit(context.and_then(|context| nacre_remote::run(tool, &context)))
+    exit_code(context.and_then(|context| nacre_remote::run(tool, &context)))
 }
 
 /// Returns true if `nacre status` should query remote servers instead of the local node.
@@ -41,10 +41,10 @@ pub fn status(
     environment: &Environment,
 ) -> Result<ExitCode, FatalError> {
     let context = context(connection, false, command, environment);
-    exit(context.and_then(|context| nacre_remote::status(connection, json, &context)))
+    exit_code(context.and_then(|context| nacre_remote::status(connection, json, &context)))
 }
 
-fn exit(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
+fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     match result {
         Ok(code) => Ok(code.into()),
         // The reader of the pipe, such as `head`, has exited.

@@ -26,7 +26,7 @@ pub(super) struct Alias {
 impl Dns {
     /// Picks the CNAME target by instance weight. `records` must not be empty.
     pub(super) fn alias(&self, records: &Records) -> Alias {
-        let server = records.servers.shuffled(self.random()).next().expect("an instance");
+        let server = records.servers.rotated(self.random()).next().expect("an instance");
         Alias { target: server.target.clone(), ttl_s: self.ttl_s(records) }
     }
 
@@ -55,8 +55,8 @@ impl Dns {
                     let NameState::Service(records) = state else { return true };
                     let (random, ttl_s) = (self.random(), self.ttl_s(records));
                     match is_v4 {
-                        true => records.v4.shuffled(random).all(|ip| write(ip, ttl_s)),
-                        false => records.v6.shuffled(random).all(|ip| write(ip, ttl_s)),
+                        true => records.v4.rotated(random).all(|ip| write(ip, ttl_s)),
+                        false => records.v6.rotated(random).all(|ip| write(ip, ttl_s)),
                     }
                 }),
                 _ => true,
@@ -88,8 +88,7 @@ impl Dns {
         }
     }
 
-    /// Waits until a service and the services that it is an alias for are cached, or for
-    /// [`LOOKUP_TIMEOUT`].
+    /// Waits up to [`LOOKUP_TIMEOUT`] until a service and its CNAME targets are cached.
     pub(super) async fn wait_until_cached(&self, label: &Label) {
         let wait = async {
             self.cache.wait_resolved(label).await;
@@ -104,7 +103,7 @@ impl Dns {
     fn target_services(&self, state: &NameState) -> Vec<Label> {
         let NameState::Service(records) = state else { return Vec::new() };
         let count = if records.has_only_host_names() { ALIAS_TARGETS_MAX } else { 0 };
-        let servers = records.servers.shuffled(0).take(count);
+        let servers = records.servers.rotated(0).take(count);
         let labels = servers.filter_map(|server| match self.resolve(&server.target) {
             NameKind::Service(service) => Some(service.label),
             _ => None,

@@ -5,8 +5,8 @@
 
 use super::DnsSettings;
 use super::limits::{
-    ABSENT_MS, EVICTION_PROBES_MAX, FAILED_MS, IDLE_REFRESHES_MAX, INLINE_PARSE_BYTES_MAX,
-    LOG_INTERVAL_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
+    ABSENT_CACHE_MS, EVICTION_PROBES_MAX, FAILED_CACHE_MS, IDLE_REFRESHES_MAX,
+    INLINE_PARSE_BYTES_MAX, LOG_INTERVAL_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
 };
 use super::records::Records;
 use super::zone::Label;
@@ -152,8 +152,7 @@ impl NameCache {
         with_timeout(LOOKUP_TIMEOUT, resolved).await;
     }
 
-    /// Maintains one cache entry: looks up the name, watches its service, and refreshes it until it
-    /// is idle.
+    /// Looks up a cache entry's name, watches its service, and refreshes it until it is idle.
     async fn maintain(&self, index: u32, label: Label) {
         // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
@@ -183,10 +182,10 @@ impl NameCache {
             let is_failed = matches!(state, NameState::Failed);
             if is_failed && last.is_some() {
                 // Keeps serving the last known records.
-                sleep(Duration::from_millis(ABSENT_MS)).await;
+                sleep(Duration::from_millis(ABSENT_CACHE_MS)).await;
                 continue;
             }
-            let ms = if is_failed { FAILED_MS } else { ABSENT_MS };
+            let ms = if is_failed { FAILED_CACHE_MS } else { ABSENT_CACHE_MS };
             return self.set(index, state, self.now_ms() + ms);
         }
     }
@@ -235,8 +234,7 @@ impl NameCache {
         }
     }
 
-    /// Watches a service for [`REFRESH_INTERVAL`]. Returns its last revision; `None` if the shard
-    /// rejects the call.
+    /// Watches a service for [`REFRESH_INTERVAL`]. Returns its last revision, or `None` on error.
     async fn watch(&self, at: u32, key: &ServiceKey, mut after: u64) -> Option<u64> {
         let mut timeout = std::pin::pin!(async {
             sleep(REFRESH_INTERVAL).await;
@@ -306,8 +304,7 @@ impl Names {
         }
     }
 
-    /// Evicts a name that no query waits for, preferably one without a service or without recent
-    /// queries.
+    /// Evicts a name that no query waits for, preferably an absent or idle one.
     fn evict_one(&mut self) -> bool {
         let (mut fallback, end) = (None, self.entries.end());
         for _ in 0..EVICTION_PROBES_MAX {
@@ -331,8 +328,7 @@ impl Names {
     }
 }
 
-/// Parses a view into DNS records. Returns `None` if the list is malformed, which should never
-/// happen.
+/// Parses a view into DNS records. `None` if it is malformed, which should never happen.
 async fn parse_records(view: Arc<View>) -> Option<Records> {
     let (list, revision) = (view.body(&Filter::all()), view.revision);
     let read = match list.len() <= INLINE_PARSE_BYTES_MAX {

@@ -100,8 +100,7 @@ pub struct Dns {
     secret: RandomState,
     random_count: Cell<u64>,
     deferred: Cell<usize>,
-    /// Rate limiter state: the current second, and the number of REFUSED responses to disallowed
-    /// clients in that second.
+    /// The current second, and the number of REFUSED responses to disallowed clients in it.
     refused: Cell<(u64, u32)>,
 }
 
@@ -153,7 +152,7 @@ impl Dns {
     }
 
     /// Whether this client is served: it is local, or in a listed network.
-    fn serves(&self, ip: IpAddr) -> bool {
+    fn is_client_allowed(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         ip.is_loopback()
             || ip == self.settings.own_ip
@@ -184,7 +183,7 @@ impl Dns {
                 Transport::Tcp => Counter::DnsStreamed,
             });
         }
-        let is_served = self.serves(from);
+        let is_served = self.is_client_allowed(from);
         if !is_served && transport == Transport::Udp && !self.allow_rejection() {
             return Step::Ignore;
         }
@@ -192,7 +191,8 @@ impl Dns {
             Ok(query) => query,
             Err(ParseError::Ignore) => return Step::Ignore,
             Err(ParseError::Respond(head, code, edns)) => {
-                return self.complete(ResponseWriter::bare(head, edns, out).code(code), code);
+                return self
+                    .complete(ResponseWriter::header_only(head, edns, out).code(code), code);
             }
         };
         let offered = query.edns.map_or(PLAIN_BYTES_MAX, |edns| usize::from(edns.bytes_max));

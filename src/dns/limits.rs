@@ -47,7 +47,6 @@ pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default timeout of an upstream server, after which the next one is queried.
 pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum number of upstream servers.
 pub const UPSTREAMS_MAX: usize = 3;
 
 /// REFUSED datagrams per second and core to disallowed clients; further queries are dropped.
@@ -59,11 +58,9 @@ pub const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// A name is evicted after this many refreshes without a query.
 pub const IDLE_REFRESHES_MAX: u8 = 6;
 
-/// How long the absence of a service is cached, ms.
-pub const ABSENT_MS: u64 = 1_000;
+pub const ABSENT_CACHE_MS: u64 = 1_000;
 
-/// How long a failed lookup is cached, ms.
-pub const FAILED_MS: u64 = 100;
+pub const FAILED_CACHE_MS: u64 = 100;
 
 /// Minimum record TTL, in seconds. The TTL is a tenth of the time since the service changed,
 /// clamped to this value and [`TTL_MAX_S`].

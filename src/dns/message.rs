@@ -13,7 +13,7 @@ const OPCODE: u16 = 0x7800;
 pub const RECURSION_DESIRED: u16 = 0x0100;
 const CHECKING_DISABLED: u16 = 0x0010;
 /// Header bits that a response copies from the query (RFC 1035 4.1.1, RFC 4035 3).
-const ECHOED: u16 = OPCODE | RECURSION_DESIRED | CHECKING_DISABLED;
+const ECHOED_FLAGS: u16 = OPCODE | RECURSION_DESIRED | CHECKING_DISABLED;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rcode {
@@ -77,8 +77,7 @@ pub struct Edns {
 #[derive(Debug, Clone)]
 pub struct Query<'a> {
     pub header: Header,
-    /// The raw question section. Responses echo it unchanged, because clients also compare letter
-    /// case.
+    /// The raw question section. Responses echo it unchanged, because clients compare case too.
     pub question: &'a [u8],
     pub name: Name,
     pub kind: u16,
@@ -121,8 +120,7 @@ impl<'a> Reader<'a> {
         self.take(2).map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]))
     }
 
-    /// Reads an uncompressed name. The question name comes first, so it cannot contain compression
-    /// pointers.
+    /// Reads an uncompressed name. The question name comes first, so it has no pointers.
     fn name(&mut self) -> Option<Name> {
         let mut name = Name { bytes: [0; NAME_BYTES_MAX], len: 0 };
         loop {
@@ -211,7 +209,7 @@ pub fn parse(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     if flags & RESPONSE != 0 {
         return Err(ParseError::Ignore);
     }
-    let header = Header { id, flags: flags & ECHOED };
+    let header = Header { id, flags: flags & ECHOED_FLAGS };
     let error = |code| ParseError::Respond(header, code, find_edns(bytes, questions));
     if flags & OPCODE != 0 {
         return Err(error(Rcode::NotImp));
@@ -233,18 +231,19 @@ mod tests {
     use proptest::prelude::*;
 
     /// `dig orders.NACOS` with EDNS, version 0, 1,232 bytes.
-    const GOLDEN: &[u8] = b"\x12\x34\x01\x20\0\x01\0\0\0\0\0\x01\x06orders\x05NACOS\0\0\x01\0\x01\
+    const SAMPLE_QUERY: &[u8] =
+        b"\x12\x34\x01\x20\0\x01\0\0\0\0\0\x01\x06orders\x05NACOS\0\0\x01\0\x01\
                             \0\0\x29\x04\xd0\0\0\0\0\0\0";
 
-    fn changed(at: usize, byte: u8) -> Vec<u8> {
-        let mut bytes = GOLDEN.to_vec();
+    fn query_with_byte(at: usize, byte: u8) -> Vec<u8> {
+        let mut bytes = SAMPLE_QUERY.to_vec();
         bytes[at] = byte;
         bytes
     }
 
     #[test]
     fn parses_a_query() {
-        let query = parse(GOLDEN).unwrap();
+        let query = parse(SAMPLE_QUERY).unwrap();
         assert_eq!(query.header, Header { id: 0x1234, flags: RECURSION_DESIRED });
         assert_eq!(query.name.wire(), b"\x06orders\x05nacos\0");
         assert_eq!(query.name.labels().collect::<Vec<_>>(), [&b"orders"[..], b"nacos"]);
@@ -252,7 +251,7 @@ mod tests {
         assert_eq!(query.question, b"\x06orders\x05NACOS\0\0\x01\0\x01");
         let edns = query.edns.unwrap();
         assert_eq!((edns.bytes_max, edns.version), (1_232, 0));
-        assert_eq!(GOLDEN[edns.bytes_max_at..][..2], [0x04, 0xd0]);
+        assert_eq!(SAMPLE_QUERY[edns.bytes_max_at..][..2], [0x04, 0xd0]);
     }
 
     #[test]
@@ -261,15 +260,15 @@ mod tests {
             Err(ParseError::Respond(_, code, _)) => code,
             other => panic!("{other:?}"),
         };
-        for cut in 0..GOLDEN.len() {
-            match parse(&GOLDEN[..cut]) {
+        for cut in 0..SAMPLE_QUERY.len() {
+            match parse(&SAMPLE_QUERY[..cut]) {
                 Err(ParseError::Ignore) if cut < HEADER_BYTES => {}
                 Err(ParseError::Respond(_, Rcode::FormErr, _)) if cut >= HEADER_BYTES => {}
                 other => panic!("{cut} bytes: {other:?}"),
             }
         }
-        assert_eq!(parse(&changed(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
-        assert_eq!(malformed(&changed(2, 0x28)), Rcode::NotImp, "an update");
+        assert_eq!(parse(&query_with_byte(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
+        assert_eq!(malformed(&query_with_byte(2, 0x28)), Rcode::NotImp, "an update");
         for (at, byte, what) in [
             (5, 0, "no question"),
             (5, 2, "two questions"),
@@ -279,16 +278,18 @@ mod tests {
             (30, 1, "EDNS with a name"),
             (11, 2, "a record that is not there"),
         ] {
-            assert_eq!(malformed(&changed(at, byte)), Rcode::FormErr, "{what}");
+            assert_eq!(malformed(&query_with_byte(at, byte)), Rcode::FormErr, "{what}");
         }
-        let mut twice = changed(11, 2);
-        twice.extend_from_slice(&GOLDEN[30..]);
+        let mut twice = query_with_byte(11, 2);
+        twice.extend_from_slice(&SAMPLE_QUERY[30..]);
         assert_eq!(malformed(&twice), Rcode::FormErr, "EDNS twice");
     }
 
     #[test]
     fn edns_options_must_fill_their_record() {
-        let query = |data: &[u8]| [&changed(GOLDEN.len() - 1, data.len() as u8), data].concat();
+        let query = |data: &[u8]| {
+            [&query_with_byte(SAMPLE_QUERY.len() - 1, data.len() as u8), data].concat()
+        };
         assert!(parse(&query(b"\0\x0a\0\x01a\0\x0c\0\0")).is_ok());
         for data in [&b"\0\x0a\0\x09a"[..], b"\0\x0a\0\0a"] {
             let error = parse(&query(data)).unwrap_err();
@@ -316,9 +317,9 @@ mod tests {
 
         #[test]
         fn mutated_queries_fail_or_yield_a_valid_name(
-            changes in proptest::collection::vec((0..GOLDEN.len(), any::<u8>()), 1..6),
+            changes in proptest::collection::vec((0..SAMPLE_QUERY.len(), any::<u8>()), 1..6),
         ) {
-            let mut bytes = GOLDEN.to_vec();
+            let mut bytes = SAMPLE_QUERY.to_vec();
             changes.iter().for_each(|(at, byte)| bytes[*at] = *byte);
             if let Ok(query) = parse(&bytes) {
                 prop_assert!(query.name.wire().len() <= NAME_BYTES_MAX);

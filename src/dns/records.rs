@@ -83,9 +83,8 @@ impl<T> Weighted<T> {
         self.0.len()
     }
 
-    /// All items, rotated so that the first is chosen at random, in proportion to its weight. Most
-    /// clients use the first.
-    pub fn shuffled(&self, random: u64) -> impl Iterator<Item = &T> {
+    /// All items, rotated so that the first, which most clients use, is a weighted random choice.
+    pub fn rotated(&self, random: u64) -> impl Iterator<Item = &T> {
         let sum = self.0.last().map_or(1, |(sum, _)| *sum);
         let chosen = random % sum;
         let first = self.0.partition_point(|(sum, _)| *sum <= chosen);
@@ -182,10 +181,10 @@ mod tests {
             host("no host", 80, 1.0, true),
             host("127.000.0.010", 80, 1.0, true),
         ]);
-        let all: Vec<_> = records.v4.shuffled(0).collect();
+        let all: Vec<_> = records.v4.rotated(0).collect();
         assert_eq!(all, [&[10, 0, 0, 1]], "an address is there once");
-        assert_eq!(records.v6.shuffled(0).count(), 1);
-        assert_eq!(records.servers.shuffled(0).count(), 5);
+        assert_eq!(records.v6.rotated(0).count(), 1);
+        assert_eq!(records.servers.rotated(0).count(), 5);
         assert!(read(&[host("10.0.0.1", 80, 1.0, false)]).is_empty());
         assert!(read(&[]).is_empty() && !records.is_empty());
     }
@@ -194,7 +193,7 @@ mod tests {
     fn first_record_is_chosen_by_weight() {
         let records = read(&[host("10.0.0.1", 80, 3.0, true), host("10.0.0.2", 80, 1.0, true)]);
         let heavy = (0..400).filter(|random| {
-            let all: Vec<_> = records.v4.shuffled(*random).collect();
+            let all: Vec<_> = records.v4.rotated(*random).collect();
             assert_eq!(all.len(), 2);
             *all[0] == [10, 0, 0, 1]
         });
@@ -212,7 +211,7 @@ mod tests {
                 [host("10.0.0.1", 1, weights[0], true), host("10.0.0.2", 2, weights[1], true)];
             let records = read(&hosts);
             let mut found: Vec<_> =
-                records.servers.shuffled(0).map(|server| (server.port, server.weight)).collect();
+                records.servers.rotated(0).map(|server| (server.port, server.weight)).collect();
             found.sort_unstable();
             assert_eq!(found, [(1, expected[0]), (2, expected[1])]);
         }

@@ -64,10 +64,9 @@ pub struct ResponseWriter<'a> {
 }
 
 impl<'a> ResponseWriter<'a> {
-    /// Starts a response by copying the question. `bytes_max` is the client's limit, at most the
-    /// length of `out`.
+    /// Starts a response with the question. `bytes_max`: the client's limit, at most `out.len()`.
     pub fn new(query: &Query<'_>, out: &'a mut [u8], bytes_max: usize) -> Self {
-        let mut response = Self::bare(query.header, query.edns, &mut out[..bytes_max]);
+        let mut response = Self::header_only(query.header, query.edns, &mut out[..bytes_max]);
         response.out[HEADER_BYTES..][..query.question.len()].copy_from_slice(query.question);
         response.len += query.question.len();
         response.out[5] = 1;
@@ -75,7 +74,7 @@ impl<'a> ResponseWriter<'a> {
     }
 
     /// A response without a question, to a message that could not be parsed.
-    pub fn bare(head: Header, edns: Option<Edns>, out: &'a mut [u8]) -> Self {
+    pub fn header_only(head: Header, edns: Option<Edns>, out: &'a mut [u8]) -> Self {
         out[..HEADER_BYTES].fill(0);
         out[..2].copy_from_slice(&head.id.to_be_bytes());
         let flags = head.flags | RESPONSE;
@@ -153,11 +152,11 @@ impl<'a> ResponseWriter<'a> {
         out[start + 6..][..4].copy_from_slice(&ttl_s.to_be_bytes());
         out[start + 10..][..2].copy_from_slice(&length.to_be_bytes());
         self.len = at;
-        self.count(section);
+        self.increment_count(section);
         true
     }
 
-    fn count(&mut self, section: Section) {
+    fn increment_count(&mut self, section: Section) {
         let field = &mut self.out[section as usize..][..2];
         let count = u16::from_be_bytes([field[0], field[1]]) + 1;
         field.copy_from_slice(&count.to_be_bytes());
@@ -166,7 +165,7 @@ impl<'a> ResponseWriter<'a> {
     /// Writes the OPT record and the flags, and returns the length.
     pub fn finish(&mut self) -> usize {
         if let Some(edns) = self.edns {
-            self.count(Section::Additional);
+            self.increment_count(Section::Additional);
             let start = self.len;
             self.out[start..][..OPT_BYTES].fill(0);
             self.out[start + 1..][..2].copy_from_slice(&TYPE_OPT.to_be_bytes());

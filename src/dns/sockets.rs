@@ -13,8 +13,7 @@ use std::rc::Rc;
 /// The TCP listen backlog of each core.
 const BACKLOG: i32 = 128;
 
-/// The UDP receive buffer of one core, for a burst of a few thousand queries. The kernel may allow
-/// less.
+/// One core's UDP receive buffer, for a few thousand queries. The kernel may allow less.
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -54,16 +53,16 @@ impl Sockets {
         let open = Rc::new(Cell::new(0));
         for socket in self.udp {
             let dns = Rc::clone(&dns);
-            spawn(async move { log(udp::serve(dns, socket).await) }).detach();
+            spawn(async move { log_error(udp::serve(dns, socket).await) }).detach();
         }
         for listener in self.tcp {
             let (dns, open) = (Rc::clone(&dns), Rc::clone(&open));
-            spawn(async move { log(tcp::serve(dns, listener, open).await) }).detach();
+            spawn(async move { log_error(tcp::serve(dns, listener, open).await) }).detach();
         }
     }
 }
 
-fn log(result: io::Result<()>) {
+fn log_error(result: io::Result<()>) {
     if let Err(error) = result {
         tracing::error!(target: "nacre::dns::sockets", %error, "failed to poll a DNS socket");
     }
@@ -79,8 +78,7 @@ fn socket(address: SocketAddr, kind: SocketType, is_shared: bool) -> io::Result<
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(family, kind, flags, None)?;
-    // Set SO_REUSEADDR for TCP, whose connections from the last run may be in TIME_WAIT. For UDP it
-    // would share the port.
+    // Only for TCP, whose old connections may be in TIME_WAIT; for UDP it would share the port.
     sockopt::set_socket_reuseaddr(&socket, kind == SocketType::STREAM)?;
     if is_shared {
         sockopt::set_socket_reuseport(&socket, true)?;

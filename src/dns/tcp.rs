@@ -16,8 +16,7 @@ use std::time::Duration;
 /// Pause after a failed accept, which is usually caused by a lack of descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Accepts connections as long as the core runs. `open` counts the open connections of all
-/// listeners.
+/// Accepts connections as long as the core runs. `open` counts those of all listeners.
 pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -> io::Result<()> {
     let listener = Pollable::new(listener)?;
     loop {
@@ -52,7 +51,6 @@ pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -
     }
 }
 
-/// The permit of a connection; released on drop.
 struct ConnectionPermit(Rc<Cell<usize>>);
 
 impl ConnectionPermit {

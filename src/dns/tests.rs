@@ -47,8 +47,7 @@ fn query(name: &str, kind: u16) -> Vec<u8> {
     bytes
 }
 
-/// Returns the UDP response. `Err` holds the name that needs a lookup, or `None` if the query is
-/// dropped.
+/// The UDP response. `Err` holds the name that needs a lookup, or `None` if the query is dropped.
 fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
@@ -59,8 +58,7 @@ fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Bo
     }
 }
 
-/// The response code and the number of answer records.
-fn outcome(response: &[u8]) -> (u8, u8) {
+fn rcode_and_answers(response: &[u8]) -> (u8, u8) {
     (response[3] & 15, response[7])
 }
 
@@ -74,9 +72,9 @@ fn serves_ns_soa_and_address_records_of_the_zone() {
     let address = respond_udp(&dns, &query("127.0.0.1.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert!(address.ends_with(&[0, 4, 127, 0, 0, 1]));
     let soa = respond_udp(&dns, &query("nacos", TYPE_SOA), "127.0.0.1").unwrap();
-    assert_eq!(outcome(&soa), (0, 1));
+    assert_eq!(rcode_and_answers(&soa), (0, 1));
     let none = respond_udp(&dns, &query("a.b.c.d.e.nacos", TYPE_A), "127.0.0.1").unwrap();
-    assert_eq!((outcome(&none), none[9]), ((3, 0), 1), "and an SOA record");
+    assert_eq!((rcode_and_answers(&none), none[9]), ((3, 0), 1), "and an SOA record");
 }
 
 #[test]
@@ -86,7 +84,11 @@ fn disallowed_clients_get_short_rate_limited_refusals() {
     request[11] = 1;
     request.extend_from_slice(b"\0\0\x29\x04\xd0\0\0\0\0\0\0");
     for (from, code) in [("10.1.2.3", 0), ("::ffff:10.1.2.3", 0), ("::1", 0), ("192.0.2.1", 5)] {
-        assert_eq!(outcome(&respond_udp(&dns, &request, from).unwrap()).0, code, "{from}");
+        assert_eq!(
+            rcode_and_answers(&respond_udp(&dns, &request, from).unwrap()).0,
+            code,
+            "{from}"
+        );
     }
     let refused = (0..10 * REFUSED_PER_SECOND_MAX)
         .filter_map(|_| respond_udp(&dns, &request, "192.0.2.1").ok())
@@ -94,7 +96,7 @@ fn disallowed_clients_get_short_rate_limited_refusals() {
     // The rate limiter's one-second window may roll over during the loop.
     assert!((1..=3 * REFUSED_PER_SECOND_MAX as usize).contains(&refused.count()));
     assert_eq!(
-        outcome(&respond_udp(&dns, &request, "127.0.0.1").unwrap()).0,
+        rcode_and_answers(&respond_udp(&dns, &request, "127.0.0.1").unwrap()).0,
         0,
         "others are answered"
     );
@@ -110,7 +112,7 @@ fn only_listed_namespaces_are_served() {
         assert_eq!(label.parts().unwrap(), ["a", "b", "Space_1"]);
         for name in ["a.b.other.nacos", "a.nacos"] {
             let answer = respond_udp(&dns, &query(name, TYPE_A), "127.0.0.1").unwrap();
-            assert_eq!(outcome(&answer).0, 5, "{name}");
+            assert_eq!(rcode_and_answers(&answer).0, 5, "{name}");
         }
     })
     .unwrap();
@@ -122,7 +124,7 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     readiness.impair(Impairment::IncompleteView, true);
     let dns = Rc::into_inner(dns(settings()).0).unwrap().with_readiness(readiness);
     let response = respond_udp(&dns, &query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
-    assert_eq!(outcome(&response), (2, 0));
+    assert_eq!(rcode_and_answers(&response), (2, 0));
 }
 
 /// Mocks a shard without services, and counts its calls.

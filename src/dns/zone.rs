@@ -129,8 +129,7 @@ impl Zone {
         &self.wire
     }
 
-    /// Returns the length of the name's prefix before the zone, or `None` if the name is outside
-    /// the zone.
+    /// The length of the name's prefix before the zone; `None` if the name is outside the zone.
     pub fn prefix_len(&self, name: &Name) -> Option<usize> {
         let wire = name.wire();
         let at = wire.len().checked_sub(self.wire.len())?;
@@ -169,12 +168,12 @@ impl Zone {
                 NameKind::Service(ServiceQuery {
                     label: Label::new(parts, labels.len() as u8),
                     srv_only: skipped > 0,
-                    has_addresses_below: labels.iter().all(|label| octet(label).is_some())
+                    has_addresses_below: labels.iter().all(|label| parse_octet(label).is_some())
                         || labels.iter().all(|label| ipv6_word(label).is_some()),
                 })
             }
             [a, b, c, d] if skipped == 0 => {
-                address([a, b, c, d]).map_or(NameKind::Invalid, NameKind::Address)
+                parse_address([a, b, c, d]).map_or(NameKind::Invalid, NameKind::Address)
             }
             _ => NameKind::Invalid,
         }
@@ -196,7 +195,7 @@ pub fn encode_name(text: &str) -> Option<Vec<u8>> {
     (wire.len() <= NAME_BYTES_MAX).then_some(wire)
 }
 
-fn octet(label: &[u8]) -> Option<u8> {
+fn parse_octet(label: &[u8]) -> Option<u8> {
     let is_number = label.iter().all(u8::is_ascii_digit) && (label == b"0" || label[0] != b'0');
     str::from_utf8(label).ok().filter(|_| is_number)?.parse().ok()
 }
@@ -206,8 +205,8 @@ fn ipv6_word(label: &[u8]) -> Option<u32> {
     u32::from_str_radix(str::from_utf8(label).ok().filter(|_| is_hex)?, 16).ok()
 }
 
-fn address(labels: [&[u8]; 4]) -> Option<IpAddr> {
-    if let [Some(a), Some(b), Some(c), Some(d)] = labels.map(octet) {
+fn parse_address(labels: [&[u8]; 4]) -> Option<IpAddr> {
+    if let [Some(a), Some(b), Some(c), Some(d)] = labels.map(parse_octet) {
         return Some(Ipv4Addr::new(a, b, c, d).into());
     }
     let [Some(a), Some(b), Some(c), Some(d)] = labels.map(ipv6_word) else { return None };
@@ -245,7 +244,7 @@ mod tests {
     use crate::message;
     use proptest::prelude::*;
 
-    fn name(text: &str) -> Name {
+    fn parse_name(text: &str) -> Name {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
         for label in text.split('.').filter(|label| !label.is_empty()) {
             query.push(label.len() as u8);
@@ -255,8 +254,8 @@ mod tests {
         message::parse(&query).unwrap().name
     }
 
-    fn service(text: &str) -> Option<(String, bool)> {
-        match Zone::parse("nacos").unwrap().classify(&name(text)) {
+    fn classify_service(text: &str) -> Option<(String, bool)> {
+        match Zone::parse("nacos").unwrap().classify(&parse_name(text)) {
             NameKind::Service(ServiceQuery { label, srv_only, .. }) => {
                 Some((label.parts().unwrap().join(" "), srv_only))
             }
@@ -277,7 +276,7 @@ mod tests {
             ("_tcp._x.nacos", "_x default-group public", true),
             ("_x.nacos", "_x default-group public", false),
         ] {
-            assert_eq!(service(text), Some((expected.to_owned(), srv_only)), "{text}");
+            assert_eq!(classify_service(text), Some((expected.to_owned(), srv_only)), "{text}");
         }
     }
 
@@ -301,7 +300,7 @@ mod tests {
                 NameKind::Address("2001:db8::a".parse().unwrap()),
             ),
         ] {
-            assert_eq!(zone.classify(&name(text)), expected, "{text}");
+            assert_eq!(zone.classify(&parse_name(text)), expected, "{text}");
         }
     }
 

@@ -130,8 +130,7 @@ impl Dns {
         }
     }
 
-    /// Returns the label with its namespace spelled as configured, or `None` if the namespace is
-    /// not served.
+    /// The label with its namespace spelled as configured; `None` if the namespace is not served.
     pub(super) fn served_label(&self, label: &Label) -> Option<Label> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
@@ -140,8 +139,7 @@ impl Dns {
         self.settings.namespace(namespace).map(|namespace| label.with_namespace(namespace))
     }
 
-    /// Returns true if the name has the form `namespace` or `group.namespace` for a served
-    /// namespace.
+    /// Whether the name has the form `namespace` or `group.namespace` for a served namespace.
     fn ends_with_namespace(&self, label: &Label) -> bool {
         let last = label.parts().map(|parts| parts[usize::from(label.label_count) - 1]);
         last.is_some_and(|last| self.settings.namespace(last).is_some())
@@ -211,7 +209,7 @@ impl Dns {
         ips: &Weighted<[u8; N]>,
         ttl_s: u32,
     ) -> bool {
-        let mut ips = ips.shuffled(self.random());
+        let mut ips = ips.rotated(self.random());
         ips.all(|ip| write_ip(response, Section::Answer, QNAME_OFFSET, ttl_s, ip))
     }
 
@@ -232,9 +230,9 @@ impl Dns {
                 target.write(&self.settings.zone, push);
             })
         };
-        let count = servers.shuffled(random).take_while(|server| fits(server, response)).count();
+        let count = servers.rotated(random).take_while(|server| fits(server, response)).count();
         let (mut at, mut last) = (start, None);
-        for SrvRecord { target, .. } in servers.shuffled(random).take(count) {
+        for SrvRecord { target, .. } in servers.rotated(random).take(count) {
             let mut bytes = 0;
             target.write(&self.settings.zone, |_| bytes += 1);
             let target_at = at + TARGET_OFFSET;
@@ -259,8 +257,7 @@ impl Dns {
         count == servers.len()
     }
 
-    /// Completes a response for an existing name. Without records, it gets an SOA with the negative
-    /// TTL.
+    /// Completes a response for an existing name; an empty one gets an SOA with the negative TTL.
     fn finish(
         &self,
         query: &Query<'_>,

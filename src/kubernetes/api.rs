@@ -1,5 +1,4 @@
-//! Blocking API server client for the reconciler threads. The requests run on the tokio runtime's
-//! thread.
+//! Blocking API server client for the reconciler threads. Requests run on the tokio thread.
 //!
 //! Objects are JSON values, so fields that this version does not know survive a write.
 
@@ -49,8 +48,7 @@ impl Api {
         self.send(collection.replace_subresource("status", name(object), &params, body(object)))
     }
 
-    /// Deletes an object. Fails with 409 if its UID or resource version is outdated; succeeds if it
-    /// does not exist.
+    /// Deletes an object if it exists. Fails with 409 if its UID or resource version is outdated.
     pub fn delete(&self, kind: Kind, metadata: &Metadata) -> Result<()> {
         let preconditions = Some(Preconditions {
             uid: Some(metadata.uid.clone()),

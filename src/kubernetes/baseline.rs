@@ -27,8 +27,7 @@ pub const SECRET_PREFIX: &str = "nacre-baseline-";
 const SECRET_KEY: &str = "baseline.json.gz";
 const FORMAT_VERSION: u32 = 1;
 
-/// A cluster ID that matches no cluster. A baseline with this ID permits no overwrite and no
-/// deletion.
+/// Matches no cluster, so a baseline with this ID permits no overwrite and no deletion.
 const UNKNOWN_CLUSTER: ClusterId = ClusterId(0);
 
 /// The sync state of one key.
@@ -81,7 +80,7 @@ impl Record {
 
     /// Returns the record for a key that moves to another resource. As after a restore, the record
     /// permits no overwrite and no deletion.
-    pub fn handed_over(&self) -> Self {
+    pub fn for_new_owner(&self) -> Self {
         Self::new(UNKNOWN_CLUSTER, self.baseline.digest.clone())
     }
 }
@@ -179,9 +178,8 @@ impl Document {
         }
     }
 
-    /// Returns the records, invalidated if this node's data was rolled back. A data directory
-    /// restored from a disk snapshot keeps its cluster ID, but its log ends before the index in the
-    /// baseline.
+    /// Returns the records, invalidated if this node's data was rolled back: a directory restored
+    /// from a disk snapshot keeps its cluster ID, but its log ends before the baseline's index.
     fn into_records(self, namespace: &str, position: &LogPosition) -> Records {
         if self.namespace != namespace {
             return Records::new();

@@ -31,9 +31,8 @@ pub struct ConfigTracker {
     scanned_slots: Vec<Arc<Slot>>,
     /// The MD5 of each config, by slot, namespace and ID.
     digests: BTreeMap<(u32, String, ConfigId), String>,
-    /// The namespaces that [`ConfigTracker::get`] has read since the last scan, by slot. Such a
-    /// read may have seen a transient state that no scan sees, such as a config deleted right after
-    /// its sync.
+    /// The namespaces that [`ConfigTracker::get`] has read since the last scan, by slot. A read may
+    /// see a transient state that no scan sees, such as a config deleted right after its sync.
     read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
 }
 
@@ -124,8 +123,7 @@ pub fn conditional_write(
 /// Builds a compare-and-swap publish, which fails if the config exists and differs from `current`.
 pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<&Config>) -> Call {
     let mut request = update_request(namespace, id, content, current);
-    // If no config is expected, use the MD5 of empty content: any MD5 matches an absent config, but
-    // this one matches no existing config.
+    // To require absence, use the MD5 of empty content, which matches no existing config.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
     Call::Config(message::config::Call::Publish { request, source: author() })
 }
@@ -152,7 +150,7 @@ fn update_request(
             ("effect", details.effect),
             ("schema", details.schema),
         ];
-        let attributes = attributes.map(|(name, value)| (text(name), text(value)));
+        let attributes = attributes.map(|(name, value)| (owned_text(name), owned_text(value)));
         request.addition = Pairs(attributes.into_iter().collect());
     }
     request
@@ -167,7 +165,7 @@ pub fn back_up(namespace: &str, (group, data_id): &ConfigId, content: String) ->
 
 pub fn remove(namespace: &str, (group, data_id): &ConfigId) -> Call {
     let [data_id, group, tenant] =
-        [data_id.as_str(), group, namespace].map(|part| Some(text(part)));
+        [data_id.as_str(), group, namespace].map(|part| Some(owned_text(part)));
     let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
     Call::Config(message::config::Call::Remove { request, source: author() })
 }
@@ -178,12 +176,12 @@ fn publish_request(
     content: String,
 ) -> Box<ConfigPublishRequest<'static>> {
     let [data_id, group, tenant] =
-        [data_id.as_str(), group, namespace].map(|part| Some(text(part)));
+        [data_id.as_str(), group, namespace].map(|part| Some(owned_text(part)));
     let content = Some(content.into());
     Box::new(ConfigPublishRequest { data_id, group, tenant, content, ..Default::default() })
 }
 
-fn text(value: &str) -> Text<'static> {
+fn owned_text(value: &str) -> Text<'static> {
     value.to_owned().into()
 }
 

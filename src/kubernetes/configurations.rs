@@ -42,7 +42,6 @@ pub fn object_of(group: &str) -> Option<(Kind, &str)> {
 }
 
 impl Configuration {
-    /// # Errors
     /// Validates the resource. The error is the message for the resource's status.
     pub fn check(&self, namespace: &str) -> Result<(), String> {
         if let Some(error) = &self.parse_error {

@@ -40,15 +40,15 @@ impl Connection {
     /// Sends a request and returns the body of the successful response.
     pub async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
         let fetch = |client| async move { self.read(self.send(client, request).await?).await };
-        self.guarded(REQUEST_TIMEOUT, fetch).await
+        self.with_client(REQUEST_TIMEOUT, fetch).await
     }
 
     /// Starts a watch. The idle timeout between events is enforced by `kube`'s watcher.
     pub async fn open_watch(&self, request: Request<Body>) -> Result<Body, ApiError> {
-        self.guarded(WATCH_START_TIMEOUT, |client| self.send(client, request)).await
+        self.with_client(WATCH_START_TIMEOUT, |client| self.send(client, request)).await
     }
 
-    async fn guarded<T, F: Future<Output = Result<T, ApiError>>>(
+    async fn with_client<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         deadline: Duration,
         operation: impl FnOnce(kube::Client) -> F,

@@ -49,8 +49,7 @@ impl ClientCache {
         self.credential = None;
     }
 
-    /// Makes the next reload open new connections, because pooled connections may be dead after a
-    /// timeout.
+    /// Makes the next reload open new connections, since pooled ones may be dead after a timeout.
     pub fn discard_connections(&mut self) {
         self.client = None;
     }
@@ -66,7 +65,7 @@ impl ClientCache {
         if let Some((_, client)) = self.client.as_ref().filter(|(built, _)| *built == settings) {
             return Ok(client.clone());
         }
-        let client = build(config)?;
+        let client = build_client(config)?;
         self.client = Some((settings, client.clone()));
         Ok(client)
     }
@@ -123,7 +122,7 @@ impl ClientCache {
     }
 }
 
-fn build(mut config: Config) -> Result<Client, ApiError> {
+fn build_client(mut config: Config) -> Result<Client, ApiError> {
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     // Callers retry per object. Retries in the client would let one object delay all others.
     config.default_retry = false;
@@ -156,7 +155,7 @@ mod tests {
         config.root_cert = Some(Vec::new());
         config.auth_info.client_certificate_data = Some(pem.to_owned());
         config.auth_info.client_key_data = Some(pem.to_owned().into());
-        let error = format!("{:?}", build(config).err());
+        let error = format!("{:?}", build_client(config).err());
         assert!(error.contains("malformed PEM") && !error.contains("45, 45"), "{error}");
     }
 }

@@ -1,8 +1,8 @@
 //! Maps a nacre service to Kubernetes objects: a headless `Service`, and slices with its instances.
 //! The rules are in `docs/kubernetes.md`.
 
-use super::objects::{Endpoint, Metadata, SERVICE_NAME, Service, Slice};
-use super::publication::{BY_DISCOVERY, BY_SETTINGS, OWNER};
+use super::objects::{Endpoint, Metadata, SERVICE_NAME_LABEL, Service, Slice};
+use super::publication::{DISCOVERY_MARK, OWNER_LABEL, SETTINGS_MARK};
 use nacre_proto::client::Instance;
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// The annotation that names the nacre service of an object.
-pub const SERVICE: &str = "nacre/service";
+pub const SERVICE_ANNOTATION: &str = "nacre/service";
 
 /// The label that tells kube-proxy to skip a slice.
-const HEADLESS: &str = "service.kubernetes.io/headless";
+const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
 /// Endpoints per slice: the API server's limit.
 const ENDPOINTS_MAX: usize = 1_000;
@@ -56,7 +56,7 @@ pub fn name(key: &ServiceKey) -> String {
 /// Whether an instance came from Kubernetes.
 pub fn is_imported(instance: &Instance) -> bool {
     let has_key = |key| instance.metadata.as_ref().is_some_and(|all| all.contains_key(key));
-    [BY_SETTINGS, BY_DISCOVERY].into_iter().any(has_key)
+    [SETTINGS_MARK, DISCOVERY_MARK].into_iter().any(has_key)
 }
 
 /// Builds the Kubernetes objects for these instances. Skips imported instances, and invalid
@@ -87,8 +87,7 @@ pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExp
     ServiceExport { source: it, port, slices }
 }
 
-/// Makes `object` an update of the existing one. Labels, annotations and finalizers that others
-/// have added are kept.
+/// Makes `object` an update of `existing`, keeping others' labels, annotations and finalizers.
 pub fn keep_metadata(object: &mut Value, existing: &Metadata) {
     let metadata = &mut object["metadata"];
     metadata["uid"] = json!(existing.uid);
@@ -115,7 +114,7 @@ impl ServiceExport {
     /// Whether the Service already has the desired ports and annotation.
     pub fn matches(&self, service: &Service) -> bool {
         let ports: Vec<_> = service.spec.ports.iter().map(|port| port.port).collect();
-        let source = service.metadata.annotations.get(SERVICE);
+        let source = service.metadata.annotations.get(SERVICE_ANNOTATION);
         self.port.is_none_or(|port| ports == [i64::from(port)]) && source == Some(&self.source)
     }
 
@@ -127,19 +126,19 @@ impl ServiceExport {
             "metadata": {
                 "namespace": namespace,
                 "name": name,
-                "labels": {OWNER: owner},
-                "annotations": {SERVICE: self.source},
+                "labels": {OWNER_LABEL: owner},
+                "annotations": {SERVICE_ANNOTATION: self.source},
             },
             "spec": {"clusterIP": "None", "ports": self.ports()},
         })
     }
 
     /// Updates an existing Service. Fields that others have added are kept.
-    pub fn updated(&self, mut service: Value) -> Value {
+    pub fn update_service(&self, mut service: Value) -> Value {
         if self.port.is_some() {
             service["spec"]["ports"] = self.ports();
         }
-        service["metadata"]["annotations"][SERVICE] = json!(self.source);
+        service["metadata"]["annotations"][SERVICE_ANNOTATION] = json!(self.source);
         service
     }
 
@@ -159,14 +158,14 @@ impl ExportedSlice {
                 && existing.is_ready()
         };
         slice.address_type == self.address_type
-            && slice.metadata.labels.contains_key(HEADLESS)
+            && slice.metadata.labels.contains_key(HEADLESS_LABEL)
             && ports == [i64::from(self.port)]
             && slice.endpoints.len() == self.endpoints.len()
             && self.endpoints.iter().zip(&slice.endpoints).all(is_same)
     }
 
     /// The slice's manifest. Its owner reference makes Kubernetes delete it with the Service.
-    pub fn object(&self, service: &Service, name: &str, owner: &str) -> Value {
+    pub fn manifest(&self, service: &Service, name: &str, owner: &str) -> Value {
         let endpoint = |(ip, zone): &(IpAddr, String)| {
             let mut endpoint = json!({"addresses": [ip], "conditions": {"ready": true}});
             if !zone.is_empty() {
@@ -182,10 +181,10 @@ impl ExportedSlice {
                 "namespace": parent.namespace,
                 "name": name,
                 "labels": {
-                    SERVICE_NAME: parent.name,
+                    SERVICE_NAME_LABEL: parent.name,
                     "endpointslice.kubernetes.io/managed-by": "nacre",
-                    HEADLESS: "",
-                    OWNER: owner,
+                    HEADLESS_LABEL: "",
+                    OWNER_LABEL: owner,
                 },
                 "ownerReferences": [
                     {"apiVersion": "v1", "kind": "Service", "name": parent.name, "uid": parent.uid},
@@ -240,7 +239,7 @@ mod tests {
             instance("10.0.0.1", 80, &[]),
             instance("10.0.0.1", 90, &[]),
             instance("fd00::1", 80, &[]),
-            instance("10.0.0.9", 80, &[(BY_SETTINGS, "n/a")]),
+            instance("10.0.0.9", 80, &[(SETTINGS_MARK, "n/a")]),
         ];
         all.extend(
             ["127.0.0.1", "169.254.1.1", "224.0.0.1", "0.0.0.0", "db.example", "::ffff:1.2.3.4"]
@@ -257,7 +256,7 @@ mod tests {
         let Object::Service(service) = Kind::Service.parse(&service).unwrap() else { panic!() };
         assert!(export.matches(&service));
         for (name, slice) in &export.slices {
-            let object = slice.object(&service, name, "me");
+            let object = slice.manifest(&service, name, "me");
             let Object::Slice(read) = Kind::Slice.parse(&object).unwrap() else { panic!() };
             assert!(slice.matches(&read), "{object}");
         }

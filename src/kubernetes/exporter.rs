@@ -8,7 +8,7 @@ use super::api_error::ApiError;
 use super::connection::COMPONENT;
 use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
-use super::export::{self, SERVICE, ServiceExport};
+use super::export::{self, SERVICE_ANNOTATION, ServiceExport};
 use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
 use super::limits::{
@@ -227,8 +227,7 @@ impl Exporter {
         Ok(())
     }
 
-    /// The revisions of the services in the mapped namespaces. `None` if a core was too busy for
-    /// the query.
+    /// The revisions of the services in the mapped namespaces; `None` if a core was too busy.
     fn revisions(&self) -> Result<Option<BTreeMap<ServiceKey, u64>>, Stopped> {
         let mut found = BTreeMap::new();
         for (namespace, core) in self
@@ -275,12 +274,12 @@ impl Exporter {
         info.map(|info| info.hosts).map_err(|error| ExportError::Failed(error.to_string()))
     }
 
-    /// Picks the service to publish among those that map to one Kubernetes name, preferring the one
-    /// already published.
+    /// Picks one of the services that map to a Kubernetes name, preferring the published one.
     fn published_key(&self, object: &str) -> Option<ServiceKey> {
         let candidates = self.local.by_name.get(object)?;
         let existing = self.cache.objects.service(object);
-        let existing = existing.and_then(|service| service.metadata.annotations.get(SERVICE));
+        let existing =
+            existing.and_then(|service| service.metadata.annotations.get(SERVICE_ANNOTATION));
         let text =
             |key: &&ServiceKey| format!("{}/{}/{}", key.namespace(), key.group(), key.service());
         let is_published = |key: &&ServiceKey| existing == Some(&text(key));
@@ -343,7 +342,7 @@ impl Exporter {
                 is_waiting = true;
                 continue;
             }
-            let mut slice = desired.object(&service, slice_name, &self.owner);
+            let mut slice = desired.manifest(&service, slice_name, &self.owner);
             match current {
                 None => api.create(Kind::Slice, namespace, &slice)?,
                 Some(current) => {
@@ -366,9 +365,8 @@ impl Exporter {
         Ok(())
     }
 
-    /// Returns true if endpoints may be removed. After a restart, providers may not have
-    /// re-registered yet, so endpoints that this process has not seen in nacre are kept until the
-    /// redo window ends.
+    /// Whether endpoints may be removed. After a restart, providers may not have re-registered yet,
+    /// so endpoints that this process has not seen in nacre are kept until the redo window ends.
     fn may_shrink(&mut self, object: &str, export: &ServiceExport) -> bool {
         let slices = self.cache.objects.slices(object);
         let has = |address: &String| {
@@ -406,7 +404,7 @@ impl Exporter {
                 if !Service::deserialize(&existing).is_ok_and(|service| self.is_owned(&service)) {
                     return Ok(None);
                 }
-                api.replace(Kind::Service, namespace, &export.updated(existing))?
+                api.replace(Kind::Service, namespace, &export.update_service(existing))?
             }
         };
         tracing::info!(target: "nacre::kubernetes::exporter", namespace, name, source = %export.source, port = export.port, "wrote a Service");

@@ -27,7 +27,7 @@ pub fn verify(
         }
         let (group, data_id) = &item.id;
         let Ok(key) = ConfigKey::new(ConfigName { data_id, group, namespace }) else {
-            apply(item, &[]);
+            apply_history(item, &[]);
             continue;
         };
         let page = StateQuery::Page { key, number: 1, size: HISTORY_ROWS_MAX };
@@ -35,15 +35,15 @@ pub fn verify(
         queried.push(item);
     }
     for (item, reply) in queried.into_iter().zip(shards.call_all(calls)?) {
-        match rows(reply) {
-            Ok(rows) => apply(item, &rows),
+        match history_rows(reply) {
+            Ok(rows) => apply_history(item, &rows),
             Err(error) => item.action = Action::Failed(format!("cannot read the history: {error}")),
         }
     }
     Ok(())
 }
 
-fn rows(answer: CallResult) -> Result<Vec<HistoryRow>, String> {
+fn history_rows(answer: CallResult) -> Result<Vec<HistoryRow>, String> {
     match answer {
         CallResult::StateReply(reply) => match *reply {
             StateReply::Page { rows, .. } => Ok(rows),
@@ -54,7 +54,7 @@ fn rows(answer: CallResult) -> Result<Vec<HistoryRow>, String> {
     }
 }
 
-fn apply(item: &mut PlannedKey, rows: &[HistoryRow]) {
+fn apply_history(item: &mut PlannedKey, rows: &[HistoryRow]) {
     let formal = || rows.iter().filter(|row| row.gray.is_none());
     let replaced = item.observed.remote.digest.as_deref().unwrap_or_default();
     let is_in_history = formal().any(|row| row.md5.eq_hex(replaced));

@@ -146,10 +146,12 @@ impl Importer {
         let now_ms = self.epoch.elapsed_ms();
         let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
         let is_deletion =
-            |object: &str| self.selected(object).is_none() && self.has_instances(object);
+            |object: &str| self.selected_service(object).is_none() && self.has_instances(object);
         let is_source_empty = || {
             let mut imported = self.imported.keys();
-            !self.has_synced && imported.len() > 1 && imported.all(|it| self.selected(it).is_none())
+            !self.has_synced
+                && imported.len() > 1
+                && imported.all(|it| self.selected_service(it).is_none())
         };
         let deletions: BTreeSet<_> = batch.iter().filter(|it| is_deletion(it)).cloned().collect();
         let is_source_empty = !deletions.is_empty() && is_source_empty();
@@ -200,7 +202,7 @@ impl Importer {
         for slot in 0..SLOTS {
             for entry in &self.tables.services().slot(slot).entries {
                 for instance in &entry.instances {
-                    if let Some(mark) = instance.host.pairs().get(self.rules.mark) {
+                    if let Some(mark) = instance.host.metadata_pairs().get(self.rules.mark) {
                         let keys = self.imported.entry(mark.to_owned()).or_default();
                         keys.insert(entry.key.clone());
                     }
@@ -225,8 +227,7 @@ impl Importer {
         Ok(())
     }
 
-    /// Runs one reconciliation step for each service. Returns the services that may need another
-    /// step.
+    /// Runs one reconciliation step per service. Returns the services that may need another.
     fn step(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
         let (mut calls, mut in_flight) = (Vec::new(), Vec::new());
         for object in pending {
@@ -239,7 +240,7 @@ impl Importer {
                     self.deletions.forget(&object);
                     self.has_synced = true;
                 }
-                Step::Impossible(reason) => self.record_failure(object, reason),
+                Step::Rejected(reason) => self.record_failure(object, reason),
                 Step::Calls(next) => {
                     log_changes(&object, &next);
                     in_flight.push((object, next.len()));
@@ -255,8 +256,7 @@ impl Importer {
             replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
         let mut unfinished = Vec::new();
         for (object, count) in in_flight {
-            // Consume all results of this service, to keep the iterator aligned for the next
-            // service.
+            // Consume all of this service's results, to keep the iterator aligned for the next.
             let object_errors: Vec<_> = errors.by_ref().take(count).flatten().collect();
             match object_errors.first() {
                 Some(reason) => self.record_failure(object, reason),
@@ -269,7 +269,7 @@ impl Importer {
     /// The next step for a Kubernetes Service, which may have been deleted.
     fn next_step(&mut self, object: &str) -> Step {
         let desired = self.publication(object);
-        let desired_key = desired.as_ref().and_then(steps::key);
+        let desired_key = desired.as_ref().and_then(steps::service_key);
         let keys = self.imported.remove(object).unwrap_or_default();
         let mark = Mark { key: self.rules.mark, source: object };
         let (mut calls, mut remaining) = (Vec::new(), BTreeSet::new());
@@ -289,7 +289,7 @@ impl Importer {
             self.imported.insert(object.to_owned(), remaining);
         }
         match step {
-            Some(Step::Impossible(reason)) if calls.is_empty() => return Step::Impossible(reason),
+            Some(Step::Rejected(reason)) if calls.is_empty() => return Step::Rejected(reason),
             Some(Step::Calls(next)) => calls.extend(next),
             _ => {}
         }
@@ -297,7 +297,7 @@ impl Importer {
     }
 
     /// The Service, if it exists and the settings or a `ServiceDiscovery` select it.
-    fn selected(&self, object: &str) -> Option<&Service> {
+    fn selected_service(&self, object: &str) -> Option<&Service> {
         let objects = &self.cache.objects;
         let service = objects.service(object)?;
         let Metadata { namespace, name, .. } = &service.metadata;
@@ -309,7 +309,11 @@ impl Importer {
     }
 
     fn publication(&self, object: &str) -> Option<Publication> {
-        publication::build(self.selected(object)?, self.cache.objects.slices(object), &self.rules)
+        publication::build(
+            self.selected_service(object)?,
+            self.cache.objects.slices(object),
+            &self.rules,
+        )
     }
 
     fn record_failure(&mut self, object: String, reason: &str) {

@@ -38,8 +38,7 @@ impl InformerCache {
         self.unlisted.values().all(|scope| scope.as_ref().is_some_and(|name| name != namespace))
     }
 
-    /// Applies a watch event and queues the affected objects. Returns true if the event starts a
-    /// new leader term.
+    /// Applies a watch event and queues the affected objects. True if it starts a new leader term.
     pub fn apply(&mut self, event: WatchEvent, leader: &LeaderTerm, scopes: &[Scope]) -> bool {
         // Apply events even while inactive: a leader can lose and regain its quorum in one term
         // without restarting its watches, which do not resend events.
@@ -82,8 +81,7 @@ impl InformerCache {
         ready
     }
 
-    /// Records a failure. Returns the number of consecutive failures, and whether the error has
-    /// changed.
+    /// Records a failure. Returns the consecutive failure count, and whether the error has changed.
     pub fn record_failure(&mut self, object: &str, error: &str) -> (u32, bool) {
         let (count, last_error) = self.failures.entry(object.to_owned()).or_default();
         *count += 1;
@@ -99,7 +97,7 @@ impl InformerCache {
 mod tests {
     use super::*;
 
-    fn listed(term: u64, scope: usize) -> WatchEvent {
+    fn list_event(term: u64, scope: usize) -> WatchEvent {
         WatchEvent { term, change: Change::Listed { scope, objects: Vec::new() } }
     }
 
@@ -108,16 +106,16 @@ mod tests {
         let (mut cache, leader) = (InformerCache::default(), LeaderTerm::default());
         let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
         leader.set(Some(2));
-        assert!(!cache.apply(listed(1, 1), &leader, &scopes), "an old term");
-        assert!(cache.apply(listed(2, 0), &leader, &scopes) && cache.is_active(&leader));
+        assert!(!cache.apply(list_event(1, 1), &leader, &scopes), "an old term");
+        assert!(cache.apply(list_event(2, 0), &leader, &scopes) && cache.is_active(&leader));
         cache.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
         assert_eq!(cache.take_due(0, 9), ["a/x"]);
         assert_eq!(cache.next_due_ms(), None);
-        assert!(!cache.apply(listed(2, 1), &leader, &scopes));
+        assert!(!cache.apply(list_event(2, 1), &leader, &scopes));
         assert_eq!(cache.take_due(0, 9), ["b/x"]);
         leader.set(Some(3));
         assert!(!cache.is_active(&leader));
-        assert!(cache.apply(listed(3, 1), &leader, &scopes) && !cache.is_listed("a"));
+        assert!(cache.apply(list_event(3, 1), &leader, &scopes) && !cache.is_listed("a"));
     }
 
     #[test]

@@ -46,7 +46,7 @@ mod watch_event;
 pub use access::{AccessError, ApiAccess};
 pub use counts::SyncCounters;
 pub use namespaces::{NamespaceMap, NamespacesError};
-pub use publication::{BY_SETTINGS, ImportRules};
+pub use publication::{ImportRules, SETTINGS_MARK};
 pub use start::start;
 
 use leader_term::LogPosition;
@@ -110,8 +110,7 @@ pub struct CoreSide {
 }
 
 impl CoreSide {
-    /// Serves the sync threads' shard calls and tracks leadership as long as the core runs. Call it
-    /// on the Raft core.
+    /// Serves the sync threads' shard calls and tracks leadership. Call it once on the Raft core.
     ///
     /// # Errors
     /// The open-files limit is reached.

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-/// Maximum namespaces that are watched individually, each with one connection per object kind. More
-/// require a cluster-wide watch, `*`.
+/// Maximum individually watched namespaces (one connection per object kind); more require `*`.
 pub const NAMESPACES_MAX: usize = 16;
 
 /// Objects in one page of a list.
@@ -17,8 +16,7 @@ pub const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// missing from a partial list would appear deleted.
 pub const OBJECTS_MAX: usize = 262_144;
 
-/// Capacity of a reconciler's event queue. When it is full, a watch retries every
-/// [`QUEUE_RETRY_INTERVAL`].
+/// Capacity of a reconciler's event queue; when full, watches retry every [`QUEUE_RETRY_INTERVAL`].
 pub const EVENTS_MAX: usize = 1_024;
 pub const QUEUE_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -28,7 +26,7 @@ pub const CALLS_MAX: usize = 128;
 /// Maximum services reconciled before watch events are read again.
 pub const BATCH_SERVICES_MAX: usize = 1_024;
 
-/// Consecutive steps for one service: create, configure, register instances, verify.
+/// Maximum consecutive steps for one service: create, configure, register instances, verify.
 pub const STEPS_MAX: usize = 8;
 
 /// How long a thread sleeps when nothing is due.
@@ -47,8 +45,7 @@ pub const CONFIG_SCAN_INTERVAL: Duration = Duration::from_millis(500);
 pub const DELETIONS_MAX: usize = 10;
 pub const DELETIONS_WINDOW_MS: u64 = 60_000;
 
-/// Maximum tombstones per baseline. A restore can bring back a deleted key whose tombstone was
-/// dropped.
+/// Maximum tombstones per baseline. A restore can revive a deleted key whose tombstone is gone.
 pub const TOMBSTONES_MAX: usize = 2_048;
 
 /// Uncompressed bytes of a baseline. The 1 MiB limit of its Secret is reached first.
@@ -84,8 +81,7 @@ pub const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
 /// The duration of one watch request. A connection that is idle for 5 s longer is replaced.
 pub const WATCH_SECONDS: u32 = 15;
 
-/// Interval of listing all objects again. After a restore of etcd, a watch can miss changes
-/// without any error.
+/// Interval of full relists, since a watch can silently miss changes after an etcd restore.
 pub const RELIST_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Timeout for connecting to the API server.
@@ -99,8 +95,7 @@ pub const RETRY_AFTER_SECONDS_MAX: u64 = 60;
 /// How long the kubeconfig and the files that it names are cached.
 pub const RELOAD_INTERVAL_MS: u64 = 1_000;
 
-/// An `exec` plugin is killed if it runs longer than this, or prints more than
-/// [`EXEC_OUTPUT_BYTES_MAX`].
+/// An `exec` plugin is killed if it exceeds this run time or [`EXEC_OUTPUT_BYTES_MAX`].
 pub const EXEC_TIMEOUT: Duration = Duration::from_secs(15);
 pub const EXEC_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 
@@ -114,8 +109,7 @@ pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BACKOFF_MS_MIN: u64 = 250;
 const BACKOFF_MS_MAX: u64 = 30_000;
 
-/// The backoff is reset after a watch has run this long without an error. Longer than any failing
-/// attempt takes.
+/// A watch that runs this long without an error resets the backoff. No failing attempt is as long.
 pub const BACKOFF_RESET: Duration = Duration::from_secs(120);
 
 /// The delay after this many consecutive failures, plus up to 25 % of jitter.

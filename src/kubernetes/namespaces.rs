@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// A mapping such as `shop, staging=test, *=public`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamespaceMap {
-    named: BTreeMap<String, String>,
+    explicit: BTreeMap<String, String>,
     wildcard: Wildcard,
 }
 
@@ -37,7 +37,7 @@ const WILDCARD: &str = "*";
 impl NamespaceMap {
     /// Parses a list of mappings. An empty list maps every namespace to the same name.
     pub fn parse(text: &str) -> Result<Self, NamespacesError> {
-        let mut all = Self { named: BTreeMap::new(), wildcard: Wildcard::None };
+        let mut all = Self { explicit: BTreeMap::new(), wildcard: Wildcard::None };
         for part in list::entries(text) {
             let (from, to) = part.split_once('=').unwrap_or((part, part));
             let (from, to) = (from.trim(), to.trim());
@@ -47,7 +47,7 @@ impl NamespaceMap {
                         if to == WILDCARD { Wildcard::Same } else { Wildcard::All(to.to_owned()) };
                     std::mem::replace(&mut all.wildcard, others) != Wildcard::None
                 }
-                _ => all.named.insert(from.to_owned(), to.to_owned()).is_some(),
+                _ => all.explicit.insert(from.to_owned(), to.to_owned()).is_some(),
             };
             let is_label = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
             if to.is_empty() || (to != WILDCARD && !to.bytes().all(is_label)) {
@@ -62,18 +62,18 @@ impl NamespaceMap {
                 return Err(NamespacesError::Duplicate(from.to_owned()));
             }
         }
-        if all.named.is_empty() && all.wildcard == Wildcard::None {
+        if all.explicit.is_empty() && all.wildcard == Wildcard::None {
             all.wildcard = Wildcard::Same;
         }
-        if all.wildcard == Wildcard::None && all.named.len() > NAMESPACES_MAX {
-            return Err(NamespacesError::TooMany(all.named.len()));
+        if all.wildcard == Wildcard::None && all.explicit.len() > NAMESPACES_MAX {
+            return Err(NamespacesError::TooMany(all.explicit.len()));
         }
         Ok(all)
     }
 
     /// The nacre namespace for a Kubernetes namespace. `None` if it is not synced.
     pub fn get<'a>(&'a self, kubernetes: &'a str) -> Option<&'a str> {
-        match (self.named.get(kubernetes), &self.wildcard) {
+        match (self.explicit.get(kubernetes), &self.wildcard) {
             (Some(named), _) => Some(named),
             (None, Wildcard::Same) => Some(kubernetes),
             (None, Wildcard::All(name)) => Some(name),
@@ -81,9 +81,8 @@ impl NamespaceMap {
         }
     }
 
-    /// The explicitly listed mappings.
-    pub fn named(&self) -> &BTreeMap<String, String> {
-        &self.named
+    pub fn explicit(&self) -> &BTreeMap<String, String> {
+        &self.explicit
     }
 
     pub fn has_wildcard(&self) -> bool {
@@ -93,7 +92,7 @@ impl NamespaceMap {
     /// The namespaces to watch: the whole cluster (`None`), or each listed one.
     pub fn scopes(&self) -> Vec<Option<String>> {
         match self.wildcard {
-            Wildcard::None => self.named.keys().cloned().map(Some).collect(),
+            Wildcard::None => self.explicit.keys().cloned().map(Some).collect(),
             _ => vec![None],
         }
     }

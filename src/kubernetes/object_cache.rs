@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct ObjectCache {
     objects: BTreeMap<(Kind, String), Object>,
-    /// The slices of each Service. They may arrive before the Service.
-    by_service: BTreeMap<String, BTreeSet<String>>,
+    /// EndpointSlices may arrive before their Service.
+    slices_by_service: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl ObjectCache {
@@ -25,7 +25,7 @@ impl ObjectCache {
     }
 
     pub fn slices(&self, service: &str) -> impl Iterator<Item = &Slice> {
-        let keys = self.by_service.get(service).into_iter().flatten();
+        let keys = self.slices_by_service.get(service).into_iter().flatten();
         keys.filter_map(|key| match self.get(Kind::Slice, key)? {
             Object::Slice(slice) => Some(slice),
             _ => None,
@@ -75,31 +75,30 @@ impl ObjectCache {
         }
         self.remove(kind, &key, touched);
         if let Object::Slice(slice) = &object
-            && let Some(service) = slice.service()
+            && let Some(service) = slice.service_key()
         {
-            self.by_service.entry(service).or_default().insert(key.clone());
+            self.slices_by_service.entry(service).or_default().insert(key.clone());
         }
-        self.touch(&object, touched);
+        self.mark_affected(&object, touched);
         self.objects.insert((kind, key), object);
     }
 
     pub fn remove(&mut self, kind: Kind, key: &str, touched: &mut BTreeSet<String>) {
         let Some(object) = self.objects.remove(&(kind, key.to_owned())) else { return };
         if let Object::Slice(slice) = &object
-            && let Some(service) = slice.service()
-            && let Entry::Occupied(mut entry) = self.by_service.entry(service)
+            && let Some(service) = slice.service_key()
+            && let Entry::Occupied(mut entry) = self.slices_by_service.entry(service)
         {
             entry.get_mut().remove(key);
             if entry.get().is_empty() {
                 entry.remove();
             }
         }
-        self.touch(&object, touched);
+        self.mark_affected(&object, touched);
     }
 
-    /// Adds to `touched` the Services or `DynamicConfiguration`s that must be reconciled when
-    /// `object` changes.
-    fn touch(&self, object: &Object, touched: &mut BTreeSet<String>) {
+    /// Adds the Services or `DynamicConfiguration`s that depend on `object` to `touched`.
+    fn mark_affected(&self, object: &Object, touched: &mut BTreeSet<String>) {
         let metadata = object.metadata();
         let all_of = |kind| {
             let all = self.list(kind, Some(&metadata.namespace));
@@ -111,14 +110,13 @@ impl ObjectCache {
             Object::Configuration(_) => {
                 touched.extend(all_of(Kind::Configuration).chain([metadata.key()]));
             }
-            Object::Slice(slice) => touched.extend(slice.service()),
+            Object::Slice(slice) => touched.extend(slice.service_key()),
             Object::Discovery(_) => touched.extend(all_of(Kind::Service)),
             Object::ConfigMap(_) | Object::Secret(_) => touched.extend(all_of(Kind::Configuration)),
         }
     }
 
-    /// Replaces a scope with a complete list, removing the objects that it lacks. `scope` is a
-    /// namespace, or `None` for all.
+    /// Replaces all objects of a kind in `scope`: one namespace, or all if `None`.
     pub fn replace(
         &mut self,
         (kind, scope): (Kind, Option<&str>),
@@ -136,7 +134,7 @@ impl ObjectCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::objects::SERVICE_NAME;
+    use crate::objects::SERVICE_NAME_LABEL;
 
     fn service(namespace: &str, name: &str) -> Object {
         let mut service = Service::default();
@@ -147,11 +145,11 @@ mod tests {
     fn slice(name: &str, service: &str, address: &str) -> Object {
         let mut slice = Slice { address_type: address.to_owned(), ..Slice::default() };
         (slice.metadata.namespace, slice.metadata.name) = ("n".into(), name.into());
-        slice.metadata.labels.insert(SERVICE_NAME.to_owned(), service.to_owned());
+        slice.metadata.labels.insert(SERVICE_NAME_LABEL.to_owned(), service.to_owned());
         Object::Slice(slice)
     }
 
-    fn touched(change: impl FnOnce(&mut BTreeSet<String>)) -> Vec<String> {
+    fn affected_keys(change: impl FnOnce(&mut BTreeSet<String>)) -> Vec<String> {
         let mut touched = BTreeSet::new();
         change(&mut touched);
         touched.into_iter().collect()
@@ -160,15 +158,15 @@ mod tests {
     #[test]
     fn slice_change_marks_its_service_for_reconciliation() {
         let mut cache = ObjectCache::default();
-        assert_eq!(touched(|all| cache.put(slice("a-1", "a", "x"), all)), ["n/a"]);
-        assert_eq!(touched(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
-        assert_eq!(touched(|all| cache.put(slice("a-1", "a", "y"), all)), ["n/a"]);
+        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "x"), all)), ["n/a"]);
+        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
+        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "y"), all)), ["n/a"]);
         assert_eq!(cache.slices("n/a").count(), 1);
         // The slice moves to another Service.
-        assert_eq!(touched(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
+        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
         assert_eq!((cache.slices("n/a").count(), cache.slices("n/b").count()), (0, 1));
-        assert_eq!(touched(|all| cache.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
-        assert!(cache.by_service.is_empty());
+        assert_eq!(affected_keys(|all| cache.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
+        assert!(cache.slices_by_service.is_empty());
     }
 
     #[test]
@@ -177,7 +175,7 @@ mod tests {
         let services =
             |names: &[(&str, &str)]| names.iter().map(|(n, name)| service(n, name)).collect();
         let list = |cache: &mut ObjectCache, scope, names: &[_]| {
-            touched(|all| cache.replace((Kind::Service, scope), services(names), all))
+            affected_keys(|all| cache.replace((Kind::Service, scope), services(names), all))
         };
         assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), ["m/a", "n/a"]);
         assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), [""; 0], "nothing is new");
@@ -196,7 +194,10 @@ mod tests {
         let mut discovery = Discovery::default();
         (discovery.metadata.namespace, discovery.metadata.name) = ("n".into(), "all".into());
         let discovery = Object::Discovery(discovery);
-        assert_eq!(touched(|all| cache.put(discovery, all)), ["n/a", "n/b"]);
-        assert_eq!(touched(|all| cache.remove(Kind::Discovery, "n/all", all)), ["n/a", "n/b"]);
+        assert_eq!(affected_keys(|all| cache.put(discovery, all)), ["n/a", "n/b"]);
+        assert_eq!(
+            affected_keys(|all| cache.remove(Kind::Discovery, "n/all", all)),
+            ["n/a", "n/b"]
+        );
     }
 }

@@ -230,11 +230,10 @@ pub struct KeyValueObject {
     pub kind: String,
 }
 
-/// The label by which a slice names its service.
-pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
+/// The label that links an EndpointSlice to its Service.
+pub const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
-/// Deserializes `null` as the default value. Go sometimes serializes empty lists, maps and strings
-/// as `null`.
+/// Deserializes `null` as the default value; Go may serialize empty lists and maps as `null`.
 fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
@@ -255,7 +254,9 @@ pub fn is_base64(text: &str) -> bool {
 
 /// Extracts the metadata and status of a custom resource with an invalid spec, so that it does not
 /// fail the whole list. A CRD without a schema permits such resources.
-fn salvage<S: DeserializeOwned + Default>(resource: &Value) -> serde_json::Result<(Metadata, S)> {
+fn parse_without_spec<S: DeserializeOwned + Default>(
+    resource: &Value,
+) -> serde_json::Result<(Metadata, S)> {
     let status = S::deserialize(&resource["status"]).unwrap_or_default();
     Ok((Metadata::deserialize(&resource["metadata"])?, status))
 }
@@ -304,7 +305,7 @@ impl Kind {
             Kind::Discovery => {
                 Object::Discovery(Deserialize::deserialize(json).or_else(|error| {
                     let (spec, parse_error) = (DiscoverySpec::default(), parse_error(&error));
-                    salvage(json).map(|(metadata, status)| Discovery {
+                    parse_without_spec(json).map(|(metadata, status)| Discovery {
                         metadata,
                         spec,
                         status,
@@ -315,7 +316,7 @@ impl Kind {
             Kind::Configuration => Object::Configuration(Box::new(
                 Deserialize::deserialize(json).or_else(|error| {
                     let (spec, parse_error) = (ConfigurationSpec::default(), parse_error(&error));
-                    salvage(json).map(|(metadata, status)| Configuration {
+                    parse_without_spec(json).map(|(metadata, status)| Configuration {
                         metadata,
                         spec,
                         status,
@@ -358,7 +359,6 @@ impl Metadata {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Returns true if the object is being deleted and only waits for finalizers.
     pub fn is_terminating(&self) -> bool {
         self.deletion_timestamp.is_some()
     }
@@ -366,8 +366,8 @@ impl Metadata {
 
 impl Slice {
     /// Returns the `namespace/name` of the slice's Service.
-    pub fn service(&self) -> Option<String> {
-        let name = self.metadata.labels.get(SERVICE_NAME)?;
+    pub fn service_key(&self) -> Option<String> {
+        let name = self.metadata.labels.get(SERVICE_NAME_LABEL)?;
         Some(format!("{}/{name}", self.metadata.namespace))
     }
 }
@@ -391,7 +391,7 @@ mod tests {
             "ports":[{"name":"","port":null,"protocol":"TCP"}]}"#;
         let read = |kind: Kind, text| kind.parse(&serde_json::from_str(text).unwrap());
         let Object::Slice(slice) = read(Kind::Slice, slice).unwrap() else { panic!("a slice") };
-        assert_eq!(slice.service().as_deref(), Some("n/a"));
+        assert_eq!(slice.service_key().as_deref(), Some("n/a"));
         let ready: Vec<_> = slice.endpoints.iter().map(Endpoint::is_ready).collect();
         assert_eq!(ready, [true, false]);
         let empty = r#"{"metadata":{"name":"a"},"endpoints":null,"ports":null}"#;

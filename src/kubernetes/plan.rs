@@ -54,8 +54,7 @@ impl PlannedKey {
     ) -> Self {
         let mut baseline = record.as_ref().map(|record| record.baseline.clone());
         if let Some(baseline) = &mut baseline {
-            // Two versions of a config can have the same modification time; only an earlier one is
-            // a rollback.
+            // Versions can share a modification time, so only an earlier time is a rollback.
             baseline.local_revision = baseline.local_revision.and_then(|ms| ms.checked_sub(1));
         }
         let action = match nacre_reconcile::decide(baseline.as_ref(), &observed) {
@@ -64,7 +63,7 @@ impl PlannedKey {
             Decision::Copy { to: target } | Decision::Delete { from: target } => {
                 Action::Write { target, forced: false }
             }
-            Decision::Conflict(conflict) => by_policy(conflict, &observed, strategy),
+            Decision::Conflict(conflict) => resolve_by_policy(conflict, &observed, strategy),
         };
         Self { id, observed, record, action, is_in_history: false }
     }
@@ -86,7 +85,11 @@ impl PlannedKey {
 
 /// Resolves a conflict between two edits by `conflictPolicy`. The policy never deletes, and does
 /// not apply after a restore, when nacre's content may just be stale.
-fn by_policy(conflict: Conflict, observed: &Observation<String>, strategy: &Strategy) -> Action {
+fn resolve_by_policy(
+    conflict: Conflict,
+    observed: &Observation<String>,
+    strategy: &Strategy,
+) -> Action {
     if !matches!(conflict, Conflict::NoBaseline | Conflict::BothChanged) {
         return Action::Conflict(conflict);
     }
@@ -158,7 +161,12 @@ mod tests {
 
     /// Builds a planned key. `sides` has one character each for the digest in nacre, in Kubernetes
     /// and in the baseline; `-` means absent.
-    fn item(sides: &str, cluster: ClusterId, policy: &str, sync_deletion: bool) -> PlannedKey {
+    fn planned_key(
+        sides: &str,
+        cluster: ClusterId,
+        policy: &str,
+        sync_deletion: bool,
+    ) -> PlannedKey {
         let digest = |at: usize| Some(sides[at..=at].to_owned()).filter(|digest| digest != "-");
         let version = |at| Version { digest: digest(at), revision: None };
         let seen = Observation { cluster: CLUSTER, local: version(0), remote: version(1) };
@@ -180,15 +188,20 @@ mod tests {
             ("a-a", "", false, Action::Keep),
             ("a-a", "", true, Action::Write { target: Replica::Local, forced: false }),
         ] {
-            assert_eq!(item(sides, CLUSTER, policy, sync_deletion).action, expected, "{sides}");
+            assert_eq!(
+                planned_key(sides, CLUSTER, policy, sync_deletion).action,
+                expected,
+                "{sides}"
+            );
         }
-        assert!(item("abb", ClusterId(2), "preferServer", true).is_conflict());
+        assert!(planned_key("abb", ClusterId(2), "preferServer", true).is_conflict());
     }
 
     #[test]
     fn only_an_earlier_modification_time_is_a_rollback() {
         let is_conflict = |modified_ms| {
-            let PlannedKey { id, mut observed, mut record, .. } = item("abb", CLUSTER, "", true);
+            let PlannedKey { id, mut observed, mut record, .. } =
+                planned_key("abb", CLUSTER, "", true);
             record.as_mut().unwrap().baseline.local_revision = Some(5);
             observed.local.revision = Some(modified_ms);
             PlannedKey::new(id, observed, record, &Strategy::default()).is_conflict()
@@ -199,7 +212,8 @@ mod tests {
     #[test]
     fn mass_deletions_stay_paused() {
         let paused = |sides: &[&str], recent, was_paused| {
-            let mut items: Vec<_> = sides.iter().map(|it| item(it, CLUSTER, "", true)).collect();
+            let mut items: Vec<_> =
+                sides.iter().map(|it| planned_key(it, CLUSTER, "", true)).collect();
             items[0].record.as_mut().unwrap().paused = was_paused;
             pause_mass_deletion(&mut items, recent);
             items.iter().filter(|item| item.is_paused()).count()
@@ -213,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_token_resolves_only_the_state_it_was_issued_for() {
-        let conflict = |sides| item(sides, CLUSTER, "", true);
+        let conflict = |sides| planned_key(sides, CLUSTER, "", true);
         let annotations = [(USE_NACRE.to_owned(), token([&conflict("abc")]))].into();
         let mut items = [conflict("abc"), conflict("adc")];
         apply_resolutions(&mut items, &annotations);

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// The threads that report problems.
+/// The reconciler threads that report problems.
 #[derive(Debug, Clone, Copy)]
 pub enum Job {
     Import,
@@ -18,8 +18,8 @@ pub enum Job {
     Config,
 }
 
-/// The label value of each [`Job`].
-const JOBS: [&str; 4] = ["import", "discovery", "publish", "config"];
+/// The metric label value of each [`Job`].
+const JOB_LABELS: [&str; 4] = ["import", "discovery", "publish", "config"];
 
 pub const DELETION_PAUSED: &str = "deletion_paused";
 pub const OTHER_CLUSTER: &str = "other_cluster";
@@ -43,11 +43,11 @@ impl Problem {
 pub struct Problems {
     /// The current leader term. Reports from other terms are ignored.
     pub leader: Arc<LeaderTerm>,
-    reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOBS.len()],
+    reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOB_LABELS.len()],
     /// The errors of failing watches, by watch ID. Only the I/O thread writes them.
     watch_errors: ArcSwap<BTreeMap<usize, String>>,
     /// For each job, whether an operator has confirmed its paused deletions.
-    confirmations: [AtomicBool; JOBS.len()],
+    confirmations: [AtomicBool; JOB_LABELS.len()],
 }
 
 impl Problems {
@@ -130,13 +130,13 @@ impl Problems {
             }
             _ => "see the log",
         };
-        let (job, names) = (JOBS[job as usize], names.join(", "));
+        let (job, names) = (JOB_LABELS[job as usize], names.join(", "));
         Some(format!("Kubernetes {job} is out of sync: {names}; {remedy}"))
     }
 
     pub fn gauges(&self) -> Vec<GaugeFamily> {
         let (mut totals, mut named) = (Vec::new(), Vec::new());
-        for (job, report) in JOBS.iter().zip(&self.reports) {
+        for (job, report) in JOB_LABELS.iter().zip(&self.reports) {
             let (report, sync) = (report.load(), ("sync", (*job).to_owned()));
             let problems = report.1.iter().filter(|_| report.0 == self.leader.current());
             totals.push((vec![sync.clone()], problems.clone().count() as u64));

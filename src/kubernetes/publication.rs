@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 
 /// The metadata keys that name the source Service of an imported instance: one for imports by the
 /// settings, one for those by `ServiceDiscovery` resources.
-pub const BY_SETTINGS: &str = KUBERNETES_MARKS[0];
-pub const BY_DISCOVERY: &str = KUBERNETES_MARKS[1];
+pub const SETTINGS_MARK: &str = KUBERNETES_MARKS[0];
+pub const DISCOVERY_MARK: &str = KUBERNETES_MARKS[1];
 
-/// The metadata entry that marks imported instances. The importer changes or removes only marked
-/// instances.
+/// The metadata entry that marks imported instances. The importer touches only marked instances.
 #[derive(Debug, Clone, Copy)]
 pub struct Mark<'a> {
     pub key: &'static str,
@@ -19,14 +18,14 @@ pub struct Mark<'a> {
 }
 
 /// The label of Services that nacre has created. They are not imported again.
-pub const OWNER: &str = "nacre/owner";
+pub const OWNER_LABEL: &str = "nacre/owner";
 
 /// Annotations of `nacos-controller`, with the same meaning.
-const SYNC: &str = "nacos.io/service-sync";
-const NAME: &str = "nacos.io/service-name";
-const GROUP: &str = "nacos.io/service-group";
-const PORT: &str = "nacos.io/service-port";
-const META: &str = "nacos.io/service-meta";
+const SYNC_ANNOTATION: &str = "nacos.io/service-sync";
+const NAME_ANNOTATION: &str = "nacos.io/service-name";
+const GROUP_ANNOTATION: &str = "nacos.io/service-group";
+const PORT_ANNOTATION: &str = "nacos.io/service-port";
+const META_ANNOTATION: &str = "nacos.io/service-meta";
 
 /// The import rules, common to all services.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,8 +54,7 @@ pub struct Instance {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// Builds the desired nacre service for a Kubernetes Service. Returns `None` if the Service is not
-/// imported.
+/// Builds the desired nacre service for a Kubernetes Service; `None` if it is not imported.
 pub fn build<'a>(
     service: &Service,
     slices: impl Iterator<Item = &'a Slice>,
@@ -65,12 +63,13 @@ pub fn build<'a>(
     let metadata = &service.metadata;
     let annotation = |key: &str| metadata.annotations.get(key).map(|value| value.trim());
     let annotation = |key: &str| annotation(key).filter(|value| !value.is_empty());
-    if owner(service).is_some() || annotation(SYNC).is_some_and(|value| value == "false") {
+    if owner(service).is_some() || annotation(SYNC_ANNOTATION).is_some_and(|value| value == "false")
+    {
         return None;
     }
     let slices: Vec<_> = slices.collect();
     let family = address_type(service, &slices);
-    let port = MainPort::new(service, annotation(PORT));
+    let port = MainPort::new(service, annotation(PORT_ANNOTATION));
     let common = common_metadata(metadata, port.protocol);
     let mut instances: BTreeMap<_, Instance> = BTreeMap::new();
     for slice in slices.iter().filter(|slice| slice.address_type == family) {
@@ -95,8 +94,8 @@ pub fn build<'a>(
     }
     Some(Publication {
         namespace: rules.namespaces.get(&metadata.namespace)?.to_owned(),
-        group: annotation(GROUP).unwrap_or(&rules.group).to_owned(),
-        service: annotation(NAME).unwrap_or(&metadata.name).to_owned(),
+        group: annotation(GROUP_ANNOTATION).unwrap_or(&rules.group).to_owned(),
+        service: annotation(NAME_ANNOTATION).unwrap_or(&metadata.name).to_owned(),
         instances,
     })
 }
@@ -104,7 +103,7 @@ pub fn build<'a>(
 /// Returns the nacre cluster that manages this Service. nacre never sets a selector, so a selector
 /// means that a user has taken the Service over, even though `kubectl apply` keeps the label.
 pub fn owner(service: &Service) -> Option<&str> {
-    let label = service.metadata.labels.get(OWNER);
+    let label = service.metadata.labels.get(OWNER_LABEL);
     label.filter(|_| service.spec.selector.is_empty()).map(String::as_str)
 }
 
@@ -120,7 +119,7 @@ fn address_type<'a>(service: &'a Service, slices: &[&Slice]) -> &'a str {
 /// The port of the instances: the Service's first port, unless an annotation selects one.
 struct MainPort<'a> {
     name: &'a str,
-    fixed: Option<i32>,
+    fixed_number: Option<i32>,
     protocol: &'a str,
 }
 
@@ -132,7 +131,7 @@ impl<'a> MainPort<'a> {
         let port = named.or(ports.first());
         Self {
             name: port.map_or("", |port| &port.name),
-            fixed,
+            fixed_number: fixed,
             protocol: port.map_or("", |port| &port.app_protocol),
         }
     }
@@ -140,7 +139,7 @@ impl<'a> MainPort<'a> {
     /// Returns the port number for the endpoints of a slice with these ports.
     fn number(&self, ports: &[Port]) -> Option<i32> {
         let found = ports.iter().find(|port| port.name == self.name);
-        let number = self.fixed.or(found.and_then(|port| i32::try_from(port.port).ok()));
+        let number = self.fixed_number.or(found.and_then(|port| i32::try_from(port.port).ok()));
         number.filter(|number| (1..=65_535).contains(number))
     }
 }
@@ -167,9 +166,9 @@ impl EndpointMetadata {
 /// The metadata of all instances of a service, in order of priority: the `service-meta` annotation,
 /// other annotations, labels. Keys with a domain prefix belong to other tools and are skipped.
 fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
-    let meta = metadata.annotations.get(META).map(String::as_str).unwrap_or("{}");
+    let meta = metadata.annotations.get(META_ANNOTATION).map(String::as_str).unwrap_or("{}");
     let meta: BTreeMap<String, String> = serde_json::from_str(meta).unwrap_or_else(|error| {
-        tracing::warn!(target: "nacre::kubernetes::publication", service = %metadata.key(), annotation = META, %error, "ignoring an annotation: expected a JSON object of strings");
+        tracing::warn!(target: "nacre::kubernetes::publication", service = %metadata.key(), annotation = META_ANNOTATION, %error, "ignoring an annotation: expected a JSON object of strings");
         BTreeMap::new()
     });
     let protocol = match protocol.rsplit('/').next() {
@@ -182,8 +181,7 @@ fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
     meta.into_iter().chain(protocol).chain(others).collect()
 }
 
-/// Builds metadata from the mark and as many pairs as fit in `units_max`. The first value of a key
-/// wins.
+/// Builds metadata from the mark and the pairs that fit in `units_max`. A key's first value wins.
 fn limit_metadata<'a>(
     (mark, object): (&str, &str),
     pairs: impl Iterator<Item = &'a (String, String)>,
@@ -210,7 +208,7 @@ mod tests {
     fn rules() -> ImportRules {
         let namespaces = NamespaceMap::parse("shop=prod").unwrap();
         ImportRules {
-            mark: BY_SETTINGS,
+            mark: SETTINGS_MARK,
             namespaces,
             group: "G".to_owned(),
             metadata_units_max: 1_024,

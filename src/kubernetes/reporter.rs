@@ -30,7 +30,7 @@ impl Importer {
             if !self.cache.is_listed(namespace) {
                 continue;
             }
-            let written = self.report(&discovered.api, discovery, &now);
+            let written = self.write_status(&discovered.api, discovery, &now);
             // A version conflict is resolved by the retry.
             let has_failed = written.as_ref().is_err_and(|error| error.status != 409);
             if has_failed
@@ -53,7 +53,7 @@ impl Importer {
         self.discovery = Some(discovered);
     }
 
-    fn report(&self, api: &Api, discovery: &Discovery, now: &str) -> Result<(), ApiError> {
+    fn write_status(&self, api: &Api, discovery: &Discovery, now: &str) -> Result<(), ApiError> {
         let metadata = &discovery.metadata;
         if metadata.is_terminating() {
             return remove_finalizer(api, Kind::Discovery, metadata, FINALIZER);
@@ -107,10 +107,7 @@ impl Importer {
     }
 }
 
-/// Replaces the status of a custom resource if it still has this UID and resource version.
-///
-/// # Errors
-/// The request failed; 409 if the resource has changed.
+/// Replaces a custom resource's status. Fails with 409 if its UID or resource version has changed.
 pub fn put_status(
     api: &Api,
     kind: Kind,

@@ -12,8 +12,7 @@ use tokio::time::sleep;
 
 /// Runs until the process exits.
 pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
-    // Each operation isolates its own panics. This outer guard covers the tasks that the libraries
-    // spawn.
+    // Operations isolate their own panics; this guard covers tasks that libraries spawn.
     for failures in 1.. {
         let _ = isolate("kubernetes runtime", || {
             runtime.block_on(supervise(watches, counts));

@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 struct Job {
     calls: Vec<Call>,
-    done: SyncSender<Vec<CallResult>>,
+    reply_to: SyncSender<Vec<CallResult>>,
 }
 
 /// The sending side, used by the reconciler thread.
@@ -44,8 +44,7 @@ pub fn shard_calls() -> io::Result<(ShardCalls, CallReceiver)> {
 }
 
 impl ShardCalls {
-    /// Executes the calls and returns their replies. Calls for the same service are executed in
-    /// order.
+    /// Executes the calls and returns their replies. Calls for the same service run in order.
     pub fn call_all(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let mut replies = Vec::with_capacity(calls.len());
         let mut remaining = calls.into_iter().peekable();
@@ -66,17 +65,14 @@ impl ShardCalls {
 
     fn run(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let (done, replies) = sync_channel(1);
-        self.jobs.send(Job { calls, done }).map_err(|_| Stopped)?;
+        self.jobs.send(Job { calls, reply_to: done }).map_err(|_| Stopped)?;
         self.core_waker.wake_if_asleep();
         replies.recv().map_err(|_| Stopped)
     }
 }
 
 impl CallReceiver {
-    /// Executes jobs as long as the core runs.
-    ///
-    /// # Errors
-    /// The open-files limit is reached.
+    /// Executes jobs as long as the core runs. Fails if the open-files limit is reached.
     pub fn serve(self, shard_client: ShardClient, refresh_term: Rc<dyn Fn()>) -> io::Result<()> {
         let woken = Pollable::new(self.core_waker.descriptor()?)?;
         executor::spawn(async move {
@@ -114,5 +110,5 @@ async fn execute(job: Job, shard_client: &ShardClient, refresh_term: &dyn Fn()) 
         replies.push(reply.await);
     }
     // The thread may have ended.
-    let _ = job.done.try_send(replies);
+    let _ = job.reply_to.try_send(replies);
 }

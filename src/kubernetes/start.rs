@@ -10,8 +10,8 @@ use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
 use super::limits::EVENTS_MAX;
 use super::namespaces::NamespaceMap;
-use super::objects::{Kind, SERVICE_NAME};
-use super::publication::{BY_DISCOVERY, ImportRules, OWNER};
+use super::objects::{Kind, SERVICE_NAME_LABEL};
+use super::publication::{DISCOVERY_MARK, ImportRules, OWNER_LABEL};
 use super::shard_calls::{CallReceiver, ShardCalls, shard_calls};
 use super::syncer::Syncer;
 use super::watch::Watch;
@@ -36,15 +36,15 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
     let mode = context.tables.modules().local();
     if let Some(config) = &settings.import {
         let scopes = scopes(&[Kind::Service, Kind::Slice], &config.rules.namespaces.scopes());
-        starter.import(config.rules.clone(), scopes, &config.selector, None)?;
+        starter.start_importer(config.rules.clone(), scopes, &config.selector, None)?;
     }
     if let Some(config) = &settings.export {
-        starter.export(config)?;
+        starter.start_exporter(config)?;
     }
     if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Naming)) {
         let kinds = [Kind::Service, Kind::Slice, Kind::Discovery];
         let rules = ImportRules {
-            mark: BY_DISCOVERY,
+            mark: DISCOVERY_MARK,
             namespaces: namespaces.clone(),
             group: DEFAULT_GROUP.to_owned(),
             metadata_units_max: settings.metadata_units_max,
@@ -56,10 +56,15 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
             failures: 0,
             problems: Vec::new(),
         };
-        starter.import(rules, scopes(&kinds, &namespaces.scopes()), "", Some(discovered))?;
+        starter.start_importer(
+            rules,
+            scopes(&kinds, &namespaces.scopes()),
+            "",
+            Some(discovered),
+        )?;
     }
     if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Config)) {
-        starter.sync(namespaces)?;
+        starter.start_syncer(namespaces)?;
     }
     let (watches, counts) = (starter.watches, context.counts.clone());
     let run = move || runtime::run(&runtime, &watches, &counts);
@@ -92,7 +97,7 @@ impl Starter<'_> {
     }
 
     /// Adds a watch for each scope, and returns the queue of their events.
-    fn watch<'s>(
+    fn add_watches<'s>(
         &mut self,
         scopes: &[Scope],
         label_selector: impl Fn(Kind) -> &'s str,
@@ -113,16 +118,16 @@ impl Starter<'_> {
         inbox
     }
 
-    fn import(
+    fn start_importer(
         &mut self,
         rules: ImportRules,
         scopes: Vec<Scope>,
         selector: &str,
         discovered: Option<DiscoveryState>,
     ) -> io::Result<()> {
-        let inbox = self.watch(&scopes, |kind| match kind {
+        let inbox = self.add_watches(&scopes, |kind| match kind {
             Kind::Service => selector,
-            Kind::Slice => SERVICE_NAME,
+            Kind::Slice => SERVICE_NAME_LABEL,
             _ => "",
         });
         let importer = Importer {
@@ -146,13 +151,13 @@ impl Starter<'_> {
         Ok(())
     }
 
-    fn export(&mut self, settings: &ExportSettings) -> io::Result<()> {
+    fn start_exporter(&mut self, settings: &ExportSettings) -> io::Result<()> {
         let mut namespaces: Vec<_> = settings.namespaces.values().cloned().map(Some).collect();
         namespaces.sort();
         namespaces.dedup();
         let scopes = scopes(&[Kind::Service, Kind::Slice], &namespaces);
-        let selector = format!("{OWNER}={}", settings.owner);
-        let inbox = self.watch(&scopes, |_| &selector);
+        let selector = format!("{OWNER_LABEL}={}", settings.owner);
+        let inbox = self.add_watches(&scopes, |_| &selector);
         let exporter = Exporter {
             api: self.api.clone(),
             namespaces: settings.namespaces.clone(),
@@ -173,11 +178,11 @@ impl Starter<'_> {
     }
 
     /// Starts the sync of configs with ConfigMaps and Secrets.
-    fn sync(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
+    fn start_syncer(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
         let kinds = [Kind::Configuration, Kind::ConfigMap, Kind::Secret];
         let scopes = scopes(&kinds, &namespaces.scopes());
-        let inbox = self.watch(&scopes, |_| "");
-        let tracked = namespaces.named().values().cloned().collect();
+        let inbox = self.add_watches(&scopes, |_| "");
+        let tracked = namespaces.explicit().values().cloned().collect();
         let syncer = Syncer {
             api: self.api.clone(),
             namespaces: namespaces.clone(),

@@ -4,7 +4,7 @@
 //! The instances are persistent, so they survive a restart, a leader change and an API server
 //! outage.
 
-use super::publication::{BY_DISCOVERY, BY_SETTINGS, Instance, Mark, Publication};
+use super::publication::{DISCOVERY_MARK, Instance, Mark, Publication, SETTINGS_MARK};
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::{NameError, ServiceKey};
@@ -19,7 +19,7 @@ pub enum Step {
     /// The service is in sync.
     Done,
     Calls(Vec<Call>),
-    Impossible(&'static str),
+    Rejected(&'static str),
 }
 
 /// The error for a service whose instances are registered by clients. Nacos does not mix ephemeral
@@ -37,11 +37,11 @@ const CONTROLLER_CONFLICT: &str = "nacos-controller has registered instances tha
                              this Service; if their pods are gone, deregister the instances with \
                              the metadata synced_by_nacos_controller";
 
-pub fn key(publication: &Publication) -> Option<ServiceKey> {
+pub fn service_key(publication: &Publication) -> Option<ServiceKey> {
     ServiceKey::new(&publication.namespace, &publication.group, &publication.service).ok()
 }
 
-fn name(key: &ServiceKey) -> Name {
+fn service_name(key: &ServiceKey) -> Name {
     let [namespace, group, service] =
         [key.namespace(), key.group(), key.service()].map(str::to_owned);
     Name { namespace, group, service }
@@ -49,22 +49,22 @@ fn name(key: &ServiceKey) -> Name {
 
 /// Whether an instance was imported from this Kubernetes Service.
 fn has_mark(host: &Host, mark: Mark<'_>) -> bool {
-    host.pairs().get(mark.key) == Some(mark.source)
+    host.metadata_pairs().get(mark.key) == Some(mark.source)
 }
 
 /// Returns true if `nacos-controller` registered the instance and `mark` belongs to the
 /// `ServiceDiscovery` import, which replaces that controller.
 fn is_from_controller(host: &Host, mark: Mark<'_>) -> bool {
-    let pairs = host.pairs();
-    mark.key == BY_DISCOVERY
+    let pairs = host.metadata_pairs();
+    mark.key == DISCOVERY_MARK
         && pairs.get(CONTROLLER_MARK) == Some("true")
-        && [BY_DISCOVERY, BY_SETTINGS].into_iter().all(|key| pairs.get(key).is_none())
+        && [DISCOVERY_MARK, SETTINGS_MARK].into_iter().all(|key| pairs.get(key).is_none())
 }
 
 /// The next step for an imported service. `mark` identifies its instances.
 pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
-    let Some(key) = key(desired) else { return Step::Impossible(NameError::MESSAGE) };
-    if let Some(step) = prepare(&key, entry, desired.instances.is_empty()) {
+    let Some(key) = service_key(desired) else { return Step::Rejected(NameError::MESSAGE) };
+    if let Some(step) = prerequisite(&key, entry, desired.instances.is_empty()) {
         return step;
     }
     let existing = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
@@ -83,7 +83,7 @@ pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> 
             Some(stored) if is_from_controller(&stored.host, mark) => false,
             // An instance from another source is left unchanged.
             Some(stored) => {
-                !has_mark(&stored.host, mark) || is_equal(&stored.host, instance, weight)
+                !has_mark(&stored.host, mark) || is_up_to_date(&stored.host, instance, weight)
             }
             None => false,
         };
@@ -93,7 +93,7 @@ pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> 
     }
     calls.extend(deregistrations(&key, mark, entry, instances));
     match calls.is_empty() {
-        true if has_leftovers => Step::Impossible(CONTROLLER_CONFLICT),
+        true if has_leftovers => Step::Rejected(CONTROLLER_CONFLICT),
         true => Step::Done,
         false => Step::Calls(calls),
     }
@@ -105,21 +105,20 @@ pub fn withdraw(key: &ServiceKey, mark: Mark<'_>, entry: Option<&Entry>) -> Step
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 
-/// Returns the step that must precede registering instances, such as creating the service, or
-/// `None` if there is none. An existing service keeps its settings.
-fn prepare(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
+/// The step needed before registering instances, if any. An existing service keeps its settings.
+fn prerequisite(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
     let Some(entry) = entry else {
         let settings = Settings::default();
-        let create = Call::Create { name: name(key), settings, ephemeral: false };
+        let create = Call::Create { name: service_name(key), settings, ephemeral: false };
         return (!is_empty).then(|| Step::Calls(vec![create]));
     };
     let is_ephemeral = entry.explicit.as_ref().is_some_and(|explicit| explicit.ephemeral);
     (is_ephemeral && !is_empty && entry.instances.is_empty())
-        .then_some(Step::Impossible(EPHEMERAL_CONFLICT))
+        .then_some(Step::Rejected(EPHEMERAL_CONFLICT))
 }
 
-fn is_equal(host: &Host, instance: &Instance, weight: f64) -> bool {
-    let pairs = host.pairs();
+fn is_up_to_date(host: &Host, instance: &Instance, weight: f64) -> bool {
+    let pairs = host.metadata_pairs();
     let has_all = pairs
         .iter()
         .all(|(key, value)| instance.metadata.get(key).is_some_and(|expected| expected == value));
@@ -144,7 +143,7 @@ fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: 
         metadata: Pairs(metadata.collect()),
         ..Described::default()
     };
-    Call::Register { name: name(key), instance: described }
+    Call::Register { name: service_name(key), instance: described }
 }
 
 fn deregistrations<'a>(
@@ -160,6 +159,6 @@ fn deregistrations<'a>(
     instances.map(|stored| &stored.host).filter(is_removed).map(move |host| {
         let (ip, port) = (host.ip().to_owned(), i64::from(host.port()));
         let address = Address { ip, port, cluster: host.cluster().to_owned() };
-        Call::Deregister { name: name(key), address, ephemeral: false }
+        Call::Deregister { name: service_name(key), address, ephemeral: false }
     })
 }

@@ -51,8 +51,7 @@ pub struct SyncPass<'a> {
     /// The term in which `objects` was listed.
     pub term: u64,
     pub unix_ms: u64,
-    /// The number of deletions in the mass-deletion guard's window. The pass adds its own
-    /// deletions.
+    /// Deletions in the mass-deletion guard's window, including those of this pass.
     pub deletions: usize,
     /// Whether this cluster owned the baseline after the last pass. Updated by the pass.
     pub owns_baseline: bool,
@@ -82,11 +81,8 @@ type WriteResults = BTreeMap<ConfigId, Result<(), WriteError>>;
 
 impl SyncPass<'_> {
     /// Returns all keys with their new records. Keys that were written are `InSync`; those whose
-    /// target changed concurrently are still `Write`.
-    ///
-    /// # Errors
-    /// The baseline cannot be read or stored, another cluster has taken it over, or this node is no
-    /// longer the leader.
+    /// target changed concurrently are still `Write`. Fails if the baseline cannot be read or
+    /// stored, another cluster has taken it over, or this node is no longer the leader.
     pub fn run(&mut self) -> Result<Vec<PlannedKey>, PassError> {
         let position = self.position()?;
         let (mut store, mut records) = BaselineStore::load(self.api, self.resource, &position)?;
@@ -96,9 +92,9 @@ impl SyncPass<'_> {
             Some(other) if self.owns_baseline => return Err(PassError::OtherCluster(other)),
             other => self.owns_baseline = other.is_none() && store.writer.is_some(),
         }
-        let covered = self.keys(&records);
-        let unresolved = self.unresolved_elsewhere(&records, &covered);
-        self.inherit(&mut records, &covered, &position)?;
+        let covered = self.covered_keys(&records);
+        let unresolved = self.uncovered_records(&records, &covered);
+        self.inherit_records(&mut records, &covered, &position)?;
         let (mut items, mut snapshot) = (Vec::new(), Snapshot::default());
         for (group, keys) in covered {
             items.extend(self.observe(&group, &keys, (&records, &position), &mut snapshot)?);
@@ -140,7 +136,7 @@ impl SyncPass<'_> {
 
     /// Returns the records of out-of-sync keys that this resource no longer covers. They are kept
     /// for the resource that covers them next.
-    fn unresolved_elsewhere(&self, records: &Records, covered: &Keys) -> Records {
+    fn uncovered_records(&self, records: &Records, covered: &Keys) -> Records {
         let differs = |id: &ConfigId| {
             let data = object_of(&id.0).and_then(|(kind, name)| {
                 self.objects.data(kind, &format!("{}/{name}", self.resource.metadata.namespace))
@@ -150,12 +146,12 @@ impl SyncPass<'_> {
         };
         let uncovered = records.iter().filter(|(id, _)| !covered.contains_key(&id.0));
         let uncovered = uncovered.filter(|(id, _)| differs(id));
-        uncovered.map(|(id, record)| (id.clone(), record.handed_over())).collect()
+        uncovered.map(|(id, record)| (id.clone(), record.for_new_owner())).collect()
     }
 
     /// Copies missing records from the baselines of other resources. Such a key was synced before,
     /// so `conflictPolicy` must not treat it as new.
-    fn inherit(
+    fn inherit_records(
         &self,
         records: &mut Records,
         covered: &Keys,
@@ -176,13 +172,13 @@ impl SyncPass<'_> {
             }
             let (_, theirs) = BaselineStore::load(self.api, other, position)?;
             let found = missing.iter().filter_map(|id| theirs.get_key_value(id));
-            records.extend(found.map(|(id, record)| (id.clone(), record.handed_over())));
+            records.extend(found.map(|(id, record)| (id.clone(), record.for_new_owner())));
         }
         Ok(())
     }
 
     /// The keys that exist on either side or in the baseline.
-    fn keys(&self, records: &Records) -> Keys {
+    fn covered_keys(&self, records: &Records) -> Keys {
         let mut keys = Keys::new();
         for (group, key) in records.keys().cloned().chain(self.configs.ids(self.namespace())) {
             keys.entry(group).or_default().insert(key);
@@ -206,8 +202,7 @@ impl SyncPass<'_> {
                 _ => None,
             })
             .collect();
-        // Skip baseline Secrets: during a rolling upgrade, older versions copy them into nacre like
-        // any other Secret.
+        // Skip baseline Secrets: in a rolling upgrade, older versions copy them into nacre.
         let baselines = group(Kind::Secret, SECRET_PREFIX);
         keys.retain(|group, _| !group.starts_with(&baselines));
         keys.retain(|group, _| {
@@ -341,8 +336,7 @@ impl SyncPass<'_> {
                 content if has_batches => {
                     configs::conditional_write(namespace, id, content, current)
                 }
-                // Non-batch writes have weaker preconditions, so re-read the config just before
-                // writing.
+                // Non-batch writes have weaker preconditions, so re-read the config first.
                 _ if self.configs.get(namespace, id).as_ref() != current => {
                     results.insert(id.clone(), Err(WriteError::Superseded));
                     continue;
@@ -350,7 +344,7 @@ impl SyncPass<'_> {
                 Some(content) => configs::publish(namespace, id, content, current),
                 None => {
                     let reply = self.shards.call(configs::remove(namespace, id))?;
-                    results.insert(id.clone(), outcome(&reply));
+                    results.insert(id.clone(), write_result(&reply));
                     continue;
                 }
             };
@@ -360,7 +354,7 @@ impl SyncPass<'_> {
         for (id, reply) in ids.into_iter().zip(self.shards.call_all(calls)?) {
             let has_changed =
                 || self.configs.get(namespace, id).as_ref() != snapshot.configs.get(id);
-            let result = match outcome(&reply) {
+            let result = match write_result(&reply) {
                 Err(WriteError::Rejected(_)) if has_changed() => Err(WriteError::Superseded),
                 other => other,
             };
@@ -472,7 +466,7 @@ fn collect_records(
     own.chain(others.clone()).collect()
 }
 
-fn outcome(reply: &CallResult) -> Result<(), WriteError> {
+fn write_result(reply: &CallResult) -> Result<(), WriteError> {
     match (call_error(reply, false), reply) {
         (None, _) => Ok(()),
         (Some(error), CallResult::Proposed(Err(CommitError::Unknown | CommitError::Stopping))) => {

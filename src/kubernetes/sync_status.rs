@@ -78,7 +78,7 @@ pub fn truncate<T>(entries: &mut Vec<T>, text_bytes: impl Fn(&T) -> usize) -> Op
 }
 
 /// The status of a resource that could not be reconciled at all. Its keys stay as last reported.
-pub fn failed(resource: &Configuration, message: String) -> ConfigurationStatus {
+pub fn failed_status(resource: &Configuration, message: String) -> ConfigurationStatus {
     let (phase, observed_generation) = (FAILED.to_owned(), resource.metadata.generation);
     ConfigurationStatus { phase, message, observed_generation, ..resource.status.clone() }
 }
@@ -127,7 +127,7 @@ mod tests {
     use nacre_reconcile::{ClusterId, Observation, Version};
 
     #[test]
-    fn a_large_status_lists_conflicts_first_and_counts_the_rest() {
+    fn large_status_lists_conflicts_first_and_counts_omitted_keys() {
         let item = |number: usize| {
             let version = |content| Version { digest: Some(md5(content)), revision: None };
             let remote = version(if number == 11_999 { "b" } else { "a" });

@@ -1,5 +1,4 @@
-//! The thread that syncs configs with the data of ConfigMaps and Secrets, as `DynamicConfiguration`
-//! resources specify.
+//! Syncs configs with ConfigMaps and Secrets, as `DynamicConfiguration` resources specify.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -161,10 +160,10 @@ impl Syncer {
             Ok(Err(PassError::Request(error)))
                 if error.status != 409 && self.leader.current() == self.cache.term() =>
             {
-                sync_status::failed(resource, error.to_string())
+                sync_status::failed_status(resource, error.to_string())
             }
             Ok(Err(error)) => return Err(error),
-            Err(invalid) => sync_status::failed(resource, invalid),
+            Err(invalid) => sync_status::failed_status(resource, invalid),
         };
         if status != resource.status {
             put_status(api, Kind::Configuration, metadata, json!(status))?;

@@ -94,7 +94,7 @@ impl Watch {
             failures = if is_recent && !is_routine { failures + 1 } else { 1 };
             last_status = failure.error.status;
             if !is_routine {
-                self.report(&failure.error);
+                self.report_error(&failure.error);
             }
             if !failure.can_resume {
                 (stream, relist_at) = (self.stream(), None);
@@ -103,7 +103,7 @@ impl Watch {
         }
     }
 
-    fn report(&self, error: &ApiError) {
+    fn report_error(&self, error: &ApiError) {
         self.counts.failures.inc();
         let (kind, namespace) = (self.kind.name(), self.namespace.as_deref().unwrap_or("*"));
         let hint = match error.status {
@@ -127,7 +127,7 @@ impl Watch {
     }
 
     /// The next event. At `relist_at`, the stream is replaced by one that starts with a list.
-    async fn next(
+    async fn next_event(
         self: &Arc<Self>,
         stream: &mut Stream,
         relist_at: &mut Option<Instant>,
@@ -151,7 +151,7 @@ impl Watch {
         term: u64,
     ) -> Result<(), WatchError> {
         let mut listed = Vec::new();
-        while let Some(event) = self.next(stream, relist_at).await {
+        while let Some(event) = self.next_event(stream, relist_at).await {
             let change = match event? {
                 Event::Init => {
                     listed.clear();

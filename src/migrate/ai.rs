@@ -14,7 +14,7 @@ const PAGE_ROWS: &str = "100";
 /// A major and a minor version of Nacos.
 type Release = (u32, u32);
 
-const TABLES_SINCE: Release = (3, 2);
+const AI_TABLES_SINCE: Release = (3, 2);
 
 /// A type of resource. Paths are relative to `/v3/admin/ai`.
 struct Kind {
@@ -24,7 +24,7 @@ struct Kind {
     path: &'static str,
     name_field: &'static str,
     /// The paths of one resource's versions, on Nacos and on nacre.
-    versions: [&'static str; 2],
+    version_paths: [&'static str; 2],
     /// Whether online versions are fully stored in configs, which the import copies.
     has_online_configs: bool,
 }
@@ -35,7 +35,7 @@ const KINDS: [Kind; 5] = [
         since: (3, 3),
         path: "mcp",
         name_field: "mcpName",
-        versions: ["mcp/versions"; 2],
+        version_paths: ["mcp/versions"; 2],
         has_online_configs: true,
     },
     Kind {
@@ -43,31 +43,31 @@ const KINDS: [Kind; 5] = [
         since: (3, 3),
         path: "agents",
         name_field: "agentName",
-        versions: ["agents/versions", "a2a/version/list"],
+        version_paths: ["agents/versions", "a2a/version/list"],
         has_online_configs: false,
     },
     Kind {
         title: "prompt",
-        since: TABLES_SINCE,
+        since: AI_TABLES_SINCE,
         path: "prompt",
         name_field: "promptKey",
-        versions: ["prompt/versions"; 2],
+        version_paths: ["prompt/versions"; 2],
         has_online_configs: false,
     },
     Kind {
         title: "skill",
-        since: TABLES_SINCE,
+        since: AI_TABLES_SINCE,
         path: "skills",
         name_field: "skillName",
-        versions: ["skills"; 2],
+        version_paths: ["skills"; 2],
         has_online_configs: false,
     },
     Kind {
         title: "agent spec",
-        since: TABLES_SINCE,
+        since: AI_TABLES_SINCE,
         path: "agentspecs",
         name_field: "agentSpecName",
-        versions: ["agentspecs"; 2],
+        version_paths: ["agentspecs"; 2],
         has_online_configs: false,
     },
 ];
@@ -84,14 +84,13 @@ pub struct UncopiedResources {
 }
 
 /// Lists the AI resources of these namespaces that are not stored as configs or services.
-/// Read-only.
 pub fn find_uncopied<'a>(
     [source, target]: [&Server; 2],
     namespaces: impl Iterator<Item = &'a str>,
 ) -> Result<UncopiedResources, HttpError> {
     let mut remainder = UncopiedResources::default();
-    let release = release(&source.version).unwrap_or_default();
-    if release < TABLES_SINCE || source.cluster_id()?.is_some() {
+    let release = parse_release(&source.version).unwrap_or_default();
+    if release < AI_TABLES_SINCE || source.cluster_id()?.is_some() {
         return Ok(remainder);
     }
     let hidden = "configs that this Nacos hides from its list, in groups that start with skill_, \
@@ -114,7 +113,7 @@ pub fn find_uncopied<'a>(
 
 /// Lists the private MCP servers. Empty if this Nacos release has no scopes.
 pub fn private_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, HttpError> {
-    if release(&side.version).is_none_or(|release| release < KINDS[0].since) {
+    if parse_release(&side.version).is_none_or(|release| release < KINDS[0].since) {
         return Ok(Vec::new());
     }
     let pairs = [("namespaceId", namespace), ("search", "blur"), ("scope", "PRIVATE")];
@@ -141,8 +140,8 @@ impl Kind {
         for resource in resources {
             let name = text(&resource, &[self.name_field, "name"]);
             let pairs = [("namespaceId", namespace), (self.name_field, &*name)];
-            let versions = list(source, self.versions[0], &pairs)?;
-            let existing = or_empty(list(target, self.versions[1], &pairs))?;
+            let versions = list(source, self.version_paths[0], &pairs)?;
+            let existing = or_empty(list(target, self.version_paths[1], &pairs))?;
             let is_missing = |version: &&Value| {
                 let is_copied = self.has_online_configs && version["status"] == "online";
                 !is_copied && existing.iter().all(|other| other["version"] != version["version"])
@@ -188,7 +187,7 @@ fn or_empty(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpErr
     }
 }
 
-fn release(version: &str) -> Option<Release> {
+fn parse_release(version: &str) -> Option<Release> {
     let mut numbers = version.split(['.', '-']).map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }

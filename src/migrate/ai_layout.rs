@@ -14,7 +14,7 @@ pub use nacre_shards::config::class::MCP_SERVICE_GROUP;
 const AGENT_INDEX_GROUP: &str = "agent";
 
 /// The error message for resources that are not copied because a server's records cannot be read.
-pub const UNAVAILABLE: &str =
+pub const SCOPE_UNKNOWN_ERROR: &str =
     "its scope is unknown; enable the AI registry of both servers, and log in as an administrator";
 
 /// The prefixes of all config groups that the AI registry uses.
@@ -50,14 +50,12 @@ pub fn is_registry_group(group: &str) -> bool {
     GROUP_PREFIXES.iter().any(|prefix| group.starts_with(prefix))
 }
 
-/// Returns true for a projection: a config in Nacos' layout, which may belong to a private
-/// resource.
+/// Whether a config is a projection: a (possibly private) resource's copy in Nacos' layout.
 pub fn is_projection(name: &Name) -> bool {
     ConfigClass::from_key(&name.group, &name.data_id) == ConfigClass::Projection
 }
 
-/// Whether a config with this key may belong to a resource.
-pub fn may_be_part(Name { group, data_id, .. }: &Name) -> bool {
+pub fn may_belong_to_resource(Name { group, data_id, .. }: &Name) -> bool {
     matches!(&**group, AGENT_INDEX_GROUP | "agent-version")
         || !ConfigClass::from_key(group, data_id).is_user()
 }
@@ -132,8 +130,7 @@ impl Layout {
         keys.find_map(|key| self.owners.get(&(group.to_owned(), key.to_owned())))
     }
 
-    /// Treats each projection without a known owner as a separate resource. Used when a server's
-    /// records cannot be read.
+    /// Treats each unowned projection as a separate resource, for when records cannot be read.
     pub fn isolate_projections(&mut self) {
         let is_unowned =
             |name: &&Name| is_projection(name) && self.owner(&name.group, &name.data_id).is_none();

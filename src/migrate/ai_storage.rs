@@ -1,6 +1,6 @@
 //! The records and contents of AI resources on one server.
 //!
-//! nacre serves records and contents only under [`STORAGE`]; older releases lack that path and
+//! nacre serves records and contents only under [`STORAGE_PATH`]; older releases lack that path and
 //! serve them as configs. Nacos has no records, but stores scopes in its tables from 3.3 on, so a
 //! record is derived for each of its private MCP servers.
 
@@ -15,10 +15,9 @@ use nacre_shards::config::layout::resource_key;
 use nacre_shards::config::md5::Md5;
 use serde_json::{Value, json};
 
-const STORAGE: &str = "/v3/admin/ai/storage";
+const STORAGE_PATH: &str = "/v3/admin/ai/storage";
 
-/// Returns true if the error means that the user is not an administrator or the registry is
-/// disabled.
+/// Whether the error means that the user is not an administrator or the registry is disabled.
 pub fn is_unavailable(error: &HttpError) -> bool {
     matches!(error.status, 403 | 501)
 }
@@ -57,11 +56,12 @@ impl Server {
             }
             return Ok(found);
         }
-        let (path, size) = (format!("{STORAGE}/list"), PAGE_ROWS.to_string());
+        let (path, size) = (format!("{STORAGE_PATH}/list"), PAGE_ROWS.to_string());
         for number in 1_usize.. {
             let page_number = number.to_string();
             let paging = [("pageNo", &*page_number), ("pageSize", &*size)];
-            let pairs = [[self.tenant(namespace), self.group(group)], paging].concat();
+            let pairs =
+                [[self.namespace_param(namespace), self.group_param(group)], paging].concat();
             let list = |path| self.http.json(Method::Get, path, &pairs, &[]);
             let page = self.if_supported(list(&path))?.map_or_else(|| list(LIST.v3), Ok)?;
             for value in rows(&page, &["pageItems"]) {
@@ -87,7 +87,7 @@ impl Server {
         if self.is_nacre() {
             return self.if_supported(self.http.json(
                 Method::Get,
-                STORAGE,
+                STORAGE_PATH,
                 &self.name_params(name),
                 &[],
             ));
@@ -96,9 +96,8 @@ impl Server {
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
     }
 
-    /// Whether a service holds the endpoints of a private MCP server, and would be public on the
-    /// other server.
-    pub fn withholds(&self, other: &Self, service: &ServiceName) -> Result<bool, HttpError> {
+    /// Whether a service holds a private MCP server's endpoints, which would be public on `other`.
+    pub fn must_withhold(&self, other: &Self, service: &ServiceName) -> Result<bool, HttpError> {
         if service.group != MCP_SERVICE_GROUP || !self.is_nacre() || other.is_nacre() {
             return Ok(false);
         }
@@ -111,17 +110,14 @@ impl Server {
         Ok(is_private(self)? && !is_private(other)?)
     }
 
-    /// Publishes a config of a resource that has a record. See [`Server::publish`].
-    ///
-    /// # Errors
-    /// A request fails, or the condition does not hold.
-    pub fn publish_part(
+    /// Publishes a config of an AI resource that has a record. See [`Server::publish`].
+    pub fn publish_ai_config(
         &self,
         name: &Name,
         config: &Config,
         old: Option<Md5>,
     ) -> Result<(), HttpError> {
-        let publish = || self.publish_at(STORAGE, name, config, old, None);
+        let publish = || self.publish_at(STORAGE_PATH, name, config, old, None);
         match self.is_nacre() && self.if_supported(publish())?.is_some() {
             true => Ok(()),
             false => self.publish(name, config, old, None),
@@ -129,16 +125,15 @@ impl Server {
     }
 
     /// Removes a config of a resource that has a record.
-    pub fn remove_part(&self, name: &Name) -> Result<(), HttpError> {
-        let remove = || self.http.json(Method::Delete, STORAGE, &self.name_params(name), &[]);
+    pub fn remove_ai_config(&self, name: &Name) -> Result<(), HttpError> {
+        let remove = || self.http.json(Method::Delete, STORAGE_PATH, &self.name_params(name), &[]);
         match self.is_nacre() && self.if_supported(remove())?.is_some() {
             true => Ok(()),
             false => self.remove_config(name),
         }
     }
 
-    /// Derives data IDs and records for the private MCP servers of a Nacos server, or only for the
-    /// data ID `only`.
+    /// Derives (data ID, record) for Nacos' private MCP servers; `only` selects one data ID.
     fn derived_records(
         &self,
         namespace: &str,

@@ -41,8 +41,7 @@ const STORED_INTERVAL_MS: u64 = 1_000;
 const NAMES_INTERVAL_MS: u64 = 2_000;
 const STATUS_INTERVAL_MS: u64 = 200;
 
-/// Interval of the status line on standard output.
-const LINE_INTERVAL_MS: u64 = 5_000;
+const STATUS_LINE_INTERVAL_MS: u64 = 5_000;
 
 /// What the bridge neither copies nor compares.
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
@@ -78,7 +77,7 @@ impl Bridge<'_> {
             scope.spawn(|| self.copy_instances(latest));
             scope.spawn(|| self.reconcile(stored, latest));
             // Exit the process, because the other threads never return.
-            std::process::exit(self.report(latest).into())
+            std::process::exit(self.report_until_done(latest).into())
         })
     }
 
@@ -86,7 +85,7 @@ impl Bridge<'_> {
     /// Returns the report, and whether the servers are now in sync as far as the options require.
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
-        let names = self.names(&Default::default());
+        let names = self.refresh_names(&Default::default());
         let mut instances = InstanceMirror::new(self.sides, self.options.jobs, true, 0);
         let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
@@ -109,14 +108,14 @@ impl Bridge<'_> {
         Ok((text, is_complete && status.failures().next().is_none()))
     }
 
-    fn names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
+    fn refresh_names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
         [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
     }
 
     fn list_names(&self, latest: &LatestResults) {
         loop {
             let start_ms = self.clock.elapsed_ms();
-            let names = self.names(&latest.names.load_full().unwrap_or_default());
+            let names = self.refresh_names(&latest.names.load_full().unwrap_or_default());
             latest.names.store(Some(Arc::new(names)));
             self.sleep_until_next(start_ms, NAMES_INTERVAL_MS);
         }
@@ -157,7 +156,7 @@ impl Bridge<'_> {
     }
 
     /// Reports until the bridge ends. Returns the exit code.
-    fn report(&self, latest: &LatestResults) -> u8 {
+    fn report_until_done(&self, latest: &LatestResults) -> u8 {
         let resolve_command = conflicts::resolve_command(self.state);
         let (mut logged, mut line_due_ms) = (HashSet::new(), 0);
         loop {
@@ -183,7 +182,7 @@ impl Bridge<'_> {
                     return u8::from(!stored.conflicts.is_empty());
                 }
                 if start_ms >= line_due_ms {
-                    line_due_ms = start_ms + LINE_INTERVAL_MS;
+                    line_due_ms = start_ms + STATUS_LINE_INTERVAL_MS;
                     let _ = writeln!(io::stdout(), "{}", status.line());
                 }
             }
@@ -204,9 +203,9 @@ impl Bridge<'_> {
 
     fn write_files(&self, status: &Status<'_>) -> Result<(), StateError> {
         if let Some(path) = self.status {
-            replace(path, &format!("{:#}\n", status.json()))?;
+            replace_file(path, &format!("{:#}\n", status.json()))?;
         }
-        self.metrics.map_or(Ok(()), |path| replace(path, &status.metrics()))
+        self.metrics.map_or(Ok(()), |path| replace_file(path, &status.metrics()))
     }
 
     fn sleep_until_next(&self, start_ms: u64, interval_ms: u64) {
@@ -229,7 +228,7 @@ fn problems(status: &Status<'_>) -> Vec<String> {
 }
 
 /// Replaces the file atomically, so that a reader never sees a partial one.
-fn replace(path: &Path, text: &str) -> Result<(), StateError> {
+fn replace_file(path: &Path, text: &str) -> Result<(), StateError> {
     let mut next = path.as_os_str().to_owned();
     next.push(".next");
     let replaced = fs::write(&next, text).and_then(|()| fs::rename(&next, path));

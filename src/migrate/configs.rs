@@ -30,8 +30,7 @@ const ALL_NAMESPACES: &str = "*";
 /// History rows searched for the newest change of the formal config; gray releases have rows too.
 const REVISION_ROWS: usize = 50;
 
-/// Number of history rows listed to find the first changes after a revision. This is Nacos'
-/// maximum.
+/// History rows listed to find the first changes after a revision; Nacos' maximum.
 const LINEAGE_ROWS: usize = 500;
 
 /// Maximum changes after a revision whose content is read, with one request each.
@@ -72,8 +71,7 @@ pub struct Row {
 /// A config, or a gray release of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Config {
-    /// The content. From a server it is in stored form, so encrypted if it has a data key; from a
-    /// file it is plain text.
+    /// In stored form (encrypted if it has a data key) from a server; plain text from a file.
     pub content: String,
     pub kind: String,
     pub app_name: String,
@@ -170,7 +168,7 @@ fn may_be_encrypted(name: &Name) -> bool {
 }
 
 /// Returns a row's ID, which servers send as a string or a number.
-fn id(row: &Value) -> String {
+fn row_id(row: &Value) -> String {
     row["id"].as_str().map_or_else(|| row["id"].to_string(), str::to_owned)
 }
 
@@ -192,8 +190,7 @@ pub struct Revision {
 }
 
 impl Server {
-    /// Returns true if the server reports a config's `use`, `effect` and `schema`. Nacos 3.x does
-    /// not.
+    /// Whether the server reports a config's `use`, `effect` and `schema`. Nacos 3.x does not.
     pub fn reports_usage(&self) -> bool {
         self.is_nacre() || self.generation == ApiVersion::V1
     }
@@ -210,8 +207,7 @@ impl Server {
             let (mut rows, total) =
                 match self.listed_page(namespace, listing, from / size + 1, size) {
                     Err(error) if error.is_too_large() && size > 1 => {
-                        // The new size must divide the old one, so that the smaller pages start at
-                        // the same offset.
+                        // The new size must divide the old one, so that the page offset is kept.
                         size = if size % 2 == 0 { size / 2 } else { 1 };
                         continue;
                     }
@@ -231,8 +227,7 @@ impl Server {
                 break;
             }
         }
-        // List records before contents, so that every content that a listed record refers to is
-        // included.
+        // List records before contents, so that all contents that they refer to are included.
         for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == Listing::WithInternal) {
             let rows = match self.internal_configs(namespace, group) {
                 // Callers that copy AI resources report this error themselves.
@@ -265,8 +260,8 @@ impl Server {
         let mut pairs = vec![
             ("search", "blur"),
             ("dataId", ""),
-            self.group(""),
-            self.tenant(namespace),
+            self.group_param(""),
+            self.namespace_param(namespace),
             ("pageNo", &*number),
             ("pageSize", &*size),
         ];
@@ -285,8 +280,7 @@ impl Server {
                 group: text(value, &["groupName", "group"]),
                 data_id: text(value, &["dataId"]),
             };
-            // 1.x and 2.x list the decrypted content and no md5. If neither is usable, the row
-            // costs an extra request.
+            // 1.x and 2.x list decrypted content and no MD5; an unusable row costs a request.
             let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
             let md5 = match content.map(Md5::digest).or(value["md5"].as_str().and_then(Md5::parse))
             {
@@ -294,7 +288,7 @@ impl Server {
                 None => self.stored_md5(&name)?,
             };
             let kind = value["type"].as_str().map(|raw| normalize_type(raw).to_owned());
-            found.push(Row { name, id: id(value), md5, kind });
+            found.push(Row { name, id: row_id(value), md5, kind });
         }
         Ok((found, total))
     }
@@ -336,7 +330,11 @@ impl Server {
     }
 
     pub(super) fn name_params<'a>(&self, name: &'a Name) -> [Pair<'a>; 3] {
-        [("dataId", &*name.data_id), self.group(&name.group), self.tenant(&name.namespace)]
+        [
+            ("dataId", &*name.data_id),
+            self.group_param(&name.group),
+            self.namespace_param(&name.namespace),
+        ]
     }
 
     /// A config with its attributes; `None` if it does not exist.
@@ -346,18 +344,18 @@ impl Server {
 
     /// The id of a config's row in the server's store.
     pub fn config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
-        Ok(self.detail(name)?.as_ref().map(id))
+        Ok(self.detail(name)?.as_ref().map(row_id))
     }
 
     fn detail(&self, name: &Name) -> Result<Option<Value>, HttpError> {
         if let Some(value) = self.internal_detail(name)? {
-            return optional(Ok(value));
+            return none_if_absent(Ok(value));
         }
         let mut pairs = self.name_params(name).to_vec();
         if self.generation == ApiVersion::V1 {
             pairs.push(("show", "all"));
         }
-        optional(self.get(CONFIG, &pairs))
+        none_if_absent(self.get(CONFIG, &pairs))
     }
 
     /// The beta release of a config and its client addresses.
@@ -369,7 +367,7 @@ impl Server {
         if self.generation == ApiVersion::V1 {
             pairs.push(("beta", "true"));
         }
-        let Some(value) = optional(self.get(BETA, &pairs))? else { return Ok(None) };
+        let Some(value) = none_if_absent(self.get(BETA, &pairs))? else { return Ok(None) };
         let rule: Value = serde_json::from_str(&text(&value, &["grayRule"])).unwrap_or_default();
         let addresses = rule["expr"].as_str().map(str::to_owned);
         let addresses = addresses.unwrap_or_else(|| text(&value, &["betaIps"]));
@@ -459,7 +457,7 @@ impl Server {
         let page = self.history(name, REVISION_ROWS)?;
         let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
         Ok(newest.map_or_else(Revision::default, |row| Revision {
-            number: id(row).parse().unwrap_or(0),
+            number: row_id(row).parse().unwrap_or(0),
             is_deletion: text(row, &["opType"]).trim() == "D",
         }))
     }
@@ -468,7 +466,8 @@ impl Server {
     pub fn had_content(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
         let page = self.history(name, LINEAGE_ROWS)?;
         let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
-        let later = formal.rev().map(id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
+        let later =
+            formal.rev().map(row_id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
         for id in later.take(LINEAGE_READS_MAX) {
             let Some(row) = self.history_row(name, &id)? else { continue };
             // The content may be decrypted, and the md5 column is outdated after an SQL edit.
@@ -483,7 +482,7 @@ impl Server {
     fn history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, HttpError> {
         let mut pairs = self.name_params(name).to_vec();
         pairs.push(("nid", id));
-        optional(self.get(HISTORY_DETAIL, &pairs))
+        none_if_absent(self.get(HISTORY_DETAIL, &pairs))
     }
 
     /// Up to `limit` previous versions of a config, oldest first.
@@ -496,7 +495,7 @@ impl Server {
             if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
                 continue;
             }
-            let Some(value) = self.history_row(name, &id(row))? else { continue };
+            let Some(value) = self.history_row(name, &row_id(row))? else { continue };
             let extended: Value =
                 serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
             // A version whose stored form cannot be restored is left out of the copied history.
@@ -511,8 +510,7 @@ impl Server {
     }
 }
 
-/// Maps a null or not-found response to `None`.
-fn optional(response: Result<Value, HttpError>) -> Result<Option<Value>, HttpError> {
+fn none_if_absent(response: Result<Value, HttpError>) -> Result<Option<Value>, HttpError> {
     match response {
         Ok(Value::Null) => Ok(None),
         Err(error) if error.is_absent() => Ok(None),
@@ -525,7 +523,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn read(data_id: &str, value: &Value) -> Result<Config, HttpError> {
+    fn parse_config(data_id: &str, value: &Value) -> Result<Config, HttpError> {
         let name = Name { namespace: PUBLIC.into(), group: "G".into(), data_id: data_id.into() };
         Config::from_response(&name, value)
     }
@@ -534,17 +532,20 @@ mod tests {
     fn config_is_parsed_from_response() {
         let first = json!({"content": "a: 1", "type": "yaml", "configTags": "x,y", "desc": null,
             "appName": "shop", "createUser": "nacos"});
-        let config = read("a", &first).unwrap();
+        let config = parse_config("a", &first).unwrap();
         assert_eq!(config.tags, "x,y");
         assert_eq!((config.description.as_str(), config.user.as_str()), ("", "nacos"));
-        assert_eq!(read("a", &json!({"content": "x", "type": null})).unwrap().kind, "text");
-        assert_eq!(read("a", &json!({"content": "x", "type": "YAML"})).unwrap().kind, "yaml");
+        assert_eq!(parse_config("a", &json!({"content": "x", "type": null})).unwrap().kind, "text");
+        assert_eq!(
+            parse_config("a", &json!({"content": "x", "type": "YAML"})).unwrap().kind,
+            "yaml"
+        );
     }
 
     #[test]
     fn attributes_are_normalized() {
         let attributes =
-            |value: Value, with_usage| read("a", &value).unwrap().attributes(with_usage);
+            |value: Value, with_usage| parse_config("a", &value).unwrap().attributes(with_usage);
         let tags = |tags: &str| attributes(json!({"configTags": tags}), true);
         assert_eq!(tags("b, a,,b"), tags("a,b"));
         assert_ne!(tags("a"), tags("a,b"));
@@ -558,9 +559,9 @@ mod tests {
         let md5 = Md5::digest(&stored.content).to_hex();
         for content in ["secret", &stored.content] {
             let value = json!({"content": content, "md5": md5, "encryptedDataKey": stored.key});
-            assert_eq!(read("cipher-aes-a", &value).unwrap().content, stored.content);
+            assert_eq!(parse_config("cipher-aes-a", &value).unwrap().content, stored.content);
         }
         let other = json!({"content": "secret", "md5": md5, "encryptedDataKey": "wrapped"});
-        assert!(!read("cipher-kms-a", &other).unwrap_err().is_retryable());
+        assert!(!parse_config("cipher-kms-a", &other).unwrap_err().is_retryable());
     }
 }

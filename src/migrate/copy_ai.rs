@@ -6,7 +6,7 @@
 use super::ai_layout::{self, Layout, ResourceId, Stage};
 use super::ai_storage::is_unavailable;
 use super::configs::{Config, Listing, Name, Row};
-use super::copy_configs::{Copier, CopyStats, Policy, STOPPED};
+use super::copy_configs::{ConflictPolicy, Copier, CopyStats, STOPPED};
 use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
@@ -18,7 +18,7 @@ use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-const PRIVATE: &str = "it is private, and Nacos would publish it";
+const PRIVATE_REASON: &str = "it is private, and Nacos would publish it";
 
 /// The parts of a resource on the source.
 #[derive(Debug, Default)]
@@ -86,7 +86,7 @@ impl AiResources {
     fn check_records(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
         let check = |side: &Server| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
             Err(error) if is_unavailable(&error) => {
-                Ok(Some(format!("{}: {error}", ai_layout::UNAVAILABLE)))
+                Ok(Some(format!("{}: {error}", ai_layout::SCOPE_UNKNOWN_ERROR)))
             }
             result => result.map(|_| None),
         };
@@ -102,7 +102,7 @@ impl AiResources {
     fn check_scopes(&mut self, target: &Server) {
         for (id, resource) in &mut self.all {
             let is_private = self.source.records.get(id).is_some_and(|it| it["scope"] == "PRIVATE");
-            let exposure = (is_private && !target.is_nacre()).then(|| PRIVATE.to_owned());
+            let exposure = (is_private && !target.is_nacre()).then(|| PRIVATE_REASON.to_owned());
             resource.conflict = self.unavailable.clone().or(exposure).or(resource.conflict.take());
         }
     }
@@ -151,8 +151,7 @@ impl AiResources {
             let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
             let Some(is_compatible) = is_compatible? else { continue };
             let resource = self.all.entry(id).or_default();
-            // A service without configs on the source would become part of the target's own
-            // resource.
+            // A service without configs on the source would join the target's own resource.
             if !is_compatible || resource.configs.is_empty() {
                 resource.conflict.get_or_insert_with(|| format!("service {name} differs"));
             }
@@ -198,7 +197,7 @@ impl AiResources {
         if matches!(item, Item::Config(name) if self.is_tombstone(name)) {
             return true;
         }
-        let owner = key(item).and_then(|(group, name)| self.target.owner(group, name));
+        let owner = group_and_name(item).and_then(|(group, name)| self.target.owner(group, name));
         let Some(id) = owner.filter(|id| self.target.titles.contains_key(*id)) else {
             return false;
         };
@@ -208,7 +207,7 @@ impl AiResources {
     }
 
     pub fn is_in_conflict(&self, item: &Item) -> bool {
-        let id = key(item).and_then(|(group, name)| self.owner(group, name));
+        let id = group_and_name(item).and_then(|(group, name)| self.owner(group, name));
         id.and_then(|id| self.all.get(id)).is_some_and(|resource| resource.conflict.is_some())
     }
 
@@ -225,14 +224,14 @@ impl AiResources {
     fn skipped_lines(&self, for_scope: bool) -> Vec<String> {
         let line = |(id, it): (&ResourceId, &Resource)| {
             let conflict = it.conflict.as_deref()?;
-            let is_for_scope = self.unavailable.is_some() || conflict == PRIVATE;
+            let is_for_scope = self.unavailable.is_some() || conflict == PRIVATE_REASON;
             let reason = self.unavailable.as_deref().unwrap_or(conflict);
-            (is_for_scope == for_scope).then(|| self.line(id, reason))
+            (is_for_scope == for_scope).then(|| self.report_line(id, reason))
         };
         self.all.iter().filter_map(line).collect()
     }
 
-    fn line(&self, id: &ResourceId, reason: &str) -> String {
+    fn report_line(&self, id: &ResourceId, reason: &str) -> String {
         let title = self.source.titles.get(id).or(self.target.titles.get(id)).unwrap_or(id);
         nacre_runtime::escape::line(&format!("{title}: {reason}")).to_string()
     }
@@ -248,7 +247,8 @@ impl AiResources {
     ) -> Result<Vec<String>, HttpError> {
         // A resource is not created again if a part of it was deleted on the target.
         let excluded = copier.excluded.iter().filter(|it| it.namespace() == Some(&*self.namespace));
-        let ids = excluded.filter_map(key).filter_map(|(group, name)| self.owner(group, name));
+        let ids =
+            excluded.filter_map(group_and_name).filter_map(|(group, name)| self.owner(group, name));
         for resource in ids.filter_map(|id| self.all.get(id)) {
             resource.is_abandoned.store(true, Ordering::Relaxed);
         }
@@ -279,7 +279,7 @@ impl AiResources {
                 Err(error) if error.is_retryable() => return Err(error),
                 Err(error) => {
                     resource.is_abandoned.store(true, Ordering::Relaxed);
-                    rejected.push(self.line(id, &error.to_string()));
+                    rejected.push(self.report_line(id, &error.to_string()));
                 }
             }
         }
@@ -296,11 +296,10 @@ impl AiResources {
         let record = ai_layout::record_name(&self.namespace, id);
         let has_record = resource.has_record();
         if !has_record {
-            // Re-read the record, because no conditional write detects one that was created since
-            // the comparison.
+            // Re-read the record: no conditional write detects one created since the comparison.
             let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
             if copier.with_retries(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
-                return Err(changed(&record));
+                return Err(changed_error(&record));
             }
         }
         let mut write = |row: &'r Row| {
@@ -319,7 +318,7 @@ impl AiResources {
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
         if let Some(source) = copier.source.server() {
             let Copier { target, state, excluded, .. } = *copier;
-            let writer = Some(WriteOptions { policy: Policy::Skip, state, excluded });
+            let writer = Some(WriteOptions { policy: ConflictPolicy::Skip, state, excluded });
             for name in &resource.services {
                 copier.with_retries(|| copy_services::sync_one(source, target, name, writer))?;
             }
@@ -329,7 +328,7 @@ impl AiResources {
 }
 
 /// The group and the name of a config or of an instance's service.
-fn key(item: &Item) -> Option<(&str, &str)> {
+fn group_and_name(item: &Item) -> Option<(&str, &str)> {
     match item {
         Item::Config(name) => Some((&name.group, &name.data_id)),
         Item::Instance(name, _) => Some((&name.group, &name.service)),
@@ -341,7 +340,7 @@ fn is_tombstone(record: &Config) -> bool {
     serde_json::from_str(&record.content).is_ok_and(|it| ai_layout::is_tombstone(&it))
 }
 
-fn changed(name: &Name) -> HttpError {
+fn changed_error(name: &Name) -> HttpError {
     HttpError::rejected(format!("config {name} changed while it was copied; try again"))
 }
 
@@ -356,17 +355,17 @@ pub fn copy_config(
     has_record: bool,
 ) -> Result<bool, HttpError> {
     let config = config.filter(|it| it.server_md5 == Some(*md5) || it.md5() == *md5);
-    let config = config.ok_or_else(|| changed(name))?;
+    let config = config.ok_or_else(|| changed_error(name))?;
     let replaces = match target.config(name)? {
         None => None,
         Some(existing) if existing.md5() == config.md5() => return Ok(false),
         Some(existing) if replaced.is_some_and(|row| row.md5 == existing.md5()) => {
             existing.server_md5
         }
-        Some(_) => return Err(changed(name)),
+        Some(_) => return Err(changed_error(name)),
     };
     match has_record {
-        true => target.publish_part(name, &config, replaces).map(|()| true),
+        true => target.publish_ai_config(name, &config, replaces).map(|()| true),
         false => target.publish(name, &config, replaces, None).map(|()| true),
     }
 }
@@ -379,7 +378,7 @@ fn roll_back(target: &Server, written: &[&Row], has_record: bool) -> Result<(), 
         }
     }
     written.iter().rev().try_for_each(|row| match has_record {
-        true => target.remove_part(&row.name),
+        true => target.remove_ai_config(&row.name),
         false => target.remove_config(&row.name),
     })
 }

@@ -3,7 +3,7 @@
 use super::configs::{Config, Name, REPLAY_USER, Row};
 use super::copy_ai::AiResources;
 use super::http::HttpError;
-use super::index::{Index, State};
+use super::index::{DiffState, Index};
 use super::item::Item;
 use super::parallel;
 use super::progress::Progress;
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// How to handle configs and services that exist on the target with different content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Policy {
+pub enum ConflictPolicy {
     /// Write nothing if there is any conflict.
     Abort,
     Skip,
@@ -32,13 +32,11 @@ pub const STOPPED: &str = "stopped by a signal; run the import again to continue
 /// Retry delays while a server is unavailable.
 const RETRY_DELAYS_MS: [u64; 5] = [100, 500, 2_000, 5_000, 10_000];
 
-/// The result of comparing the configs of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConfigDiff {
     pub equal: u64,
     pub missing: u64,
     pub differing: u64,
-    /// Configs that only the target has.
     pub target_only: u64,
     /// The names of the first differing configs.
     pub examples: Vec<String>,
@@ -68,15 +66,15 @@ impl ConfigDiff {
 
     fn count(&mut self, name: &Name, Comparison { formal, beta }: Comparison) {
         match formal {
-            Some(State::Equal) => self.equal += 1,
-            Some(State::Missing) => self.missing += 1,
-            Some(State::Differs) => {
+            Some(DiffState::Equal) => self.equal += 1,
+            Some(DiffState::Missing) => self.missing += 1,
+            Some(DiffState::Differs) => {
                 self.differing += 1;
                 self.examples.push(name.to_string());
             }
             None => {}
         }
-        if beta == Some(State::Differs) {
+        if beta == Some(DiffState::Differs) {
             self.differing_betas += 1;
             self.examples.push(format!("beta of {name}"));
         }
@@ -84,7 +82,7 @@ impl ConfigDiff {
         for (state, item) in
             [(formal, Item::Config(name.clone())), (beta, Item::Beta(name.clone()))]
         {
-            self.absent.extend((state == Some(State::Missing)).then(|| item.clone()));
+            self.absent.extend((state == Some(DiffState::Missing)).then(|| item.clone()));
             self.items.extend(state.map(|_| item));
         }
     }
@@ -93,8 +91,8 @@ impl ConfigDiff {
 /// How a config and its beta release compare; `None` if the source has none.
 #[derive(Debug, Clone, Copy)]
 struct Comparison {
-    formal: Option<State>,
-    beta: Option<State>,
+    formal: Option<DiffState>,
+    beta: Option<DiffState>,
 }
 
 /// Counts of copied and rejected configs.
@@ -110,7 +108,7 @@ pub struct CopyStats {
 pub struct Copier<'a> {
     pub source: &'a Source,
     pub target: &'a Server,
-    pub policy: Policy,
+    pub policy: ConflictPolicy,
     /// Maximum concurrent requests.
     pub jobs: usize,
     /// Previous versions to copy per config.
@@ -132,7 +130,7 @@ struct Beta {
     config: Config,
     addresses: String,
     existing: Option<(Config, String)>,
-    state: State,
+    state: DiffState,
 }
 
 /// Logs a write that replaces or deletes something on the target.
@@ -157,14 +155,14 @@ struct CopyOutcome {
 }
 
 /// A source config and its state according to the listings; `None` if it has only a beta release.
-type Listed = (Name, Option<State>);
+type ListedConfig = (Name, Option<DiffState>);
 
 impl Copier<'_> {
     /// Calls `page` with the configs of a namespace. Returns how many only the target has.
     fn each_page(
         &self,
         namespace: &str,
-        mut page: impl FnMut(Vec<Listed>) -> Result<(), HttpError>,
+        mut page: impl FnMut(Vec<ListedConfig>) -> Result<(), HttpError>,
     ) -> Result<u64, HttpError> {
         let mut index = Index::load(self.target, namespace)?;
         let mut beta_only: Vec<_> =
@@ -173,8 +171,8 @@ impl Copier<'_> {
             let compare = |Row { name, md5, kind, .. }| {
                 beta_only.retain(|it| **it != name);
                 let state = index.take(&name, md5, kind.as_deref());
-                let is_deleted = state == State::Differs && self.ai.is_tombstone(&name);
-                let state = if is_deleted { State::Missing } else { state };
+                let is_deleted = state == DiffState::Differs && self.ai.is_tombstone(&name);
+                let state = if is_deleted { DiffState::Missing } else { state };
                 (!self.ai.omits_config(&name)).then_some((name, Some(state)))
             };
             page(rows.into_iter().filter_map(compare).collect())
@@ -183,13 +181,14 @@ impl Copier<'_> {
         Ok(index.len() as u64)
     }
 
-    /// Compares the configs of a namespace, and with `betas` their beta releases.
+    /// Compares the configs of a namespace, and their beta releases if `betas` is true.
     pub fn compare(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
         let mut diff = ConfigDiff::default();
         let target_only = self.each_page(namespace, |rows| {
             let results = parallel::each(&rows, self.jobs, |(name, listed)| {
                 let formal = listed.map(|state| self.formal_state(name, state)).transpose()?;
-                let beta = if betas { self.beta(name)?.map(|beta| beta.state) } else { None };
+                let beta =
+                    if betas { self.compare_beta(name)?.map(|beta| beta.state) } else { None };
                 match (formal, beta) {
                     (None, None) if betas => Err(HttpError::rejected(
                         "the beta release does not exist on the old server",
@@ -209,27 +208,26 @@ impl Copier<'_> {
         Ok(ConfigDiff { target_only, ..diff })
     }
 
-    /// Corrects the state derived from the listings, which lack most attributes and do not show an
-    /// interrupted replay.
-    fn formal_state(&self, name: &Name, listed: State) -> Result<State, HttpError> {
-        if listed == State::Missing {
+    /// Refines the state from the listings, which omit most attributes and hide interrupted
+    /// replays.
+    fn formal_state(&self, name: &Name, listed: DiffState) -> Result<DiffState, HttpError> {
+        if listed == DiffState::Missing {
             return Ok(listed);
         }
-        let Some(existing) = self.target.config(name)? else { return Ok(State::Missing) };
-        if listed == State::Differs
+        let Some(existing) = self.target.config(name)? else { return Ok(DiffState::Missing) };
+        if listed == DiffState::Differs
             && existing.user == REPLAY_USER
             && self.source.server().is_some()
         {
-            return Ok(State::Missing);
+            return Ok(DiffState::Missing);
         }
         let config = self.source_config(name, Some(&existing))?;
         let is_equal =
-            config.map_or(listed == State::Equal, |it| self.is_equal(name, &it, &existing));
-        Ok(if is_equal { State::Equal } else { State::Differs })
+            config.map_or(listed == DiffState::Equal, |it| self.is_equal(name, &it, &existing));
+        Ok(if is_equal { DiffState::Equal } else { DiffState::Differs })
     }
 
-    /// Reads a config from the source. A config from a file inherits unset attributes from
-    /// `existing`, because files may lack them.
+    /// Reads a source config. One from a file inherits the attributes it lacks from `existing`.
     fn source_config(
         &self,
         name: &Name,
@@ -252,14 +250,16 @@ impl Copier<'_> {
             && config.attributes(with_usage) == existing.attributes(with_usage)
     }
 
-    fn beta(&self, name: &Name) -> Result<Option<Beta>, HttpError> {
+    fn compare_beta(&self, name: &Name) -> Result<Option<Beta>, HttpError> {
         let Some(side) = self.source.server() else { return Ok(None) };
         let Some((config, addresses)) = side.beta(name)? else { return Ok(None) };
         let existing = self.target.beta(name)?;
         let state = match &existing {
-            None => State::Missing,
-            Some((other, to)) if other.md5() == config.md5() && *to == addresses => State::Equal,
-            Some(_) => State::Differs,
+            None => DiffState::Missing,
+            Some((other, to)) if other.md5() == config.md5() && *to == addresses => {
+                DiffState::Equal
+            }
+            Some(_) => DiffState::Differs,
         };
         Ok(Some(Beta { config, addresses, existing, state }))
     }
@@ -274,7 +274,7 @@ impl Copier<'_> {
         progress: &mut Progress,
         copied: &mut CopyStats,
     ) -> Result<(), HttpError> {
-        let copy_page = |rows: Vec<Listed>| {
+        let copy_page = |rows: Vec<ListedConfig>| {
             let result =
                 parallel::each(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
                     true => Err(HttpError::no_response(STOPPED)),
@@ -301,22 +301,24 @@ impl Copier<'_> {
         self.each_page(namespace, copy_page).map(drop)
     }
 
-    fn copy_one(&self, name: &Name, listed: Option<State>) -> Result<CopyOutcome, HttpError> {
+    fn copy_one(&self, name: &Name, listed: Option<DiffState>) -> Result<CopyOutcome, HttpError> {
         let mut outcome = CopyOutcome::default();
         let should_copy = |state| {
-            state == State::Missing || state == State::Differs && self.policy == Policy::Overwrite
+            state == DiffState::Missing
+                || state == DiffState::Differs && self.policy == ConflictPolicy::Overwrite
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
         let listed = listed.filter(|_| !self.ai.has_config(name));
-        // If the listings are equal, only attributes can differ, and only `Overwrite` replaces
-        // those.
-        let listed = listed.filter(|it| *it != State::Equal || self.policy == Policy::Overwrite);
+        // With equal listings only attributes can differ, and only `Overwrite` replaces those.
+        let listed =
+            listed.filter(|it| *it != DiffState::Equal || self.policy == ConflictPolicy::Overwrite);
         if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(should_copy)
         {
             outcome.copied = self.copy_formal(name)?;
         }
         let is_excluded = self.excluded.contains(&Item::Beta(name.clone()));
-        if let Some(beta) = self.beta(name)?.filter(|beta| !is_excluded && should_copy(beta.state))
+        if let Some(beta) =
+            self.compare_beta(name)?.filter(|beta| !is_excluded && should_copy(beta.state))
         {
             if let Some(replaced) = &beta.existing {
                 log_write(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
@@ -338,7 +340,7 @@ impl Copier<'_> {
         match (existing, self.source.server()) {
             (Some(existing), _) if self.is_equal(name, &config, &existing) => return Ok(false),
             (Some(existing), _) if existing.user != REPLAY_USER => {
-                if self.policy != Policy::Overwrite {
+                if self.policy != ConflictPolicy::Overwrite {
                     return Err(HttpError::rejected(
                         "it was published concurrently on the new server",
                     ));
@@ -347,8 +349,7 @@ impl Copier<'_> {
             }
             (_, Some(side)) if self.history > 0 => {
                 let mut versions = side.previous_versions(name, self.history)?;
-                // A bridge would mistake a version with the current content for the end of the
-                // replay.
+                // A bridge would mistake a version with the current content for the replay's end.
                 versions.retain(|it| it.md5() != config.md5());
                 let replayed = versions.iter().rposition(|it| Some(it.md5()) == replaces);
                 for version in &versions[replayed.map_or(0, |at| at + 1)..] {

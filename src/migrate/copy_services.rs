@@ -2,9 +2,9 @@
 //! Ephemeral instances are excluded: their clients or the bridge register them.
 
 use super::copy_ai::AiResources;
-use super::copy_configs::{LISTED_MAX, Policy, log_write};
+use super::copy_configs::{ConflictPolicy, LISTED_MAX, log_write};
 use super::http::HttpError;
-use super::index::State;
+use super::index::DiffState;
 use super::item::Item;
 use super::parallel;
 use super::services::{Cluster, Instance, Service, ServiceName};
@@ -13,10 +13,9 @@ use super::state::StateDirectory;
 use serde_json::json;
 use std::collections::BTreeSet;
 
-/// Services whose data are in memory at a time.
+/// Number of services held in memory at a time.
 const CHUNK_SERVICES: usize = 200;
 
-/// The result of comparing the services of both servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceDiff {
     /// Services with persistent instances or settings, by state.
@@ -61,14 +60,14 @@ impl ServiceDiff {
         self.overridden += overridden.count() as u64;
         let persistent = persistent(service).count() as u64;
         self.ephemeral += service.instances.len() as u64 - persistent;
-        if !is_stored(service) {
+        if !has_persistent_state(service) {
             return;
         }
         self.instances += persistent;
-        match state(service, existing) {
-            State::Equal => self.equal += 1,
-            State::Missing => self.missing += 1,
-            State::Differs => {
+        match compare_service(service, existing) {
+            DiffState::Equal => self.equal += 1,
+            DiffState::Missing => self.missing += 1,
+            DiffState::Differs => {
                 self.differing += 1;
                 if self.examples.len() < LISTED_MAX {
                     self.examples.push(format!("service {}", service.name));
@@ -82,8 +81,7 @@ fn persistent(service: &Service) -> impl Iterator<Item = &Instance> {
     service.instances.iter().filter(|instance| !instance.ephemeral)
 }
 
-/// Whether the service has persistent state: settings or persistent instances.
-fn is_stored(service: &Service) -> bool {
+fn has_persistent_state(service: &Service) -> bool {
     service.has_settings() || persistent(service).next().is_some()
 }
 
@@ -92,8 +90,7 @@ fn has_same_settings(service: &Service, existing: &Service) -> bool {
         && service.clusters.iter().all(|cluster| *cluster == existing.cluster(&cluster.name))
 }
 
-/// Whether `existing` has an equal persistent instance.
-fn has_equal(instance: &Instance, existing: &Service) -> bool {
+fn has_equal_instance(instance: &Instance, existing: &Service) -> bool {
     counterpart(instance, existing).is_some_and(|other| other.has_same_values(instance))
 }
 
@@ -101,18 +98,17 @@ fn counterpart<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Ins
     persistent(existing).find(|other| other.key() == instance.key())
 }
 
-/// Compares a service with the target's. It counts as missing if copying it would replace nothing,
-/// as after an interrupted import.
-fn state(service: &Service, existing: Option<&Service>) -> State {
-    let Some(existing) = existing else { return State::Missing };
+/// Compares a service with the target's. `Missing` means that copying would replace nothing.
+fn compare_service(service: &Service, existing: Option<&Service>) -> DiffState {
+    let Some(existing) = existing else { return DiffState::Missing };
     let is_same = has_same_settings(service, existing);
-    if is_same && persistent(service).all(|instance| has_equal(instance, existing)) {
-        return State::Equal;
+    if is_same && persistent(service).all(|instance| has_equal_instance(instance, existing)) {
+        return DiffState::Equal;
     }
     let differs =
         |it: &Instance| counterpart(it, existing).is_some_and(|other| !other.has_same_values(it));
     let replaces = !is_same && existing.has_settings() || persistent(service).any(differs);
-    if replaces { State::Differs } else { State::Missing }
+    if replaces { DiffState::Differs } else { DiffState::Missing }
 }
 
 /// Returns whether the target's service is a subset of the source's, with no conflicting values.
@@ -122,27 +118,27 @@ pub fn is_compatible(
     target: &Server,
     name: &ServiceName,
 ) -> Result<Option<bool>, HttpError> {
-    let found = sync_one(source, target, name, None)?.filter(|(service, _)| is_stored(service));
+    let found =
+        sync_one(source, target, name, None)?.filter(|(service, _)| has_persistent_state(service));
     let Some((service, existing)) = found else { return Ok(None) };
     let Some(existing) = existing else { return Ok(Some(true)) };
     let is_shared = |it: &Instance| match it.ephemeral {
         true => persistent(&service).next().is_none(),
         false => counterpart(it, &service).is_some(),
     };
-    let differs = state(&service, Some(&existing)) == State::Differs;
+    let differs = compare_service(&service, Some(&existing)) == DiffState::Differs;
     Ok(Some(!differs && existing.instances.iter().all(is_shared)))
 }
 
 #[derive(Clone, Copy)]
 pub struct WriteOptions<'a> {
-    pub policy: Policy,
+    pub policy: ConflictPolicy,
     pub state: Option<&'a StateDirectory>,
     /// Items that are not copied, because they were deleted on the target.
     pub excluded: &'a BTreeSet<Item>,
 }
 
-/// Compares the services of a namespace, and copies them if there is a `writer`. Also returns the
-/// rejected services.
+/// Compares a namespace's services, and copies them given a `writer`. Also returns rejections.
 pub fn sync_namespace(
     source: &Server,
     target: &Server,
@@ -169,8 +165,7 @@ pub fn sync_namespace(
     Ok((diff, rejected))
 }
 
-/// Compares one service, and copies it if there is a `writer`. Returns the source's service and the
-/// target's previous one.
+/// Compares one service, and copies it given a `writer`. Returns (source, previous target).
 pub fn sync_one(
     source: &Server,
     target: &Server,
@@ -178,13 +173,14 @@ pub fn sync_one(
     writer: Option<WriteOptions<'_>>,
 ) -> Result<Option<(Service, Option<Service>)>, HttpError> {
     let Some(service) = source.service(name)? else { return Ok(None) };
-    if !is_stored(&service) {
+    if !has_persistent_state(&service) {
         return Ok(Some((service, None)));
     }
     let existing = target.service(name)?;
-    let state = state(&service, existing.as_ref());
+    let state = compare_service(&service, existing.as_ref());
     let should_copy = |writer: &WriteOptions<'_>| {
-        state == State::Missing || state == State::Differs && writer.policy == Policy::Overwrite
+        state == DiffState::Missing
+            || state == DiffState::Differs && writer.policy == ConflictPolicy::Overwrite
     };
     if let Some(writer) = writer.filter(should_copy) {
         copy_settings(target, &service, existing.as_ref())?;

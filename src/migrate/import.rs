@@ -3,7 +3,7 @@
 use super::ai;
 use super::configs::Name;
 use super::copy_ai::AiResources;
-use super::copy_configs::{self, Copier, CopyStats, LISTED_MAX, Policy, STOPPED};
+use super::copy_configs::{self, ConflictPolicy, Copier, CopyStats, LISTED_MAX, STOPPED};
 use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
@@ -19,7 +19,7 @@ use std::fmt::Write;
 
 #[derive(Debug, Clone)]
 pub struct ImportOptions {
-    pub policy: Policy,
+    pub policy: ConflictPolicy,
     /// Only print the plan.
     pub dry_run: bool,
     /// The namespaces to import; all if empty.
@@ -51,8 +51,7 @@ pub struct Import<'a> {
 #[derive(Default)]
 pub struct ImportPlan {
     namespaces: Vec<Namespace>,
-    /// The `namespaces` that the target lacks.
-    new: Vec<Namespace>,
+    new_namespaces: Vec<Namespace>,
     configs: copy_configs::ConfigDiff,
     services: copy_services::ServiceDiff,
     accounts: Accounts,
@@ -60,19 +59,18 @@ pub struct ImportPlan {
     ai: BTreeMap<String, AiResources>,
     /// Descriptions of the data that cannot be imported, with workarounds.
     unsupported: Vec<String>,
-    /// AI resources that the target lacks and no import can copy. The import is incomplete then.
+    /// AI resources that the target lacks and no import can copy; they make the import incomplete.
     ai_missing: Vec<String>,
     /// Items that cannot be compared, with the reason. Any failure makes the import incomplete.
     failures: Vec<String>,
     warnings: Vec<String>,
-    /// The items that this and earlier imports have seen on the source, and that the target may
-    /// still have.
+    /// Items that this and earlier imports saw on the source, and that the target may still have.
     imported: ImportedItems,
     /// Imported items that the source no longer has but the target still has.
-    removed: Vec<Item>,
+    removed_on_source: Vec<Item>,
     /// Imported items that the source still has but that were deleted on the target.
-    deleted: BTreeSet<Item>,
-    /// The subset of `deleted` that the policy does not copy again.
+    deleted_on_target: BTreeSet<Item>,
+    /// The subset of `deleted_on_target` that the policy does not copy again.
     excluded: BTreeSet<Item>,
     /// Items that the source has and the target lacks.
     absent: BTreeSet<Item>,
@@ -82,13 +80,13 @@ impl ImportPlan {
     /// Whether any item differs on the target or was removed on one side.
     pub fn has_conflicts(&self) -> bool {
         self.configs.differing + self.configs.differing_betas + self.services.differing > 0
-            || !self.removed.is_empty()
-            || !self.deleted.is_empty()
+            || !self.removed_on_source.is_empty()
+            || !self.deleted_on_target.is_empty()
     }
 
     /// Returns the number of items that `--conflict overwrite` would delete.
     pub fn deletions(&self) -> usize {
-        self.removed.len()
+        self.removed_on_source.len()
     }
 
     pub fn has_failures(&self) -> bool {
@@ -105,7 +103,7 @@ impl ImportPlan {
 }
 
 impl Import<'_> {
-    /// Compares both sides.
+    /// Compares source and target without writing anything.
     pub fn plan(&self) -> Result<ImportPlan, HttpError> {
         self.check_distinct()?;
         let mut plan = ImportPlan::default();
@@ -128,7 +126,7 @@ impl Import<'_> {
         }
         let is_new =
             |one: &&Namespace| one.id != PUBLIC && !existing.iter().any(|o| o.id == one.id);
-        plan.new = plan.namespaces.iter().filter(is_new).cloned().collect();
+        plan.new_namespaces = plan.namespaces.iter().filter(is_new).cloned().collect();
         match self.source {
             Source::Server(source) => {
                 let accounts = self.plan_accounts(source, &mut plan);
@@ -136,7 +134,7 @@ impl Import<'_> {
                 self.plan_ai(source, &mut plan)?;
                 self.plan_removals(source, accounts.as_ref(), &mut plan)?;
                 let extra = accounts.iter().flat_map(|[source, target]| target.difference(source));
-                let extra = extra.filter(|item| !plan.removed.contains(item));
+                let extra = extra.filter(|item| !plan.removed_on_source.contains(item));
                 plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
             }
             Source::File(file) => plan.unsupported.extend(file.unrecognized.iter().cloned()),
@@ -144,8 +142,7 @@ impl Import<'_> {
         Ok(plan)
     }
 
-    /// Fails if source and target are the same cluster, which would falsely report a complete
-    /// import.
+    /// Fails if source and target are the same cluster, which would look like a complete import.
     fn check_distinct(&self) -> Result<(), HttpError> {
         let Some(source) = self.source.server() else { return Ok(()) };
         let id = self.target.cluster_id()?;
@@ -159,8 +156,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Compares the configs and services of a namespace. Also returns the items that could not be
-    /// compared.
+    /// Compares a namespace's configs and services. Also returns the comparison failures.
     fn compare_namespace(
         &self,
         id: &str,
@@ -222,9 +218,9 @@ impl Import<'_> {
                     // The namespace could not be compared, so the item may be part of a resource.
                     Some(None) => {}
                     Some(Some(ai)) => {
-                        plan.removed.extend((!ai.retain(&item)).then(|| item.clone()))
+                        plan.removed_on_source.extend((!ai.retain(&item)).then(|| item.clone()))
                     }
-                    None => plan.removed.push(item.clone()),
+                    None => plan.removed_on_source.push(item.clone()),
                 },
                 Ok([true, _]) => {}
                 Err(error) if error.is_retryable() => return Err(error),
@@ -233,8 +229,7 @@ impl Import<'_> {
             plan.imported.items.insert(item);
         }
         let ImportedItems { items, copied, .. } = &mut plan.imported;
-        // Users resolve an AI conflict by deleting the target's resource, so that deletion must not
-        // cause another conflict.
+        // Users resolve an AI conflict by deleting the target's resource; that is no new conflict.
         let is_in_conflict = |item: &Item| {
             item.namespace()
                 .and_then(|id| plan.ai.get(id))
@@ -253,15 +248,16 @@ impl Import<'_> {
         plan: &mut ImportPlan,
     ) {
         plan.absent.extend(plan.configs.absent.drain(..).chain(plan.services.absent.drain(..)));
-        plan.absent.extend(plan.new.iter().map(|it| Item::Namespace(it.id.clone())));
+        plan.absent.extend(plan.new_namespaces.iter().map(|it| Item::Namespace(it.id.clone())));
         plan.absent.extend(accounts.iter().flat_map(|[from, to]| from.difference(to)).cloned());
-        plan.deleted = plan.absent.intersection(&copied).cloned().collect();
-        if self.options.policy == Policy::Overwrite {
-            copied.retain(|item| !plan.deleted.contains(item));
+        plan.deleted_on_target = plan.absent.intersection(&copied).cloned().collect();
+        if self.options.policy == ConflictPolicy::Overwrite {
+            copied.retain(|item| !plan.deleted_on_target.contains(item));
         } else {
-            plan.excluded.clone_from(&plan.deleted);
+            plan.excluded.clone_from(&plan.deleted_on_target);
             plan.accounts.remove(&plan.excluded);
-            plan.new.retain(|it| !plan.excluded.contains(&Item::Namespace(it.id.clone())));
+            plan.new_namespaces
+                .retain(|it| !plan.excluded.contains(&Item::Namespace(it.id.clone())));
         }
         copied.extend(plan.imported.items.difference(&plan.absent).cloned());
         plan.imported.copied = copied;
@@ -273,8 +269,7 @@ impl Import<'_> {
         saved.map_err(|error| HttpError::rejected(error.to_string()))
     }
 
-    /// Records what this run has created. `absent` has the configs and instances that the target
-    /// still lacks.
+    /// Records what this run has created. `absent` lists what the target still lacks.
     fn save_copied(
         &self,
         plan: &ImportPlan,
@@ -303,8 +298,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Lists the data that no import can discover, and checks whether the target accepts the
-    /// source's tokens.
+    /// Lists data that no import can discover, and checks that the target accepts source tokens.
     fn plan_limits(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
@@ -318,8 +312,7 @@ impl Import<'_> {
                         all clients of a lock together";
             plan.unsupported.push(text.to_owned());
         }
-        // Skip this check for an external database, to which nacre itself writes rows with the
-        // tenant `public`.
+        // Skip for an external database, where nacre itself writes rows with the tenant `public`.
         if source.generation == ApiVersion::V1 && !self.target.has_database {
             match source.literal_public_configs() {
                 Ok(0) => {}
@@ -353,8 +346,7 @@ impl Import<'_> {
         }
     }
 
-    /// Plans the import of users, roles and permissions. They are skipped if a server does not list
-    /// them.
+    /// Plans the import of users, roles and permissions, unless a server does not list them.
     fn plan_accounts(&self, source: &Server, plan: &mut ImportPlan) -> Option<[BTreeSet<Item>; 2]> {
         let both = Accounts::load(source).and_then(|from| Ok((from, Accounts::load(self.target)?)));
         let (mut from, existing) = match both {
@@ -381,7 +373,7 @@ impl Import<'_> {
                 missing.join(", ")
             ));
         }
-        let others: Vec<_> = from.administrators().collect();
+        let others: Vec<_> = from.extra_administrators().collect();
         if !others.is_empty() {
             plan.unsupported.push(format!(
                 "the administrator role of {}: the new server supports only one administrator",
@@ -444,8 +436,8 @@ impl Import<'_> {
         }
     }
 
-    /// Executes the plan and compares both servers again. Returns the report, and whether the
-    /// target has everything.
+    /// Executes the plan and compares again. Returns the report, and whether the import is
+    /// complete.
     ///
     /// # Errors
     /// A server is unreachable. Running the import again resumes it.
@@ -460,7 +452,7 @@ impl Import<'_> {
             }
             Ok(())
         };
-        for namespace in &plan.new {
+        for namespace in &plan.new_namespaces {
             isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
         if self.source.server().is_some() {
@@ -476,7 +468,7 @@ impl Import<'_> {
             isolate(id, ai.copy(&copier, &mut copied))?;
             isolate(id, copier.copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
         }
-        let mut text = format!("{}\n", progress.end());
+        let mut text = format!("{}\n", progress.summary());
         let ImportOptions { policy, jobs, .. } = *self.options;
         if let Some(source) = self.source.server() {
             let writer = Some(WriteOptions { policy, state: self.state, excluded: &plan.excluded });
@@ -487,9 +479,9 @@ impl Import<'_> {
                 isolate(id, copied.map(|(_, rejected)| rejected))?;
             }
         }
-        if policy == Policy::Overwrite {
+        if policy == ConflictPolicy::Overwrite {
             self.check_signal()?;
-            rejected.extend(removed::delete(self.target, &plan.removed, self.state)?);
+            rejected.extend(removed::delete(self.target, &plan.removed_on_source, self.state)?);
         }
         let _ =
             writeln!(text, "copied: {} configs, {} beta releases", copied.configs, copied.betas);
@@ -504,7 +496,7 @@ impl Import<'_> {
             let _ = writeln!(text, "AI resources that were not imported: {count}; see the plan");
         }
         let is_complete = is_complete && count == 0;
-        let is_kept = policy != Policy::Overwrite && plan.has_conflicts();
+        let is_kept = policy != ConflictPolicy::Overwrite && plan.has_conflicts();
         Ok((text, is_complete && rejections == 0 && !is_kept && !plan.has_failures()))
     }
 
@@ -552,7 +544,7 @@ impl Import<'_> {
             Source::File(_) => "the file".to_owned(),
         };
         let mut text = format!("from {from} to {}\n", self.target.http.base());
-        let new: Vec<_> = plan.new.iter().map(|one| &*one.id).collect();
+        let new: Vec<_> = plan.new_namespaces.iter().map(|one| &*one.id).collect();
         let ImportPlan { configs, services, accounts, .. } = plan;
         let _ = writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), abbreviate(&new));
         let _ = writeln!(
@@ -581,9 +573,9 @@ impl Import<'_> {
         );
         let examples: Vec<_> = configs.examples.iter().chain(&services.examples).cloned().collect();
         append_section(&mut text, "different on the new server:", &examples);
-        let removed: Vec<_> = plan.removed.iter().map(ToString::to_string).collect();
+        let removed: Vec<_> = plan.removed_on_source.iter().map(ToString::to_string).collect();
         append_section(&mut text, "removed on the old server since an earlier import:", &removed);
-        let deleted: Vec<_> = plan.deleted.iter().map(ToString::to_string).collect();
+        let deleted: Vec<_> = plan.deleted_on_target.iter().map(ToString::to_string).collect();
         append_section(&mut text, "deleted on the new server since an earlier import:", &deleted);
         append_section(&mut text, "failed:", &plan.failures);
         append_section(&mut text, "cannot be imported:", &plan.unsupported);

@@ -15,7 +15,7 @@ pub struct Index(HashMap<[u8; 16], [u8; 16]>);
 
 /// The result of comparing a source config with the target's config of the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum DiffState {
     Missing,
     Equal,
     Differs,
@@ -44,13 +44,13 @@ impl Index {
 
     /// Compares a config and removes its entry, so the remaining entries exist only on the indexed
     /// server. An unknown `kind` matches any type.
-    pub fn take(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> State {
-        let Some(stored) = self.0.remove(&key(name)) else { return State::Missing };
+    pub fn take(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> DiffState {
+        let Some(stored) = self.0.remove(&key(name)) else { return DiffState::Missing };
         let is_equal = match kind {
             Some(kind) => stored == fingerprint(md5, kind),
             None => CONFIG_TYPES.into_iter().any(|kind| stored == fingerprint(md5, kind)),
         };
-        if is_equal { State::Equal } else { State::Differs }
+        if is_equal { DiffState::Equal } else { DiffState::Differs }
     }
 
     pub fn len(&self) -> usize {
@@ -86,11 +86,11 @@ mod tests {
         for data_id in ["a", "b", "c", "d", "f"] {
             index.0.insert(key(&name(data_id)), fingerprint(md5, "yaml"));
         }
-        assert_eq!(index.take(&name("a"), md5, Some("yaml")), State::Equal);
-        assert_eq!(index.take(&name("b"), md5, Some("text")), State::Differs);
-        assert_eq!(index.take(&name("c"), Md5::digest("y"), Some("yaml")), State::Differs);
-        assert_eq!(index.take(&name("e"), md5, Some("yaml")), State::Missing);
-        assert_eq!(index.take(&name("f"), md5, None), State::Equal);
+        assert_eq!(index.take(&name("a"), md5, Some("yaml")), DiffState::Equal);
+        assert_eq!(index.take(&name("b"), md5, Some("text")), DiffState::Differs);
+        assert_eq!(index.take(&name("c"), Md5::digest("y"), Some("yaml")), DiffState::Differs);
+        assert_eq!(index.take(&name("e"), md5, Some("yaml")), DiffState::Missing);
+        assert_eq!(index.take(&name("f"), md5, None), DiffState::Equal);
         assert_eq!(index.len(), 1);
     }
 }

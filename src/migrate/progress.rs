@@ -30,8 +30,8 @@ impl Progress {
         }
     }
 
-    /// The final line, with count and rate.
-    pub fn end(&self) -> String {
+    /// The final progress line, with count and rate.
+    pub fn summary(&self) -> String {
         self.line(self.clock.elapsed_ms())
     }
 

@@ -1,5 +1,4 @@
-//! The origin of an instance's values, and writes that keep a client's values separate from an
-//! operator's.
+//! Tracks whether a client or an operator set an instance's values, and keeps the two separate.
 //!
 //! A server lists an instance as its registration with the operator's override applied. Only nacre
 //! reports the override itself.
@@ -23,7 +22,7 @@ const OVERRIDE_METADATA: Paths<'_> =
     Paths { v1: "/v1/ns/instance/metadata/batch", v3: "/v3/admin/ns/instance/metadata/batch" };
 
 /// Nacos lists a write about half a second after it has acknowledged it.
-const LIST_POLL: Duration = Duration::from_millis(200);
+const LIST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LIST_POLLS_MAX: usize = 15;
 
 /// Values set by an operator; they survive re-registration.
@@ -34,7 +33,7 @@ pub struct Override {
 }
 
 impl Override {
-    /// Pins both values of an instance.
+    /// Overrides both weight and `enabled` with the instance's current values.
     pub fn from_instance(instance: &Instance) -> Self {
         Self { weight: Some(instance.weight), enabled: Some(instance.enabled) }
     }
@@ -86,8 +85,7 @@ impl Server {
         Ok(parse_overrides(&self.provenance(name, None)?))
     }
 
-    /// Sets the override of a persistent instance from the server, and returns the stamp of its
-    /// registration.
+    /// Loads a persistent instance's override from the server, and returns its registration stamp.
     pub fn read_provenance(
         &self,
         name: &ServiceName,
@@ -100,8 +98,7 @@ impl Server {
             let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
             numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
         } else if self.has_overrides() {
-            // This stamp is inexact: health checks, restarts and other services at the same address
-            // change it too.
+            // Inexact: health checks, restarts and other services at this address change it too.
             let id = format!("{}:{}#false", instance.ip, instance.port);
             optional(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
         } else {
@@ -206,7 +203,7 @@ impl Server {
             if is_written(listed.as_ref()) {
                 break;
             }
-            thread::sleep(LIST_POLL);
+            thread::sleep(LIST_POLL_INTERVAL);
             listed = self.persistent(name, key)?;
         }
         Ok(listed)

@@ -29,7 +29,7 @@ const CATALOG_V2: Paths<'_> = Paths { v1: "/v2/ns/catalog/instances", ..INSTANCE
 const DETAIL_PAGE_ROWS: usize = 100;
 
 /// Response codes for a heartbeat of an unregistered instance.
-const UNKNOWN_INSTANCE: [i64; 2] = [20_404, 21_003];
+const UNKNOWN_INSTANCE_CODES: [i64; 2] = [20_404, 21_003];
 
 pub type Metadata = BTreeMap<String, String>;
 
@@ -100,15 +100,13 @@ impl Instance {
         (self.ip.clone(), self.port, self.cluster.clone())
     }
 
-    /// Returns true if all copied values are equal. Health is ignored, because each server runs its
-    /// own health checks.
+    /// Compares all copied values. Ignores probed health, because each server runs its own checks.
     pub fn has_same_values(&self, other: &Self) -> bool {
         (self.weight, self.enabled, &self.metadata, self.is_marked_down)
             == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
     }
 
-    /// Returns true if the instance is disabled or has a non-default weight. A listing does not
-    /// show whether the client or an operator set these values.
+    /// True if disabled or of non-default weight. Listings do not show who set these values.
     pub fn may_be_overridden(&self) -> bool {
         !self.enabled || self.weight != 1.0
     }
@@ -125,7 +123,6 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster with default settings.
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -150,7 +147,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// The settings of a cluster; a new one has the defaults.
+    /// The settings of a cluster, or the defaults if it does not exist.
     pub fn cluster(&self, name: &str) -> Cluster {
         let found = self.clusters.iter().find(|cluster| cluster.name == name);
         found.cloned().unwrap_or_else(|| Cluster::new(name))
@@ -461,10 +458,10 @@ impl Server {
         };
         let code = match response {
             Ok(response) => response["code"].as_i64().unwrap_or(0),
-            Err(error) if UNKNOWN_INSTANCE.contains(&error.code) => error.code,
+            Err(error) if UNKNOWN_INSTANCE_CODES.contains(&error.code) => error.code,
             Err(error) => return Err(error),
         };
-        Ok(!UNKNOWN_INSTANCE.contains(&code))
+        Ok(!UNKNOWN_INSTANCE_CODES.contains(&code))
     }
 
     pub(crate) fn instance_params<'a>(
@@ -482,8 +479,7 @@ impl Server {
     }
 }
 
-/// Returns true if the error means a missing service or cluster. "User not found" is excluded,
-/// because it is a failed login.
+/// True for a missing service or cluster, but not for "user not found", which is a failed login.
 fn is_not_found(error: &HttpError) -> bool {
     error.is_absent() || error.text.contains("not found") && !matches!(error.status, 401 | 403)
 }

@@ -1,4 +1,4 @@
-//! One of the two servers: its HTTP API generation and its namespaces.
+//! A client of the source or target server: API version detection, login and namespaces.
 
 use super::http::{HttpClient, HttpError, Method, Pair};
 use nacre_reconcile::ClusterId;
@@ -99,8 +99,7 @@ impl Server {
             .ok_or_else(|| HttpError::no_response(format!("{} is starting", self.http.base())))
     }
 
-    /// The namespaces that have services, including those that were never created. Empty if the
-    /// server does not list them, as Nacos 3.x.
+    /// Namespaces with services, even if never created. Empty on Nacos 3.x, which cannot list them.
     pub fn service_namespaces(&self) -> Result<BTreeSet<String>, HttpError> {
         let names = match self.http.json(Method::Get, "/v1/ns/service/names", &[], &[]) {
             Err(error) if error.is_retryable() => return Err(error),
@@ -122,7 +121,7 @@ impl Server {
     }
 
     /// Returns the namespace parameter of a config request, for the server's API generation.
-    pub fn tenant<'a>(&self, namespace: &'a str) -> Pair<'a> {
+    pub fn namespace_param<'a>(&self, namespace: &'a str) -> Pair<'a> {
         match self.generation {
             ApiVersion::V1 if namespace == PUBLIC => ("tenant", ""),
             ApiVersion::V1 => ("tenant", namespace),
@@ -130,8 +129,7 @@ impl Server {
         }
     }
 
-    /// Returns the group parameter of a config request, for the server's API generation.
-    pub fn group<'a>(&self, group: &'a str) -> Pair<'a> {
+    pub fn group_param<'a>(&self, group: &'a str) -> Pair<'a> {
         match self.generation {
             ApiVersion::V1 => ("group", group),
             ApiVersion::V3 => ("groupName", group),
@@ -204,8 +202,7 @@ impl<'a> Paths<'a> {
     }
 }
 
-/// The first of these members that is a string; empty if there is none. Member names vary between
-/// versions.
+/// The first string among these members, whose names vary between versions; empty if none.
 pub fn text(value: &Value, names: &[&str]) -> String {
     names.iter().find_map(|name| value[*name].as_str()).unwrap_or_default().to_owned()
 }

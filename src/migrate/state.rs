@@ -52,7 +52,7 @@ pub struct ImportedItems {
     pub copied: BTreeSet<Item>,
 }
 
-/// The directory; it may not exist yet.
+/// The path of the state directory, which may not exist yet.
 #[derive(Debug, Clone)]
 pub struct StateDirectory(pub PathBuf);
 
@@ -127,7 +127,7 @@ impl StateDirectory {
         write().map_err(|error| StateError::new(&path, error))
     }
 
-    /// Logs writes that are about to be sent: lines of [`write_record`].
+    /// Appends [`write_record`] lines to the write log, before the writes are sent.
     ///
     /// # Errors
     /// The log cannot be written. The writes must not be sent then.
@@ -156,7 +156,7 @@ impl StateDirectory {
     }
 }
 
-/// A line of the write log.
+/// Formats one line of the write log.
 pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
     let record = json!({
         "time_ms": wall_ms(), "action": action, "server": server, "item": item, "replaced": replaced,

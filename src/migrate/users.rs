@@ -81,8 +81,7 @@ impl Accounts {
         orphans
     }
 
-    /// The entries that the target lacks. The administrator's account is included if the target has
-    /// none yet.
+    /// The entries that the target lacks, including the administrator's account if it has none yet.
     pub fn without(&self, target: &Accounts) -> Accounts {
         let is_new = |user: &&User| !target.users.iter().any(|other| other.name == user.name);
         let is_grantable = |(role, _): &&(String, String)| role != ADMINISTRATOR;
@@ -93,8 +92,7 @@ impl Accounts {
         }
     }
 
-    /// Returns all users, roles and permissions except the administrator's role and account, which
-    /// an import never removes.
+    /// All entries except the administrator's role and account, which an import never removes.
     pub fn items(&self) -> BTreeSet<Item> {
         let users = self.users.iter().filter(|user| user.name != FIRST_ADMINISTRATOR);
         let mut items: BTreeSet<_> = users.map(|user| Item::User(user.name.clone())).collect();
@@ -126,7 +124,7 @@ impl Accounts {
     }
 
     /// The administrators other than the first; they become ordinary users on the new server.
-    pub fn administrators(&self) -> impl Iterator<Item = &str> {
+    pub fn extra_administrators(&self) -> impl Iterator<Item = &str> {
         let is_other =
             |(role, user): &&(String, String)| role == ADMINISTRATOR && user != FIRST_ADMINISTRATOR;
         self.roles.iter().filter(is_other).map(|(_, user)| &**user)
@@ -169,7 +167,7 @@ impl User {
         let name = self.name.clone();
         if let (Some(node), true) = (node, self.has_hash()) {
             let hash = Hash(self.hash.clone());
-            return node.change(match name.as_str() {
+            return node.change_user(match name.as_str() {
                 FIRST_ADMINISTRATOR => UserChange::Admin { hash },
                 _ => UserChange::Add { name, hash },
             });
@@ -205,7 +203,7 @@ fn each_row(
 pub struct TargetNode(PathBuf);
 
 impl TargetNode {
-    /// The node on this directory, if it is the one that listens at `address`.
+    /// The node that runs on this data directory, if it listens at `address`.
     pub fn find(data: &Path, address: &str) -> Option<Self> {
         let stream = client::connect(data).ok()??;
         let status = client::call(stream, &Request::Status, &mut Vec::new()).ok()?;
@@ -219,7 +217,7 @@ impl TargetNode {
         is_match.then(|| Self(data.to_owned()))
     }
 
-    fn change(&self, change: UserChange) -> Result<(), HttpError> {
+    fn change_user(&self, change: UserChange) -> Result<(), HttpError> {
         let lost =
             || HttpError::no_response(format!("the node on {} has stopped", self.0.display()));
         let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;

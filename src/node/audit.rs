@@ -59,8 +59,7 @@ const LOGGED_PARAMS: [&str; 36] = [
     "monitorIpList",
 ];
 
-/// Maximum characters of a logged parameter. Other client-controlled fields are limited to
-/// [`FIELD_CHARS_MAX`].
+/// Maximum length of a logged parameter. [`FIELD_CHARS_MAX`] limits other client-set fields.
 const VALUE_CHARS_MAX: usize = 128;
 const FIELD_CHARS_MAX: usize = 1_024;
 
@@ -99,16 +98,15 @@ pub struct Request {
     /// Whether the request still needs a record of its own.
     needs_record: Cell<bool>,
     denial: Cell<Option<Denial>>,
-    /// The response reports a failure, whatever its status.
+    /// True if the response reports a failure, regardless of its HTTP status.
     has_failed: Cell<bool>,
-    /// Only the commands of the request are recorded, even if it is denied.
+    /// If true, only the request's commands are recorded, even if it is denied.
     is_login: Cell<bool>,
 }
 
 impl Request {
-    /// Creates a request. If `is_durable`, it is recorded even if it submits no command. Other
-    /// requests, such as ephemeral registrations, are recorded only if they submit a command or are
-    /// denied.
+    /// If `is_durable`, the request is recorded even if it submits no command. Otherwise, as for
+    /// ephemeral registrations, it is recorded only if it submits a command or is denied.
     pub fn new(source: Source, is_durable: bool) -> Rc<Self> {
         Rc::new(Self {
             source,
@@ -122,8 +120,7 @@ impl Request {
         })
     }
 
-    /// A login, which may create its user. It has no parameters, because a mistyped user name may
-    /// be a password.
+    /// A login, which may create its user. Logs no parameters: a mistyped name may be a password.
     pub fn from_login(source: Source) -> Rc<Self> {
         let request = Self::new(source, false);
         request.is_login.set(true);
@@ -143,7 +140,7 @@ impl Request {
     /// Stores the result of authorization. `user` is empty if there is no authenticated user.
     pub fn set_authorization(&self, user: &str, resource: &Resource<'_>, denial: Option<Denial>) {
         user.clone_into(&mut self.user.borrow_mut());
-        self.change.borrow_mut().object = object(resource);
+        self.change.borrow_mut().object = object_name(resource);
         self.denial.set(denial);
     }
 
@@ -216,8 +213,7 @@ pub fn current() -> Option<Rc<Request>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
-/// Describes a change that the current request makes outside the stores, such as a membership
-/// change.
+/// Describes a change that the current request makes outside the stores, e.g. to membership.
 pub fn describe(operation: &'static str, object: String, detail: String) {
     if let Some(request) = current() {
         *request.change.borrow_mut() = Change { operation, object, detail };
@@ -234,7 +230,7 @@ pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
     let Some(request) = current() else { return };
     request.needs_record.set(false);
     if rate_limit::admit(&request.source.from) {
-        request.change.borrow_mut().object = object(resource);
+        request.change.borrow_mut().object = object_name(resource);
         let outcome = Outcome::from_status(denial.status(), denial.text());
         request.record(&request.change.borrow(), &outcome);
     }
@@ -320,8 +316,8 @@ impl<'a> Outcome<'a> {
     }
 }
 
-/// A resource in the syntax of permissions.
-fn object(resource: &Resource<'_>) -> String {
+/// Formats a resource in permission syntax: `namespace:group:kind/name`.
+fn object_name(resource: &Resource<'_>) -> String {
     match *resource {
         Resource::Named(name) => name.to_owned(),
         Resource::Item { namespace, group, kind, name } => {

@@ -11,10 +11,9 @@ pub mod unary;
 
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 
-/// Returns true if the function mode enables a service of the typed API. `name` starts with the
-/// service's package.
+/// Whether the function mode enables the typed API service with this fully qualified name.
 pub fn is_service_enabled(mode: FunctionMode, name: &str) -> bool {
-    match mode.disabled() {
+    match mode.disabled_module() {
         Some(Module::Naming) => !name.starts_with("nacre.naming."),
         Some(Module::Config) => !name.starts_with("nacre.config."),
         None => true,

@@ -1,7 +1,4 @@
-//! Equivalents of Nacos' plugins: config encryption, config change hooks, and rate limits by
-//! control point.
-//!
-//! The HTTP API, the gRPC API and the typed API share this logic.
+//! Equivalents of Nacos' plugins, for all APIs: config encryption, change hooks and rate limits.
 
 pub mod encryption;
 pub mod format;

@@ -24,15 +24,14 @@ use std::time::{Duration, Instant};
 const QUEUED_MAX: usize = 256;
 const QUEUED_PER_TENANT_MAX: usize = 32;
 
-/// Maximum time that a job may wait in the queue. Together with [`RUN_TIMEOUT`], it stays below the
-/// HTTP response timeout.
+/// Maximum queueing time. Together with [`RUN_TIMEOUT`], it stays below the HTTP response timeout.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const RUN_TIMEOUT: Duration = Duration::from_secs(10);
 
 thread_local! {
     static TENANT: RefCell<Tenant> = const { RefCell::new(Tenant(0)) };
     /// This core's job queue. The job at the front is the running one.
-    static QUEUE: RefCell<VecDeque<Rc<Queued>>> = RefCell::default();
+    static QUEUE: RefCell<VecDeque<Rc<QueuedJob>>> = RefCell::default();
 }
 
 /// The unit of fairness: an authenticated user, or a namespace if there is no user.
@@ -132,13 +131,13 @@ async fn run_erased(
     result.await.inspect_err(|error| METRICS.count(*error))
 }
 
-struct Queued {
+struct QueuedJob {
     tenant: Tenant,
     waker: Cell<Option<Waker>>,
 }
 
 /// A job's position in the queue, released when it is dropped.
-struct QueueEntry(Rc<Queued>);
+struct QueueEntry(Rc<QueuedJob>);
 
 impl QueueEntry {
     fn new(tenant: Tenant) -> Result<Self, JobError> {
@@ -147,7 +146,7 @@ impl QueueEntry {
             if tenant_jobs >= QUEUED_PER_TENANT_MAX || queue.len() >= QUEUED_MAX {
                 return Err(JobError::QueueFull);
             }
-            let job = Rc::new(Queued { tenant, waker: Cell::new(None) });
+            let job = Rc::new(QueuedJob { tenant, waker: Cell::new(None) });
             queue.push_back(job.clone());
             Ok(Self(job))
         })

@@ -26,8 +26,7 @@ use std::time::Duration;
 /// Timeout for connecting, and then for the call. Plugins call a remote service themselves.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Maximum response size. The protocol allows 1 KiB for the encrypted key and 32 KiB of
-/// annotations.
+/// The protocol allows 1 KiB for the encrypted key and 32 KiB of annotations.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 - 1;
 
 /// Maximum bytes read from the socket per call.
@@ -47,10 +46,7 @@ impl Kms {
         &self.socket
     }
 
-    /// The id of the service's current encryption key.
-    ///
-    /// # Errors
-    /// The service does not respond, or reports that it is unhealthy.
+    /// The id of the current encryption key. Fails if the service is unreachable or unhealthy.
     pub fn key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
@@ -66,10 +62,7 @@ impl Kms {
         Ok(DataKeyStore { envelope: self.encrypt(&key)?, key: Arc::new(key) })
     }
 
-    /// Decrypts the data key of an envelope.
-    ///
-    /// # Errors
-    /// The service is unreachable or does not have the key.
+    /// Decrypts an envelope's data key. Fails if the service is unreachable or lacks the key.
     pub fn open_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
         let key = Arc::new(self.decrypt(&envelope)?);
         Ok(DataKeyStore { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })

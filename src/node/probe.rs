@@ -41,8 +41,7 @@ impl Prober {
         Self(Rc::new(ProberState { core_waker, results: RefCell::default() }))
     }
 
-    /// Starts a check. Its only result comes through [`Prober::take`]. Must be called on the core's
-    /// executor.
+    /// Starts a check on the core's executor. [`Prober::take_result`] later returns its result.
     pub fn start(&self, check: Check) {
         let shared = self.0.clone();
         executor::spawn(async move {
@@ -53,7 +52,7 @@ impl Prober {
         .detach();
     }
 
-    pub fn take(&self) -> Option<(ProbeId, ProbeOutcome)> {
+    pub fn take_result(&self) -> Option<(ProbeId, ProbeOutcome)> {
         self.0.results.borrow_mut().pop_front()
     }
 

@@ -66,7 +66,7 @@ struct Limiter {
     monitored: SharedCounter,
     denied: SharedCounter,
     /// The request total at the last rate measurement.
-    measured: AtomicU64,
+    last_total: AtomicU64,
     per_second: AtomicU64,
 }
 
@@ -112,8 +112,7 @@ impl RateLimits {
         self.limiters[point as usize].period_ms.load(Ordering::Relaxed) > 0
     }
 
-    /// Whether one more connection or long poll is within the limit. `open` returns the current
-    /// count.
+    /// Whether one more connection or long poll fits the limit. `open` returns the current count.
     pub fn admits(&self, open: impl FnOnce() -> u64) -> bool {
         let max = self.connections_max.load(Ordering::Relaxed);
         if max < 0 || open() < max as u64 {
@@ -150,11 +149,11 @@ impl RateLimits {
     }
 
     /// Updates each point's request rate over the time since the last call.
-    pub fn measure(&self, since: Duration) {
+    pub fn update_rates(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
         for limiter in &self.limiters {
             let total = limiter.total();
-            let delta = total - limiter.measured.swap(total, Ordering::Relaxed);
+            let delta = total - limiter.last_total.swap(total, Ordering::Relaxed);
             let per_second = (delta * 1_000 + since_ms / 2) / since_ms;
             limiter.per_second.store(per_second, Ordering::Relaxed);
         }
@@ -176,7 +175,7 @@ impl Limiter {
             passed: counter("passed"),
             monitored: counter("over_monitored"),
             denied: counter("denied"),
-            measured: AtomicU64::new(0),
+            last_total: AtomicU64::new(0),
             per_second: AtomicU64::new(0),
         }
     }
@@ -254,27 +253,27 @@ mod tests {
         limits
     }
 
-    fn passed(limits: &RateLimits, times: usize, now_ms: u64) -> usize {
+    fn count_allowed(limits: &RateLimits, times: usize, now_ms: u64) -> usize {
         (0..times).filter(|_| limits.check(POINT, || now_ms).is_ok()).count()
     }
 
     #[test]
     fn limit_applies_per_period() {
         let limits = limits(3, true);
-        assert_eq!(passed(&limits, 5, 10_999), 3);
-        assert_eq!(passed(&limits, 5, 11_000), 3);
-        assert_eq!(passed(&limits, 5, 10_999), 0, "a core whose clock is behind");
-        assert_eq!(passed(&limits, 5, 2_000), 3, "the clock was set back");
+        assert_eq!(count_allowed(&limits, 5, 10_999), 3);
+        assert_eq!(count_allowed(&limits, 5, 11_000), 3);
+        assert_eq!(count_allowed(&limits, 5, 10_999), 0, "a core whose clock is behind");
+        assert_eq!(count_allowed(&limits, 5, 2_000), 3, "the clock was set back");
         assert_eq!(limits.check(POINT, || 2_000).unwrap_err().to_string(), "tps over limit :3");
         assert!(limits.check(Point::ConfigQuery, || unreachable!()).is_ok());
         limits.set(POINT, None);
-        assert_eq!(passed(&limits, 5, 2_000), 5);
+        assert_eq!(count_allowed(&limits, 5, 2_000), 5);
     }
 
     #[test]
     fn monitor_mode_rejects_nothing() {
         let limits = limits(3, false);
-        assert_eq!(passed(&limits, 5, 0), 5);
+        assert_eq!(count_allowed(&limits, 5, 0), 5);
         let counts: Vec<_> = limits.counters().iter().map(|counter| counter.count()).collect();
         assert_eq!(counts, [3, 2, 0, 0]);
     }
@@ -282,13 +281,13 @@ mod tests {
     #[test]
     fn status_reports_rule_and_rate() {
         let limits = limits(3, true);
-        passed(&limits, 5, 0);
-        limits.measure(Duration::from_millis(500));
+        count_allowed(&limits, 5, 0);
+        limits.update_rates(Duration::from_millis(500));
         let rule = Rule { max: 3, period_ms: 1_000, intercepts: true };
         let expected =
             RuleStatus { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
         assert_eq!(limits.statuses(), std::slice::from_ref(&expected));
-        limits.measure(Duration::from_millis(500));
+        limits.update_rates(Duration::from_millis(500));
         assert_eq!(limits.statuses(), [RuleStatus { per_second: 0, ..expected }]);
         limits.set(POINT, None);
         assert_eq!(limits.statuses(), []);
@@ -299,7 +298,7 @@ mod tests {
         let limits = limits(10_000, true);
         let all: usize = thread::scope(|scope| {
             let threads: Vec<_> =
-                (0..4).map(|_| scope.spawn(|| passed(&limits, 5_000, 1_000))).collect();
+                (0..4).map(|_| scope.spawn(|| count_allowed(&limits, 5_000, 1_000))).collect();
             threads.into_iter().map(|thread| thread.join().unwrap()).sum()
         });
         assert_eq!(all, 10_000);

@@ -1,5 +1,4 @@
-//! The event loop of one core. It connects the socket engine, the core's shard and the channels to
-//! other cores.
+//! The event loop of one core: connects the socket engine, the shard and the inter-core channels.
 
 mod audit;
 pub mod core_query;

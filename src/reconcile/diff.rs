@@ -28,7 +28,7 @@ pub struct Edit {
 pub struct LineDiff {
     /// The edits in line order, separated by unchanged lines.
     pub edits: Vec<Edit>,
-    /// The work limit was reached, so the last edit may include any number of unchanged lines.
+    /// True if the work limit was reached, so the last edit may include unchanged lines.
     pub is_coarse: bool,
 }
 
@@ -164,7 +164,8 @@ impl Search<'_> {
         true
     }
 
-    /// Adds the matches of the path that leads furthest, and returns its end.
+    /// Runs one search round: records the matches of the furthest-reaching path, and returns its
+    /// end.
     fn round(&mut self, from: (usize, usize)) -> (usize, usize) {
         let goal = (self.old.len() as u32, self.new.len() as u32);
         let progress = |path: &Path| path.end.0 + path.end.1;

@@ -23,7 +23,7 @@ pub struct Stamp {
 pub struct Evidence {
     /// `None` if the instance is absent, or the server does not report registrations.
     pub stamp: Option<Stamp>,
-    /// Neither the server nor the caller has restarted since the side last equalled the baseline.
+    /// True if neither server nor caller has restarted since this side last equalled the baseline.
     pub is_watched: bool,
 }
 
@@ -75,7 +75,7 @@ pub fn decide<D: Clone + Eq>(
         return Err(Ambiguity::Unwatched(target.other()));
     }
     let (recorded, is_deletion) =
-        (registrations.on(target), decision != Decision::Copy { to: target });
+        (registrations.for_side(target), decision != Decision::Copy { to: target });
     match evidence(target).stamp.zip(recorded.stamp) {
         Some((stamp, before)) if stamp.value != before => Err(Ambiguity::Registered(target)),
         _ if is_deletion && recorded.is_claimed => Err(Ambiguity::Registered(target)),
@@ -85,7 +85,7 @@ pub fn decide<D: Clone + Eq>(
 }
 
 impl Registration {
-    fn observed(self, stamp: Option<Stamp>, is_own_write: bool) -> Self {
+    fn after_observing(self, stamp: Option<Stamp>, is_own_write: bool) -> Self {
         let Some(stamp) = stamp else { return Self::default() };
         let is_event = stamp.is_exact && self.stamp.is_some_and(|it| it != stamp.value);
         Self { stamp: Some(stamp.value), is_claimed: self.is_claimed || is_event && !is_own_write }
@@ -93,7 +93,7 @@ impl Registration {
 }
 
 impl Registrations {
-    fn on(&self, side: Replica) -> Registration {
+    fn for_side(&self, side: Replica) -> Registration {
         match side {
             Replica::Local => self.local,
             Replica::Remote => self.remote,
@@ -104,19 +104,20 @@ impl Registrations {
         Self { local: registration(Replica::Local), remote: registration(Replica::Remote) }
     }
 
-    /// Returns the registrations to store after [`Decision::InSync`]. `pending` is the target of
-    /// the baseline's pending write.
+    /// The registrations to store after [`Decision::InSync`]. `pending` is a pending write's
+    /// target.
     #[must_use]
     pub fn in_sync(
         &self,
         pending: Option<Replica>,
         stamp: &dyn Fn(Replica) -> Option<Stamp>,
     ) -> Self {
-        Self::from_fn(|side| self.on(side).observed(stamp(side), pending == Some(side)))
+        Self::from_fn(|side| {
+            self.for_side(side).after_observing(stamp(side), pending == Some(side))
+        })
     }
 
-    /// Returns the registrations to store after a write to `target` that produced the stamp
-    /// `written`.
+    /// The registrations to store after a write to `target` that produced the stamp `written`.
     #[must_use]
     pub fn after_write(
         &self,

@@ -48,7 +48,7 @@ impl TryFrom<String> for ClusterId {
     }
 }
 
-/// One of the two systems.
+/// One of the two systems that store an item, also called a side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Replica {
@@ -207,10 +207,16 @@ impl<D: Clone + Eq> Baseline<D> {
         }
         let is_applied = target.digest == write.source.digest
             && is_newer(target.revision, write.replaced.revision);
-        is_applied.then(|| Self::copied(self.cluster, &write.source, write.target, target.revision))
+        is_applied
+            .then(|| Self::after_copy(self.cluster, &write.source, write.target, target.revision))
     }
 
-    fn copied(cluster: ClusterId, source: &Version<D>, to: Replica, written: Option<u64>) -> Self {
+    fn after_copy(
+        cluster: ClusterId,
+        source: &Version<D>,
+        to: Replica,
+        written: Option<u64>,
+    ) -> Self {
         let (local_revision, remote_revision) = match to {
             Replica::Local => (written, source.revision),
             Replica::Remote => (source.revision, written),
@@ -284,7 +290,7 @@ impl<D: Clone + Eq> Observation<D> {
 
     /// The baseline after a write to `target` that produced the revision `written`.
     pub fn after_write(&self, target: Replica, written: Option<u64>) -> Baseline<D> {
-        Baseline::copied(self.cluster, self.version(target.other()), target, written)
+        Baseline::after_copy(self.cluster, self.version(target.other()), target, written)
     }
 }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum MergeChunk {
-    /// At most one side has changed these lines, or both in the same way.
+    /// Lines that at most one side has changed, or both identically.
     Merged {
         text: String,
     },
@@ -42,8 +42,7 @@ impl<'a> Side<'a> {
         Some(Self { lines, edits, merged: (0, 0) })
     }
 
-    /// Maps a line index in the base to this side. The line must not precede the end of the last
-    /// merged edit.
+    /// Maps a base line index to this side. The line must not precede the last merged edit's end.
     fn position(&self, base: usize) -> usize {
         base - self.merged.0 + self.merged.1
     }

@@ -64,7 +64,7 @@ impl Simulation {
         }
     }
 
-    fn fault(&mut self) -> bool {
+    fn injects_fault(&mut self) -> bool {
         self.has_faults && self.random.random_ratio(1, 6)
     }
 
@@ -87,8 +87,7 @@ impl Simulation {
         }
     }
 
-    /// Restores a random earlier state, possibly the empty store. A restored nacre gets a new
-    /// cluster id.
+    /// Restores a random earlier state, possibly empty. A restored nacre gets a new cluster id.
     fn restore(&mut self, at: usize) {
         let kept = self.random.random_range(1..=self.stores[at].0.len());
         self.stores[at].0.truncate(kept);
@@ -96,7 +95,7 @@ impl Simulation {
     }
 
     fn read(&mut self, at: usize, may_lag: bool) -> State {
-        let lag = if may_lag && self.fault() { self.random.random_range(1..4) } else { 0 };
+        let lag = if may_lag && self.injects_fault() { self.random.random_range(1..4) } else { 0 };
         let states = &self.stores[at].0;
         states[(states.len() - 1).saturating_sub(lag)].clone()
     }
@@ -119,19 +118,22 @@ impl Simulation {
         // See `Observation::in_sync` for why a first baseline needs current reads.
         let is_valid = self.baseline.as_ref().is_some_and(|it| it.cluster == seen.cluster);
         let is_current = [0, 1].map(|at| states[at].revision == self.stores[at].current().revision);
-        if decision == Decision::InSync && (is_valid || is_current == [true; 2]) && !self.fault() {
+        if decision == Decision::InSync
+            && (is_valid || is_current == [true; 2])
+            && !self.injects_fault()
+        {
             self.baseline = Some(seen.in_sync(self.baseline.as_ref()));
         }
         let Some(target) = target else { return decision };
         let to = usize::from(target == Replica::Remote);
         self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
-        if self.fault() {
+        if self.injects_fault() {
             let at = self.random.random_range(0..2);
             self.user_writes(at);
         }
         // Skip the write if the reconciler crashes or the compare-and-set fails.
         let replaced = self.stores[to].current().clone();
-        if self.fault() || replaced.revision != states[to].revision {
+        if self.injects_fault() || replaced.revision != states[to].revision {
             return decision;
         }
         let source = &states[1 - to];
@@ -148,7 +150,7 @@ impl Simulation {
             written.write = self.writes;
         }
         self.stores[to].push(written, &mut self.random);
-        if !self.fault() {
+        if !self.injects_fault() {
             self.baseline =
                 Some(seen.after_write(target, Some(self.stores[to].current().revision)));
         }
@@ -165,7 +167,7 @@ impl Simulation {
             match self.random.random_range(0..40) {
                 0..10 => self.user_writes(at),
                 10 => self.restore(at),
-                11 if self.fault() => self.baseline = None,
+                11 if self.injects_fault() => self.baseline = None,
                 12..15 => drop(self.reconcile(Some(SIDES[at]))),
                 _ => drop(self.reconcile(None)),
             }

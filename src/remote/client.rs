@@ -20,7 +20,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Concurrent requests of one command.
+/// Maximum concurrent requests of one command.
 pub const JOBS: usize = 8;
 
 /// The largest page that the server returns.
@@ -37,7 +37,7 @@ const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
 pub const NO_API: &str = "no nacre API at this address";
 pub const NOT_NACRE: &str = "not a nacre server";
 
-pub const STATE: &str = "/v3/console/server/state";
+pub const STATE_PATH: &str = "/v3/console/server/state";
 
 /// The context of a command on one namespace.
 pub struct Session {
@@ -47,8 +47,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Returns true if the namespace has been created. The server also accepts configs under IDs
-    /// that were never created.
+    /// Whether the namespace was created. The server also accepts configs in uncreated namespaces.
     pub fn has_namespace(&self) -> Result<bool, Error> {
         let pairs = [("customNamespaceId", &*self.namespace)];
         Ok(self.namespace == PUBLIC
@@ -72,8 +71,7 @@ struct Node {
 }
 
 impl Client {
-    /// Validates the options without connecting. `hold` is the time for which a server may hold a
-    /// long poll; it is added to the timeout.
+    /// Validates the options without connecting. `hold`, the long-poll time, extends the timeout.
     pub fn new(
         options: &Connection,
         environment: &Environment,
@@ -84,12 +82,12 @@ impl Client {
         let addresses = options.server.as_deref().or(get(variable::SERVER)).unwrap_or("127.0.0.1");
         let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
         let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
-        let parse = |address| endpoint(address, context_path, ca_file.is_some());
+        let parse = |address| parse_endpoint(address, context_path, ca_file.is_some());
         let endpoints = list::words_or_all(addresses).map(parse).collect::<Result<Vec<_>, _>>();
         let endpoints = endpoints
             .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
         let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";
-        let trust = endpoints.iter().any(is_tls).then(|| trust(ca_file)).transpose()?;
+        let trust = endpoints.iter().any(is_tls).then(|| load_trust(ca_file)).transpose()?;
         let has_credentials = !matches!(login, Login::None);
         if has_credentials && endpoints.iter().any(|it| !is_tls(it) && !it.is_loopback()) {
             note("warning: credentials are sent without TLS");
@@ -151,7 +149,7 @@ impl Client {
         }
         let (http, base) = (&node.http, node.http.base());
         let state =
-            http.json(Method::Get, STATE, &[], &[]).map_err(|error| match error.status {
+            http.json(Method::Get, STATE_PATH, &[], &[]).map_err(|error| match error.status {
                 404 => Error::Input(format!(
                     "{base}: {NO_API} (HTTP 404); check the context path, and \
                      that this is the HTTP port"
@@ -182,7 +180,7 @@ impl Client {
     }
 
     /// Returns a hint to append to an access-denied message.
-    fn remedy(&self, reason: Option<DenialReason>) -> &'static str {
+    fn denial_hint(&self, reason: Option<DenialReason>) -> &'static str {
         match reason {
             _ if self.lacks_administrator.load(Ordering::Relaxed) => {
                 "; the server has no administrator yet: run `nacre user admin` on its host"
@@ -198,7 +196,7 @@ impl Client {
         match error.status {
             0 if error.is_too_large() => Error::Request(text),
             0 => Error::Unavailable(text),
-            401 | 403 => Error::Denied(format!("{text}{}", self.remedy(error.denial))),
+            401 | 403 => Error::Denied(format!("{text}{}", self.denial_hint(error.denial))),
             _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base())),
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.
@@ -238,7 +236,7 @@ impl Client {
     }
 
     /// The first `limit` items of a paged list.
-    pub fn pages<T: DeserializeOwned>(
+    pub fn get_paged<T: DeserializeOwned>(
         &self,
         path: &str,
         pairs: &[Pair<'_>],
@@ -280,7 +278,11 @@ fn parse<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
 
 /// Parses an address and fills in the default scheme, port and context path. The result's `target`
 /// is the context path, without a trailing slash.
-fn endpoint(address: &str, context_path: Option<&str>, has_ca: bool) -> Result<Endpoint, String> {
+fn parse_endpoint(
+    address: &str,
+    context_path: Option<&str>,
+    has_ca: bool,
+) -> Result<Endpoint, String> {
     let address = address.trim();
     let is_url = address.contains("://");
     let scheme = if has_ca { "https" } else { "http" };
@@ -308,7 +310,7 @@ fn endpoint(address: &str, context_path: Option<&str>, has_ca: bool) -> Result<E
     Ok(endpoint)
 }
 
-fn trust(ca_file: Option<&Path>) -> Result<Trust, Error> {
+fn load_trust(ca_file: Option<&Path>) -> Result<Trust, Error> {
     let Some(path) = ca_file else {
         return Trust::system()
             .map_err(|error| Error::Input(format!("system trust store: {error}; use --ca-file")));
@@ -334,14 +336,17 @@ mod tests {
             ("a:1", Some("d/"), false, "http://a:1/d"),
             ("a:1", Some("/"), false, "http://a:1"),
         ] {
-            assert_eq!(endpoint(address, context_path, has_ca).unwrap().url(), url);
+            assert_eq!(parse_endpoint(address, context_path, has_ca).unwrap().url(), url);
         }
     }
 
     #[test]
     fn invalid_addresses_are_rejected_without_leaking_secrets() {
         for address in ["", "a:b", "ftp://a", "https://u:secret@a", "a/b?secret", "http://a"] {
-            assert!(!endpoint(address, None, true).unwrap_err().contains("secret"), "{address}");
+            assert!(
+                !parse_endpoint(address, None, true).unwrap_err().contains("secret"),
+                "{address}"
+            );
         }
     }
 }

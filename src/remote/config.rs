@@ -7,10 +7,10 @@ pub mod delivery;
 use crate::args::{ConditionalWrite, ConfigName, Filter, Put, WriteMode};
 use crate::client::Session;
 use crate::error::Error;
-use crate::output::{note, table, time};
+use crate::output::{format_time, note, table};
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{FormatCheck, Validator};
-use delivery::{Expected, Pollers};
+use delivery::{ExpectedVersion, Pollers};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io;
@@ -22,7 +22,7 @@ const ROLLBACK_ENTRIES_MAX: usize = 500;
 pub fn get(session: &Session, name: &ConfigName) -> Result<(), Error> {
     let key = Key::from(name);
     let config = api::read(session, &key)?.ok_or_else(|| not_found(session, &key))?;
-    session.output.content(&json!(config), &config.content)
+    session.output.print_content(&json!(config), &config.content)
 }
 
 pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
@@ -30,7 +30,14 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
     all.retain(|config| config.key.data_id.contains(filter.name.as_deref().unwrap_or_default()));
     session.output.print(&json!(all), || {
         let rows = all.into_iter().map(|it| {
-            [it.key.group, it.key.data_id, it.config_type, it.app, time(it.modify_time), it.md5]
+            [
+                it.key.group,
+                it.key.data_id,
+                it.config_type,
+                it.app,
+                format_time(it.modify_time),
+                it.md5,
+            ]
         });
         table(["GROUP", "DATA ID", "TYPE", "APPLICATION", "MODIFIED (UTC)", "MD5"], rows)
     })
@@ -45,7 +52,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     let content = content.map_err(|reason| Error::file(&put.file, reason))?;
     let mut validator = Validator::new(check_format, put.no_validate);
     // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
-    let current = match read_if(session, &key, &put.write) {
+    let current = match read_checked(session, &key, &put.write) {
         Err(error @ Error::Request(_)) => {
             validator.check(&key, true, "text", &content);
             return validator.finish().and(Err(error));
@@ -60,8 +67,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
         }
         None => {
             if !session.has_namespace()? {
-                // Listing fails for an unknown namespace, unless configs already exist under its
-                // ID.
+                // Listing fails for an unknown namespace, unless it already has configs.
                 api::list(session, Some(&key.group))?;
             }
             new_metadata(&key)
@@ -79,7 +85,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     }
     validator.check(&key, current.is_none(), &metadata.config_type, &content);
     validator.finish()?;
-    change(
+    apply_change(
         session,
         key,
         current,
@@ -91,8 +97,8 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
 
 pub fn delete(session: &Session, name: &ConfigName, write: &ConditionalWrite) -> Result<(), Error> {
     let key = Key::from(name);
-    let current = read_if(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
-    change(session, key, Some(current), None, None, &write.mode)
+    let current = read_checked(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
+    apply_change(session, key, Some(current), None, None, &write.mode)
 }
 
 pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
@@ -106,7 +112,7 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
             let operation = operation(&it).to_owned();
             [
                 it.id,
-                time(it.modify_time),
+                format_time(it.modify_time),
                 operation,
                 it.publish_type,
                 it.src_user,
@@ -131,7 +137,7 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
 
 pub fn print_version(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
     let entry = api::history_entry(session, &name.into(), &id.to_string())?;
-    session.output.content(&entry_json(&entry), entry.content.as_deref().unwrap_or_default())
+    session.output.print_content(&entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
 
 pub fn rollback(
@@ -142,7 +148,7 @@ pub fn rollback(
     write: &ConditionalWrite,
 ) -> Result<(), Error> {
     let key = Key::from(name);
-    let current = read_if(session, &key, write)?;
+    let current = read_checked(session, &key, write)?;
     let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
     let id = match to {
         Some(id) => id.to_string(),
@@ -168,7 +174,7 @@ pub fn rollback(
         None => stored,
     };
     let content = entry.content.unwrap_or_default();
-    change(session, key, current, Some((&content, &metadata)), comment, &write.mode)
+    apply_change(session, key, current, Some((&content, &metadata)), comment, &write.mode)
 }
 
 pub fn new_metadata(key: &Key) -> Metadata {
@@ -176,7 +182,7 @@ pub fn new_metadata(key: &Key) -> Metadata {
 }
 
 /// Replaces `current` with `new`, or deletes the config if `new` is `None`, and prints the result.
-fn change(
+fn apply_change(
     session: &Session,
     key: Key,
     current: Option<Config>,
@@ -211,7 +217,8 @@ fn change(
         md5 = api::read(session, &key)?.map(|stored| stored.md5);
     }
     let pending = pollers.map_or_else(Vec::new, |pollers| {
-        let expected = Expected { key: key.clone(), md5: md5.clone().unwrap_or_default(), pollers };
+        let expected =
+            ExpectedVersion { key: key.clone(), md5: md5.clone().unwrap_or_default(), pollers };
         delivery::wait(session, vec![expected], mode.wait_timeout)
     });
     let result = json!({
@@ -224,11 +231,11 @@ fn change(
     });
     let suffix = if mode.dry_run { " (dry run)" } else { "" };
     session.output.print(&result, || format!("{action} {key}{suffix}\n"))?;
-    delivery::result(&pending)
+    delivery::check_delivered(&pending)
 }
 
 /// Reads a config and checks `--if-md5`.
-fn read_if(
+fn read_checked(
     session: &Session,
     key: &Key,
     write: &ConditionalWrite,

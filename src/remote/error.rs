@@ -5,7 +5,7 @@ use std::path::Path;
 
 pub const SUCCESS: u8 = 0;
 
-/// The command ran, with a negative result: not found, different or unhealthy.
+/// Exit code of a command that ran with a negative result: not found, different or unhealthy.
 pub const NEGATIVE: u8 = 1;
 
 /// Maximum number of items listed in one message.

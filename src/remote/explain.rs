@@ -78,18 +78,18 @@ pub fn response(status: u16, text: &str, login: &Login) -> (String, Option<Denia
         (413, true) => "the request exceeds the body size limit of a proxy".to_owned(),
         (401 | 403, true) => format!("HTTP {status}: access denied by a proxy or another server"),
         (_, true) => "an error page from a proxy or another server".to_owned(),
-        (401 | 403, false) => return denial(text, login),
+        (401 | 403, false) => return explain_denial(text, login),
         (_, false) => invalid_parameter(text),
     };
     (message, None)
 }
 
-fn denial(text: &str, login: &Login) -> (String, Option<DenialReason>) {
+fn explain_denial(text: &str, login: &Login) -> (String, Option<DenialReason>) {
     // When a batch is denied, the text starts with the name of the config.
     if let Some((config, rest)) = text.split_once(": ")
         && config.starts_with("failed to write ")
     {
-        let (message, reason) = denial(rest, login);
+        let (message, reason) = explain_denial(rest, login);
         return (format!("{config}: {message}"), reason);
     }
     let reason = DenialReason::parse(text, login);
@@ -130,17 +130,17 @@ mod tests {
         let token = Login::Token("t".to_owned());
         let password = Login::Password { user: "alice".to_owned(), password: "p".to_owned() };
         for (denial, login, expected) in [
-            (Denial::Unknown, &Login::None, "authentication is required"),
-            (Denial::Unknown, &password, "wrong user name or password"),
-            (Denial::Unknown, &token, "its user does not exist"),
-            (Denial::Invalid, &token, "malformed"),
-            (Denial::Algorithm, &token, "malformed"),
+            (Denial::BadCredentials, &Login::None, "authentication is required"),
+            (Denial::BadCredentials, &password, "wrong user name or password"),
+            (Denial::BadCredentials, &token, "its user does not exist"),
+            (Denial::InvalidToken, &token, "malformed"),
+            (Denial::BadAlgorithm, &token, "malformed"),
             (Denial::Expired, &token, "it has expired"),
             (Denial::Revoked, &password, "has a new password"),
             (Denial::Throttled, &password, "too many failed logins"),
             (Denial::Forbidden, &password, "user alice does not have the required permission"),
             (Denial::Forbidden, &token, "the token's user does not have"),
-            (Denial::Policy, &token, "the policy service denied"),
+            (Denial::PolicyDenied, &token, "the policy service denied"),
         ] {
             let (text, reason) = response(denial.status(), denial.text(), login);
             let is_token_rejected = reason.expect("a known denial").is_token_rejected();

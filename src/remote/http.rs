@@ -24,7 +24,7 @@ pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Minimum milliseconds between logins, so that a missing permission does not cause a login flood.
-const LOGIN_EVERY_MS: u64 = 2_000;
+const LOGIN_INTERVAL_MS: u64 = 2_000;
 
 /// The [`HttpError::status`] of a permanent error that was raised locally.
 const LOCAL_ERROR: u16 = 1;
@@ -73,7 +73,7 @@ impl HttpError {
         matches!(self.status, 0 | 429 | 502..=504)
     }
 
-    /// Whether the resource does not exist (20004, 22001 and 21008 are codes of `Result`).
+    /// Whether the resource does not exist. The numbers are Nacos' "not found" error codes.
     pub fn is_absent(&self) -> bool {
         self.status == 404 || matches!(self.code, 20_004 | 21_008 | 22_001)
     }
@@ -123,7 +123,7 @@ pub struct HttpClient {
     /// Time of the last login, in ms since the start; 0 if there was none.
     logged_in_ms: AtomicU64,
     /// The time to renew the token before it expires, in ms since the start.
-    renew_ms: AtomicU64,
+    renew_at_ms: AtomicU64,
     resolver: PinnedResolver,
     /// The login path, determined by the first login.
     login_path: OnceLock<&'static str>,
@@ -141,15 +141,14 @@ pub enum Method {
 impl HttpClient {
     /// Creates a client without connecting.
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
-        let base = base(address);
+        let base = base_url(address);
         // Without trust roots, each HTTPS request reports the unknown issuer.
         let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
         // Nacos sends UDP pushes only to certain user agents; this is not one of them.
         Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
     }
 
-    /// Like [`HttpClient::new`], for a URL that includes the context path and has no trailing
-    /// slash.
+    /// Like [`HttpClient::new`], for a URL with its context path and no trailing slash.
     pub fn with_base(
         base: String,
         trust: Option<&Trust>,
@@ -174,7 +173,7 @@ impl HttpClient {
         Self {
             agent: Agent::with_parts(config.build(), DefaultConnector::default(), resolver.clone()),
             resolver,
-            renew_ms: AtomicU64::new(u64::MAX),
+            renew_at_ms: AtomicU64::new(u64::MAX),
             base,
             login,
             token: ArcSwapOption::new(token),
@@ -215,7 +214,7 @@ impl HttpClient {
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
     ) -> Result<Vec<u8>, HttpError> {
-        self.authorized(&|token| self.send_once(method, path, pairs, headers, token))
+        self.with_token(&|token| self.send_once(method, path, pairs, headers, token))
     }
 
     /// Sends a POST request with a JSON body.
@@ -225,21 +224,21 @@ impl HttpClient {
         query: &[Pair<'_>],
         body: &str,
     ) -> Result<Value, HttpError> {
-        let text = self.authorized(&|token| {
+        let text = self.with_token(&|token| {
             let mut request = self.agent.post(format!("{}{path}", self.base));
             if let Some(token) = token {
                 request = request.header("Authorization", format!("Bearer {token}"));
             }
             let request = request.query_pairs(query.iter().copied());
             let sent = request.content_type("application/json").send(body);
-            self.body(sent.map_err(|error| self.transport_error(error))?)
+            self.read_body(sent.map_err(|error| self.transport_error(error))?)
         })?;
         self.parse(path, &text)
     }
 
     /// Calls `send` with the access token, and again with a new one if that is rejected.
-    fn authorized(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
-        if self.clock.elapsed_ms() >= self.renew_ms.load(Ordering::Relaxed) {
+    fn with_token(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
+        if self.clock.elapsed_ms() >= self.renew_at_ms.load(Ordering::Relaxed) {
             self.log_in_again();
         }
         let token = self.token.load_full();
@@ -257,10 +256,7 @@ impl HttpClient {
         }
     }
 
-    /// Sends a request and returns the JSON response, without the envelope that most routes use.
-    ///
-    /// # Errors
-    /// As [`HttpClient::text`]; also if the envelope has an error code or the body is not JSON.
+    /// Sends a request and returns its JSON data. An error code in the envelope is an error.
     pub fn json(
         &self,
         method: Method,
@@ -317,7 +313,7 @@ impl HttpClient {
             }
         };
         let response = sent.map_err(|error| self.transport_error(error))?;
-        self.body(response)
+        self.read_body(response)
     }
 
     fn transport_error(&self, error: http::Error) -> HttpError {
@@ -341,7 +337,7 @@ impl HttpClient {
         HttpError::no_response(format!("{}: {error}{hint}", self.base))
     }
 
-    fn body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
+    fn read_body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
         let status = response.status().as_u16();
         let body = http::read_body(response, RESPONSE_BYTES_MAX);
         let body = body.map_err(|error| match error {
@@ -368,8 +364,7 @@ impl HttpClient {
         let Login::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
-        // Sent without the token: a server would check it instead of the password, even if it has
-        // expired.
+        // Omit the token: the server would check it instead of the password, even if expired.
         let result = self.send_once(Method::Post, path, &pairs, &[], None);
         let text = result.map_err(|error| match error.status {
             0 => error,
@@ -383,15 +378,16 @@ impl HttpClient {
         self.token.store(Some(Arc::new(token.to_owned())));
         let ttl_s = response["tokenTtl"].as_u64().or(response["data"]["tokenTtl"].as_u64());
         let half_ttl_ms = ttl_s.map_or(u64::MAX, |ttl_s| ttl_s.saturating_mul(500));
-        self.renew_ms.store(self.clock.elapsed_ms().saturating_add(half_ttl_ms), Ordering::Relaxed);
+        self.renew_at_ms
+            .store(self.clock.elapsed_ms().saturating_add(half_ttl_ms), Ordering::Relaxed);
         Ok(())
     }
 
-    /// Renews the token, at most once per `LOGIN_EVERY_MS` across all threads. If the login fails,
-    /// the next request reports the rejected token.
+    /// Renews the token, at most once per `LOGIN_INTERVAL_MS` across all threads. If the login
+    /// fails, the next request reports the rejected token.
     fn log_in_again(&self) {
         let now = self.clock.elapsed_ms();
-        let claim = |last| (now >= last + LOGIN_EVERY_MS).then_some(now);
+        let claim = |last| (now >= last + LOGIN_INTERVAL_MS).then_some(now);
         let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
         if let (Ok(_), Some(path)) = (claimed, self.login_path.get()) {
             let _ = self.log_in(path);
@@ -399,7 +395,7 @@ impl HttpClient {
     }
 }
 
-/// Parses an error response: `Result`, the JSON of Nacos' web framework, or plain text.
+/// Parses an error response: Nacos' `Result` envelope, Spring's error JSON, or plain text.
 fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     const MESSAGE_CHARS_MAX: usize = 300;
     let body = String::from_utf8_lossy(body);
@@ -426,7 +422,7 @@ fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
 }
 
 /// Normalizes `old:8848` to `http://old:8848/nacos`.
-pub fn base(address: &str) -> String {
+pub fn base_url(address: &str) -> String {
     let address = address.trim().trim_end_matches('/');
     let url = match address.contains("://") {
         true => address.to_owned(),
@@ -451,7 +447,7 @@ mod tests {
             ("https://old/nacos/", "https://old/nacos"),
             ("http://old:80/registry", "http://old:80/registry"),
         ] {
-            assert_eq!(base(input), expected);
+            assert_eq!(base_url(input), expected);
         }
     }
 

@@ -64,14 +64,14 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
             })?;
         }
         Remote::Namespace { json, connection, command } => {
-            let client = client(connection, Duration::ZERO, context)?;
+            let client = new_client(connection, Duration::ZERO, context)?;
             namespace::run(client, Output { json: *json }, command)?;
         }
         Remote::Login { connection, json } => {
             if !matches!(context.login, Login::Password { .. }) {
                 return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
             }
-            let token = client(connection, Duration::ZERO, context)?.token()?;
+            let token = new_client(connection, Duration::ZERO, context)?.token()?;
             Output { json: *json }
                 .print(&json!({ "accessToken": token }), || format!("{token}\n"))?;
         }
@@ -81,7 +81,7 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
 
 /// Runs `nacre status --server` and returns its exit code.
 pub fn status(connection: &Connection, json: bool, context: &Context<'_>) -> Result<u8, Error> {
-    status::run(&client(connection, Duration::ZERO, context)?, Output { json })
+    status::run(&new_client(connection, Duration::ZERO, context)?, Output { json })
 }
 
 fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) -> Result<u8, Error> {
@@ -105,7 +105,11 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
     Ok(SUCCESS)
 }
 
-fn client(connection: &Connection, hold: Duration, context: &Context<'_>) -> Result<Client, Error> {
+fn new_client(
+    connection: &Connection,
+    hold: Duration,
+    context: &Context<'_>,
+) -> Result<Client, Error> {
     Client::new(connection, context.environment, &context.login, hold)
 }
 
@@ -116,9 +120,9 @@ fn in_namespace<T>(
     command: impl FnOnce(&Session) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let inherited = variable::get(context.environment, variable::NAMESPACE);
-    let hold = if is_watch { watch::HOLD } else { Duration::ZERO };
+    let hold = if is_watch { watch::POLL_TIMEOUT } else { Duration::ZERO };
     let session = Session {
-        client: client(&options.connection, hold, context)?,
+        client: new_client(&options.connection, hold, context)?,
         namespace: options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC).to_owned(),
         output: Output { json: options.json },
     };

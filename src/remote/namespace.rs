@@ -13,8 +13,8 @@ use nacre_shards::naming::check::{self, Params};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-const AI_STORAGE: &str = "/v3/admin/ai/storage/list";
-const NAMESPACE: &str = "/v3/console/core/namespace";
+const AI_STORAGE_PATH: &str = "/v3/admin/ai/storage/list";
+const NAMESPACE_PATH: &str = "/v3/console/core/namespace";
 
 /// The characters that the server rejects in a display name.
 const ILLEGAL_IN_NAME: [char; 7] = ['@', '#', '$', '%', '^', '&', '*'];
@@ -54,16 +54,17 @@ pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result
 }
 
 /// The namespaces in which the user may read something.
-fn readable(client: &Client) -> Result<Vec<Namespace>, Error> {
+fn list_readable(client: &Client) -> Result<Vec<Namespace>, Error> {
     client.get("/v3/console/core/namespace/list", &[])
 }
 
 fn find(session: &Session) -> Result<Option<Namespace>, Error> {
-    Ok(readable(&session.client)?.into_iter().find(|it| it.id == session.namespace))
+    Ok(list_readable(&session.client)?.into_iter().find(|it| it.id == session.namespace))
 }
 
 fn list(client: &Client, output: Output) -> Result<(), Error> {
-    let all = readable(client).map_err(|error| error.during("failed to list the namespaces"))?;
+    let all =
+        list_readable(client).map_err(|error| error.during("failed to list the namespaces"))?;
     output.print(&json!(all), || {
         let row = |it: Namespace| {
             [it.id, it.name, it.configs.to_string(), it.description.unwrap_or_default()]
@@ -115,7 +116,7 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
     }
     let consequence = "deleting a namespace does not delete its configs and services; clients \
                        still receive them, and they are listed again if the ID is recreated";
-    match contents(session) {
+    match describe_contents(session) {
         Ok(None) => {}
         Ok(Some(contents)) if force => {
             note(&format!("warning: namespace {id} has {contents}; {consequence}"));
@@ -137,7 +138,7 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
 }
 
 /// Describes the configs and services of the namespace; `None` if it has none.
-fn contents(session: &Session) -> Result<Option<String>, Error> {
+fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let pairs = [("namespaceId", &*session.namespace), ("pageNo", "1"), ("pageSize", "1")];
     let get = |path, more: &[Pair<'_>]| {
         let pairs = [&pairs[..], more].concat();
@@ -153,7 +154,7 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
     // If the AI registry's storage is inaccessible, its records are counted as configs.
     let in_group = |group| {
         let pairs = [&pairs[..], &[("groupName", group)]].concat();
-        let page = session.client.call(|http| http.json(Method::Get, AI_STORAGE, &pairs, &[]));
+        let page = session.client.call(|http| http.json(Method::Get, AI_STORAGE_PATH, &pairs, &[]));
         page.ok().and_then(|page| page["totalCount"].as_u64()).unwrap_or(0) as usize
     };
     let (ai_records, ai_contents) = (in_group(AI_RECORD_GROUP), in_group(AI_CONTENT_GROUP));
@@ -173,7 +174,7 @@ fn contents(session: &Session) -> Result<Option<String>, Error> {
 }
 
 fn write(session: &Session, method: Method, pairs: &[Pair<'_>]) -> Result<(), Error> {
-    match session.client.call(|http| http.json(method, NAMESPACE, pairs, &[]))? {
+    match session.client.call(|http| http.json(method, NAMESPACE_PATH, pairs, &[]))? {
         Value::Bool(true) => Ok(()),
         other => Err(Error::Request(format!("unexpected response {other}"))),
     }
@@ -184,11 +185,10 @@ fn check_id(id: &str) -> Result<(), String> {
     if id.trim().is_empty() {
         return Err("the namespace ID is blank; the default one is public".to_owned());
     }
-    check::params(&Params { namespace: Some(id), ..Params::default() }, usize::MAX).map_err(
-        |error| {
+    check::validate_params(&Params { namespace: Some(id), ..Params::default() }, usize::MAX)
+        .map_err(|error| {
             format!("invalid namespace {id:?}: {}", explain::invalid_parameter(&error.to_string()))
-        },
-    )
+        })
 }
 
 /// Checks the syntax of the session's namespace ID.
@@ -199,7 +199,7 @@ pub fn check_session(session: &Session) -> Result<(), Error> {
 
 /// Explains the mistake if the session's namespace is a display name and not an ID.
 fn explain_display_name(session: &Session) -> Option<String> {
-    let (input, all) = (&session.namespace, readable(&session.client).ok()?);
+    let (input, all) = (&session.namespace, list_readable(&session.client).ok()?);
     let ids: Vec<_> = all.iter().filter(|it| it.name == *input).map(|it| &*it.id).collect();
     (!ids.is_empty() && all.iter().all(|it| it.id != *input)).then(|| {
         let ids = ids.join(" or ");
@@ -213,8 +213,7 @@ pub fn unknown_message(session: &Session) -> String {
     format!("namespace {} does not exist; {remedy}", session.namespace)
 }
 
-/// Warns about an unknown namespace. This is no error, because clients may use an ID that was never
-/// created.
+/// Warns about an unknown namespace. Not an error: clients may use an ID that was never created.
 pub fn warn_if_unknown(session: &Session) {
     if matches!(session.has_namespace(), Ok(false)) {
         note(&format!("warning: {}", unknown_message(session)));

@@ -1,5 +1,4 @@
-//! Standard output and standard error. Everything is escaped, except a config's content when it is
-//! redirected.
+//! Standard output and standard error. Everything is escaped, except redirected config content.
 
 use crate::error::Error;
 use nacre_runtime::escape;
@@ -20,7 +19,7 @@ impl Output {
     }
 
     /// Prints `value` as JSON, or the content byte for byte unless the output is a terminal.
-    pub fn content(self, value: &Value, content: &str) -> Result<(), Error> {
+    pub fn print_content(self, value: &Value, content: &str) -> Result<(), Error> {
         match self.json || io::stdout().is_terminal() {
             true => self.print(value, || lines(content)),
             false => write(content),
@@ -65,7 +64,7 @@ pub fn count(number: usize, noun: &str) -> String {
 }
 
 /// Unix milliseconds as a date and time in UTC.
-pub fn time(unix_ms: u64) -> String {
+pub fn format_time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
 }
 

@@ -44,7 +44,7 @@ impl Instance {
 }
 
 /// Returns the query parameters that identify a service.
-pub fn pairs<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
+pub fn query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
     [
         ("namespaceId", &session.namespace),
         ("groupName", &name.group),
@@ -59,7 +59,7 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
         ("groupNameParam", group.unwrap_or_default()),
         ("serviceNameParam", name.unwrap_or_default()),
     ];
-    let all = session.client.pages("/v3/console/ns/service/list", &pairs, usize::MAX);
+    let all = session.client.get_paged("/v3/console/ns/service/list", &pairs, usize::MAX);
     let mut all: Vec<Service> = all.map_err(|error| {
         error.during(format_args!("failed to list the services of namespace {}", session.namespace))
     })?;
@@ -77,8 +77,11 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
 
 /// All instances of a service, sorted by address.
 pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
-    let all =
-        session.client.pages("/v3/console/ns/instance/list", &pairs(session, name), usize::MAX);
+    let all = session.client.get_paged(
+        "/v3/console/ns/instance/list",
+        &query_params(session, name),
+        usize::MAX,
+    );
     let mut all: Vec<Instance> = all.map_err(|error| match error {
         Error::NotFound(_) => Error::NotFound(format!(
             "service {}/{} does not exist in namespace {}",
@@ -125,7 +128,7 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
         |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "clusterName": it.cluster });
     let addresses = selected.iter().map(to_json).collect::<Value>().to_string();
     let change = [("instances", &*addresses), ("enabled", &*enabled.to_string())];
-    let pairs = [&pairs(session, &targets.name)[..], &change].concat();
+    let pairs = [&query_params(session, &targets.name)[..], &change].concat();
     session
         .client
         .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))

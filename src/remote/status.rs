@@ -1,6 +1,6 @@
 //! `nacre status --server`: the readiness of each address, and the members of the cluster.
 
-use crate::client::{Client, JOBS, STATE};
+use crate::client::{Client, JOBS, STATE_PATH};
 use crate::error::{Error, NEGATIVE, SUCCESS};
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, cell, note, table};
@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
     let cluster_id = client.cluster_id()?;
-    let servers = parallel::each(&client.servers(), JOBS, |http| server(http, &cluster_id));
+    let servers = parallel::each(&client.servers(), JOBS, |http| server_status(http, &cluster_id));
     let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
-        Ok(members) => Some(members.iter().map(member).collect::<Vec<_>>()),
+        Ok(members) => Some(members.iter().map(member_status).collect::<Vec<_>>()),
         Err(Error::Denied(reason)) => {
             note(&format!("the members were not checked: {reason}"));
             None
@@ -47,8 +47,8 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
     Ok(if healthy { SUCCESS } else { NEGATIVE })
 }
 
-fn server(http: &HttpClient, cluster_id: &str) -> Value {
-    let state = http.json(Method::Get, STATE, &[], &[]);
+fn server_status(http: &HttpClient, cluster_id: &str) -> Value {
+    let state = http.json(Method::Get, STATE_PATH, &[], &[]);
     let error = match &state {
         Err(failure) => Some(failure.to_string()),
         Ok(state)
@@ -66,7 +66,7 @@ fn server(http: &HttpClient, cluster_id: &str) -> Value {
     json!({ "url": http.base(), "version": version, "ready": error.is_none(), "error": error })
 }
 
-fn member(member: &Value) -> Value {
+fn member_status(member: &Value) -> Value {
     // The API names the leader by its host and Raft port.
     let (address, details) = (cell(&member["address"]), &member["extendInfo"]);
     let leader = &details["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"]["leader"];

@@ -16,7 +16,7 @@ use crate::args::{Apply, Diff, Pull};
 use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, FormatCheck, Validator};
-use crate::config::delivery::{self, Expected, Pollers};
+use crate::config::delivery::{self, ExpectedVersion, Pollers};
 use crate::error::{Error, NEGATIVE, SUCCESS, listing};
 use crate::output::{note, note_lines};
 use crate::parallel;
@@ -50,7 +50,7 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
         Some(directory) => directory,
         None => {
             std::fs::create_dir_all(path).map_err(|error| Error::file(path, error))?;
-            let directory = existing(path)?;
+            let directory = open_existing(path)?;
             directory.lock()?;
             if workspace.source.is_empty() {
                 workspace.source = source::name(path)?;
@@ -77,7 +77,11 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
     let result = result.and(workspace.save());
     if is_first && result.is_ok() {
         let unowned = workspace.items.iter().filter(|item| item.versions.owner == Owner::None);
-        upload::record(session, &workspace, &unowned.map(|it| (it, false)).collect::<Vec<_>>());
+        upload::record_baselines(
+            session,
+            &workspace,
+            &unowned.map(|it| (it, false)).collect::<Vec<_>>(),
+        );
     }
     report.finish(result, &[])
 }
@@ -110,20 +114,21 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
                 format!("--- {}\n+++ {}\n{unified}", label("server", old), label("local", new));
         }
         text += &unified;
-        let mut change = report::entry(item);
+        let mut change = report::change_json(item);
         (change["diff"], change["changedOnServer"]) = (unified.into(), has_changed.into());
         changes.push(change);
         Ok(())
     })?;
-    let kept = workspace.items.iter().filter(|it| it.action == Action::Keep(plan::NO_FILE)).count();
+    let kept =
+        workspace.items.iter().filter(|it| it.action == Action::Keep(plan::REASON_NO_FILE)).count();
     if kept > 0 {
         note(&format!("configs without a file: {kept}; --prune includes their deletion"));
     }
     let conflicts = workspace.items.iter().filter(|item| item.action.is_conflict());
-    let conflicts: Vec<_> = conflicts.map(report::describe).collect();
+    let conflicts: Vec<_> = conflicts.map(report::describe_conflict).collect();
     if !conflicts.is_empty() {
         let conflicts = listing("warning: apply will fail with conflicts", &conflicts);
-        note_lines(&format!("{conflicts}\n{}", remedy(session, diff, &workspace)));
+        note_lines(&format!("{conflicts}\n{}", conflict_hint(session, diff, &workspace)));
     }
     let detects_drift = workspace.unsupported.is_none();
     let json =
@@ -142,7 +147,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         workspace.check_target("run config diff first")?;
     }
     check_deletions(&workspace.items, apply.max_deletions)?;
-    let remedy = remedy(session, &apply.changes, &workspace);
+    let remedy = conflict_hint(session, &apply.changes, &workspace);
     let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
     if apply.comment.is_some() {
         note_unused_comment(&workspace.items);
@@ -153,9 +158,10 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     }
     // Save the state now, so that a read-only directory fails before the first publish.
     workspace.save()?;
-    let expected = if mode.wait { expected(session, &workspace.items)? } else { Vec::new() };
+    let expected =
+        if mode.wait { expected_versions(session, &workspace.items)? } else { Vec::new() };
     let result = upload::write_changes(session, &mut workspace, apply, &mut report)
-        .and_then(|()| upload::confirm(session, &workspace))
+        .and_then(|()| upload::confirm_unchanged(session, &workspace))
         .and_then(|()| upload::log_unchanged(session, &workspace));
     if result.is_ok() {
         workspace.set_applied();
@@ -166,12 +172,12 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         true => delivery::wait(session, expected, mode.wait_timeout),
         false => Vec::new(),
     };
-    report.finish(result.and(delivery::result(&pending)), &pending)
+    report.finish(result.and(delivery::check_delivered(&pending)), &pending)
 }
 
 /// Returns the versions that `--wait` waits for. Includes unchanged configs, because an earlier run
 /// may have published them.
-fn expected(session: &Session, items: &[Item]) -> Result<Vec<Expected>, Error> {
+fn expected_versions(session: &Session, items: &[Item]) -> Result<Vec<ExpectedVersion>, Error> {
     let mut expected = Vec::new();
     for item in items.iter().filter(|item| item.content.is_some() || item.action.is_write()) {
         let mut pollers = Pollers::default();
@@ -179,13 +185,13 @@ fn expected(session: &Session, items: &[Item]) -> Result<Vec<Expected>, Error> {
             pollers = Pollers::read(session, &item.key, item.versions.server.as_deref())?;
         }
         let md5 = item.versions.file.clone().unwrap_or_default();
-        expected.push(Expected { key: item.key.clone(), md5, pollers });
+        expected.push(ExpectedVersion { key: item.key.clone(), md5, pollers });
     }
     Ok(expected)
 }
 
 /// Returns a hint with the commands that resolve the conflicts of an apply.
-fn remedy(session: &Session, options: &Diff, workspace: &Workspace) -> String {
+fn conflict_hint(session: &Session, options: &Diff, workspace: &Workspace) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
     let quote = |word: &str| match word.chars().all(is_plain) {
         true => word.to_owned(),
@@ -242,7 +248,7 @@ fn note_unused_comment(items: &[Item]) {
     }
 }
 
-fn existing(path: &Path) -> Result<Directory, Error> {
+fn open_existing(path: &Path) -> Result<Directory, Error> {
     Directory::open(path)?.ok_or_else(|| Error::file(path, "the directory does not exist"))
 }
 
@@ -263,9 +269,10 @@ fn prepare(
     let decide = |versions: &Versions| match mode {
         Mode::Apply { force } => plan::apply(versions, options.prune, force),
         // Plan as `apply` would once this diff has been recorded.
-        Mode::Diff => plan::apply(&versions.diffed(), options.prune, false),
+        Mode::Diff => plan::apply(&versions.after_diff(), options.prune, false),
     };
-    let mut workspace = Workspace::load(session, &options.scope, Some(existing(path)?), decide)?;
+    let mut workspace =
+        Workspace::load(session, &options.scope, Some(open_existing(path)?), decide)?;
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::file(path, "no config files found; the layout is GROUP/DATA_ID"));
     }

@@ -5,7 +5,7 @@ use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::{lines, note, time};
+use crate::output::{format_time, lines, note};
 use crate::service;
 use nacre_runtime::clock::wall_ms;
 use serde::Deserialize;
@@ -14,7 +14,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 /// Maximum time for which a server holds a long poll.
-pub const HOLD: Duration = Duration::from_secs(30);
+pub const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause after no server was available.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,20 +35,23 @@ pub fn config(session: &Session, name: &ConfigName, count: Option<u64>) -> Resul
             let (md5, namespace) = (previous.as_ref().map_or("", |it| &it.md5), &session.namespace);
             let probe = format!("{}\u{2}{}\u{2}{md5}\u{2}{namespace}\u{1}", key.data_id, key.group);
             let pairs = [("Listening-Configs", &*probe)];
-            let headers = [("Long-Pulling-Timeout", &*HOLD.as_millis().to_string())];
+            let headers = [("Long-Pulling-Timeout", &*POLL_TIMEOUT.as_millis().to_string())];
             let path = "/v1/cs/configs/listener";
             session.client.call(|http| http.text(Method::Post, path, &pairs, &headers))?;
         }
-        // The client route returns the variant that the poll compares against, which may be a gray
-        // release.
-        session.client.find::<Version>("/v3/client/cs/config", &key.pairs(session))
+        // The client route returns the variant that the poll compares with, maybe a gray release.
+        session.client.find::<Version>("/v3/client/cs/config", &key.query_params(session))
     };
     run(count, next, |version| {
         let (md5, content) = version.as_ref().map(|it| (&it.md5, &it.content)).unzip();
         let now_ms = wall_ms();
         session.output.print(&json!({ "time": now_ms, "md5": md5, "content": content }), || {
             let state = md5.map_or("does not exist", |md5| md5);
-            format!("--- {} {key} {state}\n{}", time(now_ms), lines(content.map_or("", |it| it)))
+            format!(
+                "--- {} {key} {state}\n{}",
+                format_time(now_ms),
+                lines(content.map_or("", |it| it))
+            )
         })
     })
 }
@@ -63,7 +66,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
         if previous.is_some() {
             // Reset the revision, so that the poll after an error returns immediately.
             let since = std::mem::take(&mut revision).to_string();
-            let pairs = [&service::pairs(session, name)[..], &[("since", &*since)]].concat();
+            let pairs = [&service::query_params(session, name)[..], &[("since", &*since)]].concat();
             revision = session.client.get::<Changes>("/v3/console/nacre/changes", &pairs)?.since;
         }
         match service::instances(session, name) {
@@ -74,7 +77,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
     run(count, next, |instances| {
         let now_ms = wall_ms();
         session.output.print(&json!({ "time": now_ms, "instances": instances }), || {
-            format!("--- {}\n{}", time(now_ms), service::instance_table(instances))
+            format!("--- {}\n{}", format_time(now_ms), service::instance_table(instances))
         })
     })
 }

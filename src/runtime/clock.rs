@@ -1,4 +1,4 @@
-//! The only place that reads a clock, once a turn. All other code gets the time as an argument.
+//! Reads the clocks, once per event-loop iteration (turn). Other code gets the time as an argument.
 
 pub mod redo;
 pub mod unix_time;
@@ -16,15 +16,15 @@ pub const STALL_MS: u64 = 1_000;
 #[derive(Debug, Clone, Copy)]
 pub struct Epoch {
     start: Instant,
-    time: &'static Time,
+    time: &'static EpochState,
 }
 
 /// The shared state of an [`Epoch`]. It is leaked, so that reading it needs no reference count.
 #[derive(Debug)]
-struct Time {
+struct EpochState {
     unix_time: UnixTime,
     /// Upper bound of the revisions that earlier runs may have served.
-    revisions_above: u64,
+    revision_floor: u64,
     /// The highest revision that any core has reported.
     revision: AtomicU64,
 }
@@ -47,10 +47,10 @@ impl Epoch {
     /// Like [`Epoch::now`], for a node that ran before.
     #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
     pub fn after(before: EarlierRuns) -> Self {
-        let (start, wall_ms) = both_clocks();
-        let time = Time {
+        let (start, wall_ms) = read_both_clocks();
+        let time = EpochState {
             unix_time: UnixTime::new(wall_ms, before.unix_ms),
-            revisions_above: before.revision,
+            revision_floor: before.revision,
             revision: before.revision.into(),
         };
         Self { start, time: Box::leak(Box::new(time)) }
@@ -80,8 +80,8 @@ impl Epoch {
     }
 
     /// New revisions must be higher than this.
-    pub fn revisions_above(&self) -> u64 {
-        self.time.revisions_above
+    pub fn revision_floor(&self) -> u64 {
+        self.time.revision_floor
     }
 
     /// Records the highest revision that a core has given to a service.
@@ -110,12 +110,11 @@ impl ClockSync {
     /// Resynchronizes with the system clock. First calls `before` with the new time.
     pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
-        let (at, wall_ms) = both_clocks();
+        let (at, wall_ms) = read_both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
         let step = self.follower.follow(elapsed_ms, wall_ms);
         if let ClockStep::Back(step_ms) = step {
-            // Revisions so far may be derived from the time before the step, so record that time as
-            // a floor.
+            // Existing revisions may derive from the time before the step, so make that the floor.
             self.epoch.record_revision(self.epoch.unix_ms() + step_ms);
         }
         step
@@ -125,7 +124,7 @@ impl ClockSync {
 /// Reads both clocks at the same moment. Retries if the thread lost its CPU between the two reads:
 /// the difference would stay in every time that is derived from them.
 #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
-fn both_clocks() -> (Instant, u64) {
+fn read_both_clocks() -> (Instant, u64) {
     loop {
         let both = (Instant::now(), wall_ms());
         if both.0.elapsed() <= Duration::from_millis(1) {

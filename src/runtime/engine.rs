@@ -1,6 +1,5 @@
-//! The socket engine of one core. It accepts connections, passes received bytes to a [`Handler`],
-//! collects what is written in a turn and sends it, and closes connections in order. It does not
-//! know what the bytes mean.
+//! The protocol-agnostic socket engine of one core. It accepts and closes connections, passes input
+//! to a [`Handler`], and batches the writes of each turn (one event-loop iteration).
 //!
 //! There are two implementations with the same interface: `uring` where the host allows io_uring,
 //! `epoll` everywhere else. They share the sibling modules: the slot table, send buffers, limits
@@ -96,8 +95,7 @@ pub trait Handler {
     /// The kernel accepted bytes; `backlog_bytes` are still queued. For small sends that leave no
     /// backlog the call may come late.
     fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize);
-    /// The connection has ended. Called exactly once per `accepted`; no further call names
-    /// `socket`.
+    /// The connection has ended. Called exactly once per `accepted`, as the last call for `socket`.
     fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause);
 }
 
@@ -106,9 +104,9 @@ pub struct Progress {
     /// Events handled.
     pub events: usize,
     /// More events are pending, so a client that seems idle may have sent something.
-    pub more: bool,
+    pub has_more: bool,
     /// The descriptor given to [`Engine::watch_tasks`] is readable.
-    pub tasks: bool,
+    pub has_task_events: bool,
 }
 
 /// The sockets of one core. Created and used on that core's thread only.
@@ -169,8 +167,7 @@ impl Engine {
         either!(self, engine => engine.open_ports())
     }
 
-    /// Stops accepting and closes the listeners. The kernel resets connections that wait in a
-    /// backlog.
+    /// Closes the listeners. The kernel resets the connections in their backlog.
     pub fn stop_accepting(&mut self) {
         either!(self, engine => engine.stop_accepting());
     }
@@ -182,8 +179,7 @@ impl Engine {
         either!(self, engine => engine.turn(now_ms, handler))
     }
 
-    /// Submits what was queued since the last flush, in the middle of a turn. New events wait for
-    /// [`Self::turn`].
+    /// Submits queued sends in the middle of a turn. New events wait for [`Self::turn`].
     pub fn send_now(&mut self) {
         either!(self, engine => engine.send_now());
     }
@@ -198,8 +194,8 @@ impl Engine {
         counters.accepted - counters.closed
     }
 
-    /// Makes [`Self::wait`] also return when `descriptor` is readable. The next turn reports that
-    /// in [`Progress::tasks`].
+    /// Makes [`Self::wait`] return when `descriptor` is readable; see
+    /// [`Progress::has_task_events`].
     ///
     /// # Errors
     /// The per-user limit of epoll watches is reached.
@@ -207,8 +203,7 @@ impl Engine {
         either!(self, engine => engine.watch_tasks(descriptor))
     }
 
-    /// Submits queued operations and blocks until an event or `timeout`. Returns immediately if
-    /// work is pending.
+    /// Submits queued operations and, unless work is pending, blocks until an event or `timeout`.
     ///
     /// A core that receives messages from other cores must first mark itself as asleep and then
     /// check its queue, before it calls this. Otherwise a wake-up is lost.

@@ -63,7 +63,7 @@ struct LocalExecutor {
     tenant_jobs: blocking::Worker,
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
-    rounds: Cell<u32>,
+    rounds_since_poll: Cell<u32>,
     /// The deadline of this round's time slice; `None` until sliced work has run in this round.
     slice_end: Cell<Option<Instant>>,
     /// The number of completed rounds.
@@ -84,8 +84,7 @@ struct Guard(Rc<LocalExecutor>);
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        // Clearing a timer or descriptor drops the waker of a task, which may release the task.
-        // Dropping one task may release another.
+        // Loop, because dropping a waker or a task may release another task.
         loop {
             self.0.timers.clear();
             self.0.descriptors.clear();
@@ -97,8 +96,7 @@ impl Drop for Guard {
     }
 }
 
-/// Runs a future on this thread until it ends, together with the tasks it spawns. Remaining tasks
-/// are dropped then.
+/// Runs a future and the tasks it spawns on this thread. Drops remaining tasks when it ends.
 ///
 /// # Errors
 /// The open-files limit is reached.
@@ -119,7 +117,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
         blocking: blocking::Worker::new("beside"),
         tenant_jobs: blocking::Worker::new("jobs"),
         cpus,
-        rounds: Cell::new(0),
+        rounds_since_poll: Cell::new(0),
         slice_end: Cell::new(None),
         round: Cell::new(0),
     });
@@ -143,15 +141,14 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
 }
 
 impl LocalExecutor {
-    /// Runs between two rounds. Blocks if no task is ready; otherwise polls the descriptors every
-    /// `ROUNDS_PER_POLL` rounds.
+    /// Blocks if no task is ready; otherwise polls the descriptors every `ROUNDS_PER_POLL` rounds.
     fn park(&self) {
         #[cfg(any(test, feature = "simulation"))]
         if simulated::is_on() {
             return self.park_simulated();
         }
-        let rounds = self.rounds.get() + 1;
-        self.rounds.set(rounds);
+        let rounds = self.rounds_since_poll.get() + 1;
+        self.rounds_since_poll.set(rounds);
         self.timers.fire();
         if self.has_ready() {
             if rounds >= ROUNDS_PER_POLL {
@@ -181,14 +178,13 @@ impl LocalExecutor {
     }
 
     fn poll_events(&self, timeout: Option<Duration>) {
-        self.rounds.set(0);
+        self.rounds_since_poll.set(0);
         self.descriptors.poll_events(timeout);
         self.tasks.take_remote();
     }
 }
 
-/// Starts a task on this thread. Dropping the returned [`Task`] cancels it; `detach` lets it run
-/// on.
+/// Starts a task on this thread. Dropping the returned [`Task`] cancels it, unless detached.
 pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     current().tasks.spawn(Box::pin(future))
 }

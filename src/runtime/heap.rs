@@ -1,7 +1,6 @@
 //! Counts the bytes of all live allocations, and limits buffers by them.
 //!
-//! Unlike resident memory, the count covers every kind of state without delay, and falls as soon as
-//! something is deleted.
+//! Unlike resident memory, the count covers all state and follows allocations and frees instantly.
 
 #![allow(unsafe_code)]
 
@@ -21,7 +20,7 @@ pub const UNCHECKED_BYTES: usize = 64 << 10;
 /// The error message for a response that does not fit.
 pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry later";
 
-/// The reason that there is no memory for a request.
+/// Why there is no memory for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     #[error("not enough memory for the request; retry later")]
@@ -42,8 +41,7 @@ static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// The bytes that this thread has not yet added to [`ALLOCATED`], and the threshold at which it
-    /// does.
+    /// The bytes that this thread has not yet added to [`ALLOCATED`], and its flush threshold.
     static UNREPORTED: Cell<(isize, usize)> = const { Cell::new((0, 0)) };
 }
 
@@ -55,7 +53,7 @@ thread_local! {
 pub struct CountingAllocator;
 
 #[inline]
-fn count(bytes: isize) {
+fn add_allocated(bytes: isize) {
     let (unreported, step) = UNREPORTED.get();
     let unreported = unreported + bytes;
     if unreported.unsigned_abs() < step {
@@ -70,32 +68,31 @@ fn count(bytes: isize) {
 // does not allocate or unwind.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as isize);
+        add_allocated(layout.size() as isize);
         // SAFETY: the caller's guarantees.
         unsafe { Allocator.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as isize);
+        add_allocated(layout.size() as isize);
         // SAFETY: the caller's guarantees.
         unsafe { Allocator.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        count(-(layout.size() as isize));
+        add_allocated(-(layout.size() as isize));
         // SAFETY: the caller's guarantees.
         unsafe { Allocator.dealloc(block, layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count(size as isize - layout.size() as isize);
+        add_allocated(size as isize - layout.size() as isize);
         // SAFETY: the caller's guarantees.
         unsafe { Allocator.realloc(block, layout, size) }
     }
 }
 
-/// Makes this thread update the shared count in batches. Only for threads that live as long as the
-/// process.
+/// Makes this thread update the shared count in batches. Only for threads that never exit.
 pub fn report_in_steps() {
     UNREPORTED.set((0, CORE_STEP_BYTES));
 }
@@ -119,8 +116,7 @@ pub fn limit() -> u64 {
     LIMIT.load(Relaxed)
 }
 
-/// Reserved bytes. They count as allocated until this is dropped, so that two threads cannot
-/// reserve the same memory.
+/// Bytes that count as allocated until dropped, so two threads cannot reserve the same memory.
 #[derive(Debug)]
 pub struct Reservation(isize);
 

@@ -1,8 +1,7 @@
 //! The panic policy: a panic aborts the process, unless it occurs in an isolated operation.
 //!
 //! Shard and Raft state may be inconsistent after a panic, so the node must stop. A call to an
-//! external system or a job on a copy of the data owns no such state, and only that operation
-//! fails.
+//! external system or a job on a copy of the data owns no such state, so only it fails.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,8 +10,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::Poll;
 
-/// The environment variable that names a component whose next operation panics, once. Used to test
-/// release builds.
+/// Names a component whose next operation panics, once. For testing release builds.
 const FAILPOINT_VARIABLE: &str = "NACRE_FAILPOINT_PANIC";
 
 static RECOVERED: AtomicU64 = AtomicU64::new(0);

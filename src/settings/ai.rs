@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 const OFFICIAL_MCP_REGISTRY: &str = "https://registry.modelcontextprotocol.io/v0/servers";
 
 /// The keys that have no effect while the registry is disabled.
-const DEPENDENT: [&Key; 11] = [
+const DEPENDENT_KEYS: [&Key; 11] = [
     &keys::AI_ANONYMOUS,
     &keys::AI_SKILL_UPLOAD,
     &keys::AI_AGENTSPEC_UPLOAD,
@@ -33,11 +33,10 @@ pub struct AiSettings {
     pub addresses: Vec<SocketAddr>,
 }
 
-/// Reads the AI registry's settings; `None` if it is disabled. The registry needs both the naming
-/// and the config module.
+/// Reads the AI registry's settings; `None` if it or the naming or config module is disabled.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSettings> {
     if !reader.flag(&keys::AI) || settings.function_mode != FunctionMode::All {
-        reader.layers.deactivate(&DEPENDENT);
+        reader.layers.deactivate(&DEPENDENT_KEYS);
         return None;
     }
     let registry = nacre_ai::Settings {
@@ -93,7 +92,7 @@ fn import_endpoints(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
         return endpoints;
     }
     if !Endpoint::parse(&url).is_ok_and(|endpoint| endpoint.is_http()) {
-        reader.reject(key, &url, origin, key.value_type.invalid());
+        reader.reject(key, &url, origin, key.value_type.error_message());
     }
     endpoints.insert("mcp-registry-protocol".to_owned(), url);
     endpoints

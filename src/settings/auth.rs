@@ -33,8 +33,7 @@ pub struct AuthSettings {
     pub oidc: Option<OidcSettings>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     pub signer: Option<Signer>,
-    /// The signing key is read from the properties file, because no source with a higher precedence
-    /// sets it.
+    /// Whether the signing key comes from the properties file, with no override from elsewhere.
     pub key_in_file: bool,
 }
 
@@ -57,8 +56,8 @@ impl PartialEq for AuthSettings {
 impl Eq for AuthSettings {}
 
 impl AuthSettings {
-    /// Builds the authentication policy for the cores. `stored_key` is this node's copy of the
-    /// replicated key.
+    /// Builds the cores' authentication policy. `stored_key` is the local copy of the replicated
+    /// key.
     pub fn policy(&self, stored_key: Option<Vec<u8>>) -> Policy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
         let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
@@ -96,10 +95,11 @@ impl Settings {
 /// Reads the authentication settings. An invalid signing key aborts startup even if authentication
 /// is off, unless it is a default key of Nacos ([`ignored_key`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
-    let clients = switch(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
-    let kind = kind(reader);
-    let admin = switch(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
-    let console = switch(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
+    let clients =
+        optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
+    let kind = provider_kind(reader);
+    let admin = optional_flag(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
+    let console = optional_flag(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
     AuthSettings {
         clients,
         admin,
@@ -111,37 +111,35 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
             "reject" => UnboundTokens::Reject,
             _ => UnboundTokens::UntilReset,
         },
-        directory: (kind == Kind::Ldap).then(|| ldap::read(reader)),
-        oidc: if kind == Kind::Oidc { oidc::read(reader) } else { None },
+        directory: (kind == ProviderKind::Ldap).then(|| ldap::read(reader)),
+        oidc: if kind == ProviderKind::Oidc { oidc::read(reader) } else { None },
         ext_authz: super::ext_authz::read(reader).map(Arc::new),
         signer: signer(reader),
         key_in_file: key_comes_from_file(reader),
     }
 }
 
-/// Reads an optional boolean; `None` if it is unset or empty.
-fn switch(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
+fn optional_flag(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
     reader.configured(key).and_then(|(value, _)| keys::flag(&value))
 }
 
-/// The external authentication provider.
 #[derive(PartialEq, Eq)]
-enum Kind {
+enum ProviderKind {
     Local,
     Ldap,
     Oidc,
 }
 
-fn kind(reader: &mut Reader<'_>) -> Kind {
+fn provider_kind(reader: &mut Reader<'_>) -> ProviderKind {
     let (name, origin) = reader.text(&keys::AUTH_TYPE);
     match name.to_ascii_lowercase().as_str() {
-        "" | "nacos" => Kind::Local,
-        "ldap" => Kind::Ldap,
-        "oidc" => Kind::Oidc,
+        "" | "nacos" => ProviderKind::Local,
+        "ldap" => ProviderKind::Ldap,
+        "oidc" => ProviderKind::Oidc,
         _ => {
             let reason = "unsupported authentication provider; allowed: nacos, ldap or oidc";
             reader.reject(&keys::AUTH_TYPE, &name, origin, reason.to_owned());
-            Kind::Local
+            ProviderKind::Local
         }
     }
 }

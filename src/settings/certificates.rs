@@ -15,7 +15,7 @@ use std::time::Duration;
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The first byte of a DER file.
-const DER: u8 = 0x30;
+const DER_FIRST_BYTE: u8 = 0x30;
 
 /// A string that `Debug` redacts.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -185,7 +185,7 @@ fn with_path<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
 fn read(path: &Path) -> Result<Vec<u8>, String> {
     let bytes = read_bounded(path).map_err(|error| with_path(path)(error.to_string()))?;
     match bytes.first() {
-        Some(&DER) => Ok(bytes),
+        Some(&DER_FIRST_BYTE) => Ok(bytes),
         // Java key stores are rejected later, with a specific error.
         _ => Ok(text::decode(&bytes).map_or(bytes, |read| read.text.into_bytes())),
     }

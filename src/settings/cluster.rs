@@ -1,6 +1,6 @@
 //! Settings of a cluster: its members, which of them this node is, and the secret they share.
 
-use super::inventory::{Ignored, Reason};
+use super::inventory::{IgnoreReason, IgnoredSetting};
 use super::{Reader, Settings, Sources, members, resolve};
 use crate::settings::keys;
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
@@ -82,7 +82,7 @@ pub(super) fn read(
     sources: &Sources,
     settings: &Settings,
 ) -> Option<ClusterSettings> {
-    // With `nacos.standalone` Nacos ignores all other settings of members.
+    // With `nacos.standalone`, Nacos ignores all other membership settings.
     if reader.flag(&keys::STANDALONE) {
         return None;
     }
@@ -92,7 +92,12 @@ pub(super) fn read(
     }
     let reject = |reader: &mut Reader<'_>, reason: String| {
         let value = members.iter().cloned().collect::<Vec<_>>().join(",");
-        reader.push(SettingError { key: key.to_owned(), value, origin: origin.clone(), reason });
+        reader.push_error(SettingError {
+            key: key.to_owned(),
+            value,
+            origin: origin.clone(),
+            reason,
+        });
     };
     if members.len() > MEMBERS_MAX {
         reject(
@@ -177,7 +182,7 @@ fn member_list(
             Ok(list) => return Some((list, key, origin)),
             Err(error) => {
                 let value = text.trim().chars().take(LIST_CHARS_MAX).collect();
-                reader.push(SettingError {
+                reader.push_error(SettingError {
                     key: key.to_owned(),
                     value,
                     origin,
@@ -195,7 +200,7 @@ pub(super) fn unused_lists(
     reader: &mut Reader<'_>,
     sources: &Sources,
     settings: &Settings,
-) -> Vec<Ignored> {
+) -> Vec<IgnoredSetting> {
     let (used, reason) = match reader.flag(&keys::STANDALONE) {
         true => (None, "nacos.standalone is true"),
         false => (member_list(reader, sources, settings), "another member list takes precedence"),
@@ -205,10 +210,10 @@ pub(super) fn unused_lists(
     };
     let files = sources.member_files.iter();
     let unused = files.filter(|(_, text)| !members::parse(text).is_ok_and(is_used));
-    let ignored = unused.map(|(path, _)| Ignored {
+    let ignored = unused.map(|(path, _)| IgnoredSetting {
         name: LIST_FILE.to_owned(),
         origin: Origin::File { path: path.clone(), line: 0 },
-        reason: Reason::UnreadFile(reason),
+        reason: IgnoreReason::UnreadFile(reason),
     });
     ignored.collect()
 }

@@ -24,7 +24,7 @@ pub struct DatabaseSettings {
 }
 
 /// The URL, user and password keys of each database. `db.num` selects how many are used.
-const SERVERS: [[&Key; 3]; 4] = [
+const SERVER_KEYS: [[&Key; 3]; 4] = [
     [&keys::DB_URL, &keys::DB_USER, &keys::DB_PASSWORD],
     [&keys::DB_URL_1, &keys::DB_USER_1, &keys::DB_PASSWORD_1],
     [&keys::DB_URL_2, &keys::DB_USER_2, &keys::DB_PASSWORD_2],
@@ -35,7 +35,7 @@ const SERVERS: [[&Key; 3]; 4] = [
 pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<DatabaseSettings> {
     let (platform, origin) = platform(reader)?;
     let mut targets = Vec::new();
-    for keys in SERVERS.into_iter().take(reader.integer(&keys::DB_NUM) as usize) {
+    for keys in SERVER_KEYS.into_iter().take(reader.integer(&keys::DB_NUM) as usize) {
         match target(reader, platform, keys) {
             Some(parsed) => targets.extend(parsed),
             None => {
@@ -71,7 +71,7 @@ pub(super) fn warnings(
         ),
     };
     let mut warnings = Vec::new();
-    for [url, ..] in SERVERS.into_iter().skip(used) {
+    for [url, ..] in SERVER_KEYS.into_iter().skip(used) {
         if matches!(reader.layers.peek(url), Ok(Some((value, _))) if !value.is_empty()) {
             warnings.push(format!("{} is ignored: {reason}", url.name));
         }

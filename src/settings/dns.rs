@@ -10,7 +10,6 @@ use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-/// The default port of upstream DNS servers.
 const UPSTREAM_PORT: u16 = 53;
 
 /// Defaults that `nacos.naming.dns.enabled` and `.forward-enabled` select, as in Nacos.
@@ -24,7 +23,7 @@ const PRIVATE_NETWORKS: [&str; 5] =
 
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::DnsSettings> {
     let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
-    let listen = listen(reader, settings, as_nacos)?;
+    let listen = listen_addresses(reader, settings, as_nacos)?;
     let mut networks = list(reader, &keys::DNS_NETWORKS, Network::parse);
     if as_nacos && networks.is_empty() {
         networks.extend(PRIVATE_NETWORKS.into_iter().filter_map(Network::parse));
@@ -67,7 +66,11 @@ fn has_access_control(settings: &Settings) -> bool {
     settings.auth.clients || settings.auth.ext_authz.is_some()
 }
 
-fn listen(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<SocketAddr>> {
+fn listen_addresses(
+    reader: &mut Reader<'_>,
+    settings: &Settings,
+    as_nacos: bool,
+) -> Option<Vec<SocketAddr>> {
     let (key, default_hosts) = match reader.configured(&keys::DNS_PORT) {
         Some(_) => (&keys::DNS_PORT, settings.http.iter().map(SocketAddr::ip).collect()),
         None if as_nacos => (&keys::DNS_NACOS_PORT, vec![IpAddr::from(Ipv4Addr::LOCALHOST)]),

@@ -1,7 +1,7 @@
 //! Warnings about settings that have no effect, or a different one than expected.
 
 use super::{Reader, Settings, Sources, auth, plugins};
-use crate::settings::inventory::{Ignored, Reason};
+use crate::settings::inventory::{IgnoreReason, IgnoredSetting};
 use crate::settings::keys::KeyLookup;
 use crate::settings::text::escape_invisible;
 use crate::settings::{image, keys};
@@ -47,21 +47,20 @@ pub(super) fn warnings(
         .map(|(cause, names)| format!("{cause} {}", format_list(names)))
         .collect();
     warnings.extend(non_utf8_warning(reader, sources));
-    warnings.extend(settings.inventory.ignored.iter().filter_map(conflict_or_file));
+    warnings.extend(settings.inventory.ignored.iter().filter_map(override_or_file_warning));
     warnings.extend(standalone_warning(reader, settings));
-    warnings.extend(mode_outside_image(sources, settings));
+    warnings.extend(ignored_mode_warning(sources, settings));
     warnings.extend(auth::ignored_key(reader));
     warnings.extend(super::ldap::ignored_template(reader, settings));
     warnings.extend(plugins::unknown_control(reader));
     warnings
 }
 
-/// One warning for each disabled feature whose keys are set, except for keys that an earlier
-/// warning reports.
+/// One warning for each disabled feature whose keys are set and not reported yet.
 pub(super) fn inactive(settings: &Settings) -> Vec<String> {
     let mut by_feature = BTreeMap::<_, Vec<_>>::new();
-    for Ignored { name, reason, .. } in &settings.inventory.ignored {
-        if let Reason::Inactive { requires, is_default: false } = reason
+    for IgnoredSetting { name, reason, .. } in &settings.inventory.ignored {
+        if let IgnoreReason::Inactive { requires, is_default: false } = reason
             && let KeyLookup::Used { key, .. } = keys::lookup(name)
         {
             let reported = format!("{} is ignored", key.name);
@@ -76,18 +75,20 @@ pub(super) fn inactive(settings: &Settings) -> Vec<String> {
     by_feature.into_iter().map(warning).collect()
 }
 
-fn conflict_or_file(Ignored { name, origin, reason }: &Ignored) -> Option<String> {
+fn override_or_file_warning(
+    IgnoredSetting { name, origin, reason }: &IgnoredSetting,
+) -> Option<String> {
     match reason {
-        Reason::Overridden { by, conflicts: true } => Some(format!(
+        IgnoreReason::Overridden { by, conflicts: true } => Some(format!(
             "{} is set more than once: {by} overrides {origin}",
             escape_invisible(name)
         )),
-        Reason::UnreadFile(_) => Some(format!("{origin} is ignored: {reason}")),
+        IgnoreReason::UnreadFile(_) => Some(format!("{origin} is ignored: {reason}")),
         _ => None,
     }
 }
 
-fn mode_outside_image(sources: &Sources, settings: &Settings) -> Option<String> {
+fn ignored_mode_warning(sources: &Sources, settings: &Settings) -> Option<String> {
     let (_, mode) = sources.environment.iter().find(|(name, _)| name == image::MODE)?;
     let opposite = if settings.cluster.is_some() { "standalone" } else { "cluster" };
     (mode == opposite && image::conf(&sources.environment).is_none()).then(|| {

@@ -19,8 +19,7 @@ pub fn conf(environment: &[(String, String)]) -> Option<PathBuf> {
     Some(PathBuf::from(home).join("conf"))
 }
 
-/// The value of `nacos.standalone` for a mode. Any other word is passed on, and rejected as a value
-/// of that key.
+/// The value of `nacos.standalone` for a mode. Other words are passed on, to be rejected there.
 pub fn standalone(mode: &str) -> &str {
     match mode.trim() {
         "standalone" => "true",

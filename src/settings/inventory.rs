@@ -4,8 +4,7 @@ use super::keys::{self, Key, KeyLookup};
 use super::source::{Assignment, Layers, NOT_SHOWN, Origin};
 use std::fmt;
 
-/// Pairs of a key name fragment and the prerequisite for such keys to have an effect. The first
-/// match applies.
+/// (key name fragment, prerequisite for such keys to have an effect). The first match applies.
 const PREREQUISITES: &[(&str, &str)] = &[
     ("tls.trust", "nacos.remote.server.rpc.tls.enableTls=true and .mutualAuthEnable=true"),
     ("rpc.tls.", "nacos.remote.server.rpc.tls.enableTls=true"),
@@ -45,13 +44,13 @@ const PREREQUISITES: &[(&str, &str)] = &[
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inventory {
     /// The effective settings, including defaults, in the order of the key table.
-    pub effective: Vec<Effective>,
+    pub effective: Vec<EffectiveSetting>,
     /// The ignored settings, in the order of the sources.
-    pub ignored: Vec<Ignored>,
+    pub ignored: Vec<IgnoredSetting>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Effective {
+pub struct EffectiveSetting {
     pub key: &'static str,
     pub value: String,
     pub origin: Origin,
@@ -59,15 +58,15 @@ pub struct Effective {
 
 /// A setting or file without effect. Its value is not recorded, because it may be a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ignored {
+pub struct IgnoredSetting {
     /// The key as written, or the name of a file.
     pub name: String,
     pub origin: Origin,
-    pub reason: Reason,
+    pub reason: IgnoreReason,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reason {
+pub enum IgnoreReason {
     Unknown,
     /// The key enables a feature of Nacos that is not supported.
     Unsupported,
@@ -79,8 +78,7 @@ pub enum Reason {
         is_default: bool,
     },
     Empty,
-    /// Another assignment takes precedence. `conflicts` is true if it has a different value in the
-    /// same file or environment.
+    /// Another assignment wins. `conflicts`: it has a different value in the same kind of source.
     Overridden {
         by: Origin,
         conflicts: bool,
@@ -90,7 +88,7 @@ pub enum Reason {
     UnreadFile(&'static str),
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for IgnoreReason {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unknown => out.write_str("unknown key"),
@@ -106,30 +104,33 @@ impl fmt::Display for Reason {
 }
 
 impl Inventory {
-    /// Builds the inventory. Call it after all features have read their keys, because an unread key
-    /// counts as inactive.
+    /// Call this after all features have read their keys, because unread keys count as inactive.
     pub(super) fn new(layers: &Layers) -> Self {
         let active = keys::USED.iter().filter(|key| layers.is_active(key));
         let effective = active.filter_map(|key| effective(layers, key)).collect();
         let ignored = layers.assignments().into_iter().filter_map(|assignment| {
-            let reason = reason(layers, assignment)?;
+            let reason = ignore_reason(layers, assignment)?;
             let Assignment { name, value: given, .. } = assignment;
-            Some(Ignored { name: given.printable(name), origin: given.origin.clone(), reason })
+            Some(IgnoredSetting {
+                name: given.printable(name),
+                origin: given.origin.clone(),
+                reason,
+            })
         });
         Self { effective, ignored: ignored.collect() }
     }
 
     /// The names that only apply to Nacos. Keys of Spring and Tomcat are grouped by prefix.
     pub fn not_applicable(&self) -> Vec<String> {
-        let ignored = self.ignored.iter().filter(|it| it.reason == Reason::NotApplicable);
-        let mut names: Vec<_> = ignored.map(|it| keys::summarized(&it.name)).collect();
+        let ignored = self.ignored.iter().filter(|it| it.reason == IgnoreReason::NotApplicable);
+        let mut names: Vec<_> = ignored.map(|it| keys::summary_name(&it.name)).collect();
         names.sort_unstable();
         names.dedup();
         names
     }
 }
 
-fn effective(layers: &Layers, key: &Key) -> Option<Effective> {
+fn effective(layers: &Layers, key: &Key) -> Option<EffectiveSetting> {
     let configured = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
     let (value, origin) = match configured {
         Some((value, origin)) if key.is_sensitive(&value) || layers.is_joined(&origin) => {
@@ -139,23 +140,25 @@ fn effective(layers: &Layers, key: &Key) -> Option<Effective> {
         None if key.default.is_empty() => return None,
         None => (key.default.to_owned(), Origin::Default),
     };
-    Some(Effective { key: key.name, value, origin })
+    Some(EffectiveSetting { key: key.name, value, origin })
 }
 
 fn is_published(key: &Key, value: &str) -> bool {
     key.name == keys::TOKEN_KEY.name && super::auth::is_published(value)
 }
 
-/// Returns the reason why an assignment is ignored; `None` if it has an effect.
-fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
+/// Why an assignment is ignored; `None` if it has an effect.
+fn ignore_reason(layers: &Layers, assignment: &Assignment) -> Option<IgnoreReason> {
     let value = layers.resolve(&assignment.value.raw).unwrap_or_default();
     let key = match assignment.lookup {
         KeyLookup::Used { key, .. } => key,
-        KeyLookup::Unknown => return Some(Reason::Unknown),
+        KeyLookup::Unknown => return Some(IgnoreReason::Unknown),
         KeyLookup::Unsupported(name, _) if layers.unsupported().contains(&name) => {
-            return Some(Reason::Unsupported);
+            return Some(IgnoreReason::Unsupported);
         }
-        KeyLookup::Unsupported(..) | KeyLookup::Tolerated(_) => return Some(Reason::NotApplicable),
+        KeyLookup::Unsupported(..) | KeyLookup::Tolerated(_) => {
+            return Some(IgnoreReason::NotApplicable);
+        }
     };
     if let Some(winner) = layers.overriding(key, &assignment.value) {
         let differs = !value.is_empty() && layers.resolve(&winner.raw).is_ok_and(|it| it != value);
@@ -165,16 +168,16 @@ fn reason(layers: &Layers, assignment: &Assignment) -> Option<Reason> {
                 (Origin::File { .. }, Origin::File { .. })
                     | (Origin::Environment { .. }, Origin::Environment { .. })
             );
-        return Some(Reason::Overridden { by: winner.origin.clone(), conflicts });
+        return Some(IgnoreReason::Overridden { by: winner.origin.clone(), conflicts });
     }
     if !layers.is_active(key) {
         let found = PREREQUISITES.iter().find(|(part, _)| key.name.contains(part));
         let requires = found.map_or("a feature that is disabled", |(_, requires)| requires);
         let is_default = value.is_empty() || value.eq_ignore_ascii_case(key.default);
-        return Some(Reason::Inactive { requires, is_default });
+        return Some(IgnoreReason::Inactive { requires, is_default });
     }
     if is_published(key, &value) {
-        return Some(Reason::PublishedKey);
+        return Some(IgnoreReason::PublishedKey);
     }
-    value.is_empty().then_some(Reason::Empty)
+    value.is_empty().then_some(IgnoreReason::Empty)
 }

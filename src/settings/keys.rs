@@ -1,8 +1,7 @@
 //! The table of all known keys: those that have an effect, and those that are accepted without one.
 //!
-//! Names are those of Nacos (`ops.md` 3), so that an existing `application.properties` can be used;
-//! `nacre.*` keys are our own. `--help` is generated from this table, so it lists only keys that
-//! work.
+//! Names match Nacos (`ops.md` 3), so an existing `application.properties` works; `nacre.*` keys
+//! are nacre's own. `--help` is generated from this table and lists only keys that have an effect.
 
 mod newer;
 pub mod reference;
@@ -20,8 +19,7 @@ use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
 #[derive(Debug, PartialEq, Eq)]
 pub struct Key {
     pub name: &'static str,
-    /// Older names, and those used by the published container images. Within one source the key's
-    /// own name wins.
+    /// Older names and those of container images. Within one source, `name` takes precedence.
     pub aliases: &'static [&'static str],
     pub value_type: ValueType,
     /// The default as it would be written in a file; empty means "not set".
@@ -664,8 +662,8 @@ pub fn lookup(name: &str) -> KeyLookup {
     if name == LDAP_TEMPLATE.name {
         return KeyLookup::Used { key: &LDAP_TEMPLATE, rank: 0 };
     }
-    let normalized = relaxed(name);
-    let is_match = |candidate: &&str| relaxed(candidate) == normalized;
+    let normalized = relaxed_name(name);
+    let is_match = |candidate: &&str| relaxed_name(candidate) == normalized;
     if let Some(at) = NEWER.iter().position(|(candidate, _)| is_match(candidate)) {
         let key = NEWER[at].1;
         let remaining = NEWER[at..].iter().filter(|(_, other)| other.name == key.name).count();
@@ -696,7 +694,7 @@ pub fn lookup(name: &str) -> KeyLookup {
 }
 
 /// The name of a key without effect, or its prefix if it belongs to a library such as Tomcat.
-pub fn summarized(name: &str) -> String {
+pub fn summary_name(name: &str) -> String {
     let mut libraries = IGNORED_PREFIXES.iter().filter(|library| !library.starts_with("nacos."));
     let prefix = libraries.find(|library| name.starts_with(**library));
     prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}*"))
@@ -708,12 +706,11 @@ pub fn is_auth_key(name: &str) -> bool {
     const ROOT: &str = "nacos.core.auth.";
     // Unknown keys of the OIDC plugin are exempt, because earlier releases accepted them.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
-    let is_below = !is_oidc && relaxed(name).starts_with(&relaxed(ROOT));
+    let is_below = !is_oidc && relaxed_name(name).starts_with(&relaxed_name(ROOT));
     is_below || suggest::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
-/// Whether an unknown environment variable was meant for this server. Clients and container images
-/// use other `NACOS_` variables.
+/// Whether an unknown variable was meant for this server; clients and images use `NACOS_` too.
 pub fn is_misspelt_variable(name: &str) -> bool {
     let is_indexed = |prefix| name.strip_prefix(prefix).is_some_and(|it| it.parse::<u8>().is_ok());
     let is_plugin = name.starts_with("NACOS_PLUGIN_") && !name.contains("_DB_POOL_");
@@ -724,7 +721,7 @@ pub fn is_misspelt_variable(name: &str) -> bool {
 }
 
 /// Normalizes a name for comparison: lower case, without separators and invisible characters.
-fn relaxed(name: &str) -> String {
+fn relaxed_name(name: &str) -> String {
     name.chars()
         .filter(|character| !matches!(character, '.' | '-' | '_' | '[' | ']'))
         .filter(|character| !is_invisible(*character))

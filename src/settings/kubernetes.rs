@@ -3,7 +3,7 @@
 use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
 use nacre_kubernetes::{
-    ApiAccess, BY_SETTINGS, ExportSettings, ImportRules, ImportSettings, NamespaceMap,
+    ApiAccess, ExportSettings, ImportRules, ImportSettings, NamespaceMap, SETTINGS_MARK,
 };
 use nacre_shards::key::DEFAULT_GROUP;
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
@@ -27,7 +27,7 @@ pub(super) fn read(
         (None, Some(_), _) => &keys::KUBERNETES_PUBLISH,
         (None, None, Some(_)) => &keys::KUBERNETES_RESOURCES,
     };
-    let access = access(reader, sources, switch)?;
+    let access = read_api_access(reader, sources, switch)?;
     let metadata_units_max = settings.naming.metadata_chars_max as usize;
     Some(nacre_kubernetes::SyncSettings { access, import, export, resources, metadata_units_max })
 }
@@ -46,19 +46,19 @@ fn import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSettings
     let namespaces = namespaces(reader, &keys::KUBERNETES_NAMESPACES, Ok)?;
     let selector = reader.text(&keys::KUBERNETES_SELECTOR).0;
     Some(ImportSettings {
-        rules: ImportRules { mark: BY_SETTINGS, namespaces, group, metadata_units_max },
+        rules: ImportRules { mark: SETTINGS_MARK, namespaces, group, metadata_units_max },
         selector,
     })
 }
 
 fn export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
-    let namespaces = explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.named().clone();
+    let namespaces = explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.explicit().clone();
     let (owner, origin) = reader.text(&keys::KUBERNETES_OWNER);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let has_valid_ends = !owner.starts_with('-') && !owner.ends_with('-');
     if !(1..=LABEL_BYTES_MAX).contains(&owner.len()) || !owner.bytes().all(fits) || !has_valid_ends
     {
-        let reason = keys::KUBERNETES_OWNER.value_type.invalid();
+        let reason = keys::KUBERNETES_OWNER.value_type.error_message();
         reader.reject(&keys::KUBERNETES_OWNER, &owner, origin, reason);
     }
     Some(ExportSettings { namespaces, owner })
@@ -88,9 +88,9 @@ fn namespaces<T>(
     read.map_err(reject).ok()
 }
 
-/// Loads the API credentials from a kubeconfig or from the pod. Errors of the latter are reported
-/// against `switch`, the key that enables the sync.
-fn access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<ApiAccess> {
+/// Loads API credentials from a kubeconfig or the pod. Errors in the pod's credentials are
+/// reported against `switch`, the key that enables the sync.
+fn read_api_access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<ApiAccess> {
     let file = reader.configured(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {
         let access = ApiAccess::from_kubeconfig(Path::new(&path));

@@ -44,8 +44,7 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     })
 }
 
-/// Reads the login attribute. Its characters are restricted, because it becomes part of a search
-/// filter.
+/// Reads the login attribute. Its characters are restricted, as it goes into a search filter.
 fn attribute(reader: &mut Reader<'_>) -> String {
     let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {
@@ -68,7 +67,7 @@ fn template(reader: &mut Reader<'_>) -> Option<String> {
     (!has_search && template.contains(NAME)).then_some(template)
 }
 
-/// The warning that the template is set but not used.
+/// Returns a warning if the DN template is set but not used.
 pub(super) fn ignored_template(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     let is_unused = settings.auth.directory.as_ref()?.template.is_none();
     reader.configured(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {

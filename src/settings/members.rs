@@ -22,10 +22,10 @@ pub fn parse(text: &str) -> Result<BTreeSet<String>, MemberError> {
     // Docker keeps the quotes of a value in an env file.
     let is_separator = |character| is_invisible(character) || ",;，；、\"'".contains(character);
     let entries = lines.flat_map(|line| line.split(is_separator));
-    entries.filter(|entry| !entry.is_empty()).map(member).collect()
+    entries.filter(|entry| !entry.is_empty()).map(parse_member).collect()
 }
 
-fn member(entry: &str) -> Result<String, MemberError> {
+fn parse_member(entry: &str) -> Result<String, MemberError> {
     let address = entry.split('?').next().unwrap_or_default();
     let is_port = |port: &str| port.parse::<u16>().is_ok_and(|port| port > 0);
     match address.rsplit_once(':') {

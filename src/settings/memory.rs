@@ -18,29 +18,34 @@ pub struct MemorySettings {
 pub(super) fn read(reader: &mut Reader<'_>) -> MemorySettings {
     let limit = |text: &str| match text {
         "" => Some(None),
-        _ => size(text).filter(|bytes| *bytes >= LIMIT_BYTES_MIN).map(Some),
+        _ => parse_size(text).filter(|bytes| *bytes >= LIMIT_BYTES_MIN).map(Some),
     };
-    let instances = |text: &str| quota(text, |number| number.parse().ok());
+    let instances = |text: &str| parse_quota(text, |number| number.parse().ok());
     MemorySettings {
-        limit: parsed(reader, &keys::MEMORY_LIMIT, limit),
+        limit: read_parsed(reader, &keys::MEMORY_LIMIT, limit),
         quotas: Quotas {
-            instances: parsed(reader, &keys::INSTANCE_QUOTA, instances),
-            stored_bytes: parsed(reader, &keys::STORAGE_QUOTA, |text| quota(text, size)),
+            instances: read_parsed(reader, &keys::INSTANCE_QUOTA, instances),
+            stored_bytes: read_parsed(reader, &keys::STORAGE_QUOTA, |text| {
+                parse_quota(text, parse_size)
+            }),
         },
     }
 }
 
-fn parsed<T: Default>(reader: &mut Reader<'_>, key: &Key, parse: impl Fn(&str) -> Option<T>) -> T {
+fn read_parsed<T: Default>(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    parse: impl Fn(&str) -> Option<T>,
+) -> T {
     let (value, origin) = reader.text(key);
     parse(value.trim()).unwrap_or_else(|| {
-        reader.reject(key, &value, origin, key.value_type.invalid());
+        reader.reject(key, &value, origin, key.value_type.error_message());
         T::default()
     })
 }
 
-/// Parses a byte size with an optional binary unit, as written for the JVM, systemd, Docker or
-/// Kubernetes.
-fn size(text: &str) -> Option<u64> {
+/// Parses a byte size with an optional binary unit, in JVM, systemd, Docker or Kubernetes style.
+fn parse_size(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let shift = match unit.trim().to_ascii_lowercase().as_str() {
         "" | "b" => 0,
@@ -54,7 +59,7 @@ fn size(text: &str) -> Option<u64> {
 }
 
 /// Parses a list of `namespace=limit` entries. `*`, or a bare limit, sets the default.
-fn quota(text: &str, limit: impl Fn(&str) -> Option<u64>) -> Option<Quota> {
+fn parse_quota(text: &str, limit: impl Fn(&str) -> Option<u64>) -> Option<Quota> {
     let mut quota = Quota::default();
     for item in list::entries(text) {
         let (namespace, value) = item.split_once('=').unwrap_or(("*", item));
@@ -82,25 +87,25 @@ mod tests {
     #[test]
     fn sizes_have_binary_units() {
         for text in ["268435456", "256m", "256M", "256Mi", "256 MiB", "262144kb"] {
-            assert_eq!(size(text), Some(256 << 20), "{text}");
+            assert_eq!(parse_size(text), Some(256 << 20), "{text}");
         }
         for text in ["", "MiB", "1.5g", "-1", "256x", "99999999999t"] {
-            assert_eq!(size(text), None, "{text}");
+            assert_eq!(parse_size(text), None, "{text}");
         }
     }
 
     #[test]
     fn quotas_have_a_default_and_exceptions() {
-        let parsed = quota("*=1k, dev = 10 ,prod=unlimited,", size).unwrap();
+        let parsed = parse_quota("*=1k, dev = 10 ,prod=unlimited,", parse_size).unwrap();
         assert_eq!(
             ["dev", "prod", "x"].map(|namespace| parsed.limit(namespace)),
             [Some(10), None, Some(1_024)]
         );
-        assert_eq!(quota("5", size).unwrap().limit("x"), Some(5));
-        assert!(quota("dev*=5", size).is_none());
-        assert_eq!(quota("dev=5", size).unwrap().limit("x"), None);
+        assert_eq!(parse_quota("5", parse_size).unwrap().limit("x"), Some(5));
+        assert!(parse_quota("dev*=5", parse_size).is_none());
+        assert_eq!(parse_quota("dev=5", parse_size).unwrap().limit("x"), None);
         for text in ["dev", "dev=", "=5", "dev=1,dev=2", "1,2"] {
-            assert_eq!(quota(text, size), None, "{text}");
+            assert_eq!(parse_quota(text, parse_size), None, "{text}");
         }
     }
 }

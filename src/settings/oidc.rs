@@ -11,8 +11,7 @@ use nacre_transport::outbound::Endpoint;
 /// The path suffix of the redirect URI.
 const CALLBACK: &str = "/v1/auth/oidc/callback";
 
-/// The allowed signature algorithms. Symmetric ones are excluded, because any verifier could also
-/// sign.
+/// The allowed signature algorithms. No symmetric ones, because any verifier could also sign.
 const ALGORITHMS: [(&str, Algorithm); 9] = [
     ("RS256", Algorithm::RS256),
     ("RS384", Algorithm::RS384),
@@ -26,7 +25,7 @@ const ALGORITHMS: [(&str, Algorithm); 9] = [
 ];
 
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
-    let issuer = address(reader, &keys::OIDC_ISSUER, |_| true)?;
+    let issuer = read_url(reader, &keys::OIDC_ISSUER, |_| true)?;
     let client_id = reader.text(&keys::OIDC_CLIENT).0;
     if client_id.is_empty() {
         let origin = reader.text(&keys::OIDC_CLIENT).1;
@@ -36,7 +35,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
     }
     let redirect_uri = match reader.text(&keys::OIDC_REDIRECT).0.as_str() {
         "" => String::new(),
-        _ => address(reader, &keys::OIDC_REDIRECT, |uri| uri.ends_with(CALLBACK))?,
+        _ => read_url(reader, &keys::OIDC_REDIRECT, |uri| uri.ends_with(CALLBACK))?,
     };
     let audience = reader.text(&keys::OIDC_AUDIENCE).0;
     let audiences =
@@ -67,8 +66,8 @@ fn split_list(text: &str) -> Vec<String> {
     list::entries(text).map(str::to_owned).collect()
 }
 
-/// An absolute HTTP URL that also passes `is_good`.
-fn address(
+/// Reads an absolute HTTP(S) URL, which must also satisfy `is_good`.
+fn read_url(
     reader: &mut Reader<'_>,
     key: &Key,
     is_good: impl FnOnce(&str) -> bool,
@@ -78,7 +77,7 @@ fn address(
     if is_http && !text.contains(['?', '#', '@']) && is_good(&text) {
         return Some(text);
     }
-    reader.reject(key, &text, origin, key.value_type.invalid());
+    reader.reject(key, &text, origin, key.value_type.error_message());
     None
 }
 
@@ -92,7 +91,7 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     match parsed.filter(|parsed| !parsed.is_empty()) {
         Some(parsed) => parsed,
         None => {
-            let reason = keys::OIDC_ALGORITHMS.value_type.invalid();
+            let reason = keys::OIDC_ALGORITHMS.value_type.error_message();
             reader.reject(&keys::OIDC_ALGORITHMS, &text, origin, reason);
             Vec::new()
         }

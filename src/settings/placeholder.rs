@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-/// Longest chain of placeholders that refer to placeholders. Also ends cycles.
+/// Maximum nesting depth of placeholders. Also breaks cycles.
 const DEPTH_MAX: usize = 16;
 
 /// Maximum size of a resolved value. It bounds placeholders that expand each other repeatedly.
@@ -45,8 +45,8 @@ fn expand(
             }
             (Some(end), None) => {
                 out.push_str(before);
-                out.push_str(&value_of(&text[inside..*end], find, depth)?);
-                out = bounded(out)?;
+                out.push_str(&expand_placeholder(&text[inside..*end], find, depth)?);
+                out = check_size(out)?;
                 at = end + 1;
                 continue;
             }
@@ -54,10 +54,10 @@ fn expand(
         at = inside;
     }
     out.push_str(&text[at..]);
-    bounded(out)
+    check_size(out)
 }
 
-fn value_of(
+fn expand_placeholder(
     inside: &str,
     find: &dyn Fn(&str) -> Option<String>,
     depth: usize,
@@ -113,7 +113,7 @@ fn closing_braces(text: &str) -> HashMap<usize, usize> {
     ends
 }
 
-fn bounded(text: String) -> Result<String, String> {
+fn check_size(text: String) -> Result<String, String> {
     if text.len() > VALUE_BYTES_MAX {
         return Err(format!(
             "the value exceeds {VALUE_BYTES_MAX} bytes after placeholder expansion"

@@ -32,7 +32,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Plugins {
         formats: reader.flag(&keys::FORMAT_CHECK),
         imported_types: imported_types(reader),
         webhook: if settings.serves(Module::Config) { webhook(reader) } else { None },
-        rules: rules(reader, &settings.data),
+        rules: rules_directory(reader, &settings.data),
     }
 }
 
@@ -72,7 +72,7 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     let (secret, origin) = reader.text(&keys::WEBHOOK_SECRET);
     let signed = Secret::parse(&secret);
     if !secret.is_empty() && signed.is_none() {
-        let reason = keys::WEBHOOK_SECRET.value_type.invalid();
+        let reason = keys::WEBHOOK_SECRET.value_type.error_message();
         reader.reject(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, reason);
     }
     let is_nacos = reader.text(&keys::WEBHOOK_FORMAT).0.eq_ignore_ascii_case("nacos");
@@ -85,7 +85,7 @@ fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
 }
 
 /// The directory of the rate limit rules; `None` if they are disabled.
-fn rules(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
+fn rules_directory(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
     if !reader.text(&keys::CONTROL).0.eq_ignore_ascii_case(BUILT_IN) {
         return None;
     }

@@ -71,9 +71,9 @@ pub const NOT_SHOWN: &str = "(not shown)";
 pub struct RawValue {
     pub raw: String,
     pub origin: Origin,
-    /// The precedence: a later source wins; within one source, the key's own name wins over its
-    /// older names.
-    weight: (u8, isize),
+    /// Precedence as (source, name rank): a later source wins, then the key's own name over
+    /// aliases.
+    precedence: (u8, isize),
 }
 
 impl RawValue {
@@ -107,9 +107,9 @@ pub struct Assignment {
     pub value: RawValue,
 }
 
-const FILE: u8 = 1;
-const ENVIRONMENT: u8 = 2;
-const FLAG: u8 = 3;
+const FILE_LAYER: u8 = 1;
+const ENV_LAYER: u8 = 2;
+const FLAG_LAYER: u8 = 3;
 
 /// All values of all sources, before they are checked.
 #[derive(Debug, Default)]
@@ -118,8 +118,7 @@ pub struct Layers {
     assignments: Vec<Assignment>,
     /// Keys whose value a feature has read.
     active: RefCell<HashSet<&'static str>>,
-    /// Every name as written, known or not, with its source and raw value. Used to resolve
-    /// placeholders.
+    /// Every name as written, known or not, with its source and raw value; resolves placeholders.
     names: HashMap<String, (u8, String)>,
     unknown: BTreeMap<String, RawValue>,
     /// Keys of unsupported features. They matter only if their value enables the feature.
@@ -154,37 +153,37 @@ impl Layers {
                 self.latin1_lines.extend(text.latin1_lines.iter().filter(own));
             }
             let origin = Origin::File { path: path.to_owned(), line: line.first_line };
-            self.add(FILE, &line.key, line.value, origin);
+            self.add(FILE_LAYER, &line.key, line.value, origin);
         }
         Ok(())
     }
 
-    /// Adds environment variables: known keys in every spelling that Spring accepts, and all
-    /// variables for placeholders.
+    /// Adds environment variables: known keys in any Spring spelling, and the rest for
+    /// placeholders.
     pub fn add_environment(&mut self, variables: &[(String, String)]) {
         let is_image = image::conf(variables).is_some();
         let database = image::database(variables);
         let has_url = database.iter().any(|(_, key, _)| *key == keys::DB_URL.name);
         let mapped: Vec<_> = database.iter().map(|(name, ..)| name.clone()).collect();
         for (name, key, value) in database {
-            self.add(ENVIRONMENT, key, value, Origin::Environment { name });
+            self.add(ENV_LAYER, key, value, Origin::Environment { name });
         }
         for (name, value) in variables {
             if is_image && name == image::MODE {
                 let origin = Origin::Environment { name: name.clone() };
                 let value = image::standalone(value).to_owned();
-                self.add(ENVIRONMENT, keys::STANDALONE.name, value, origin);
+                self.add(ENV_LAYER, keys::STANDALONE.name, value, origin);
             }
             let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
             let origin = Origin::Environment { name: name.clone() };
             if is_dotted || keys::lookup(name) != KeyLookup::Unknown || is_misspelt(name) {
-                self.add(ENVIRONMENT, name, value.clone(), origin);
+                self.add(ENV_LAYER, name, value.clone(), origin);
             } else if !mapped.contains(name) && image::is_for_nacos(name, value, has_url) {
-                let raw_value = RawValue { raw: value.clone(), origin, weight: (ENVIRONMENT, 0) };
+                let raw_value = RawValue { raw: value.clone(), origin, precedence: (ENV_LAYER, 0) };
                 let lookup = KeyLookup::Tolerated(None);
                 self.assignments.push(Assignment { name: name.clone(), lookup, value: raw_value });
             }
-            self.names.insert(name.clone(), (ENVIRONMENT, value.clone()));
+            self.names.insert(name.clone(), (ENV_LAYER, value.clone()));
         }
     }
 
@@ -196,11 +195,11 @@ impl Layers {
     /// Adds one flag. `text` is the flag as typed.
     pub fn add_flag(&mut self, name: &str, value: &str, text: &str) {
         let origin = Origin::Flag { text: text.to_owned() };
-        self.add(FLAG, name, value.to_owned(), origin);
+        self.add(FLAG_LAYER, name, value.to_owned(), origin);
     }
 
     fn add(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
-        let mut value_set = RawValue { raw: raw.clone(), origin, weight: (source, 0) };
+        let mut value_set = RawValue { raw: raw.clone(), origin, precedence: (source, 0) };
         let lookup = keys::lookup(name);
         match lookup {
             KeyLookup::Unknown => {
@@ -209,7 +208,7 @@ impl Layers {
             // A value with a placeholder is not checked, because nothing uses it yet.
             KeyLookup::Tolerated(Some(value_type)) => {
                 let value = raw.trim();
-                if !value.is_empty() && !value.contains("${") && !value_type.fits(value) {
+                if !value.is_empty() && !value.contains("${") && !value_type.accepts(value) {
                     let value = if self.is_joined(&value_set.origin) { NOT_SHOWN } else { value };
                     self.invalid_unused.insert(format!("{name}={}", escape_invisible(value)));
                 }
@@ -219,12 +218,11 @@ impl Layers {
                 self.unsupported.insert(name, (value_type, value_set.clone()));
             }
             KeyLookup::Used { key, rank } => {
-                // Images declare variables with empty values, such as `MEMBER_LIST`. These must not
-                // hide another variable for the same key.
-                let is_unset = source == ENVIRONMENT && ["", "\"\""].contains(&raw.trim());
-                value_set.weight = (source, if is_unset { isize::MIN } else { -rank });
+                // An image's empty variable, such as `MEMBER_LIST`, must not hide another alias.
+                let is_unset = source == ENV_LAYER && ["", "\"\""].contains(&raw.trim());
+                value_set.precedence = (source, if is_unset { isize::MIN } else { -rank });
                 match self.values.get(key.name) {
-                    Some(older) if older.weight > value_set.weight => {}
+                    Some(older) if older.precedence > value_set.precedence => {}
                     _ => {
                         self.values.insert(key.name, value_set.clone());
                     }
@@ -333,8 +331,7 @@ impl Layers {
         Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
     }
 
-    /// The name and value that a placeholder refers to: the same name, or its form as an
-    /// environment variable.
+    /// The name and value that a placeholder refers to, as written or as an environment variable.
     fn find(&self, name: &str) -> Option<(&str, &str)> {
         let upper = || {
             let form: String = name
@@ -349,8 +346,7 @@ impl Layers {
     }
 }
 
-/// Variables of the project's build, tests and load generator. Servers that they start inherit
-/// them.
+/// Variables of the project's build, tests and load generator, which spawned servers inherit.
 const TEST_VARIABLES: [&str; 22] = [
     "NACRE_AVAILABILITY",
     "NACRE_BIN",
@@ -388,8 +384,7 @@ fn is_misspelt(name: &str) -> bool {
     is_ours || keys::is_misspelt_variable(name)
 }
 
-/// The environment of this process. Variables that are not UTF-8 are skipped, because they cannot
-/// be settings.
+/// This process's environment, without non-UTF-8 variables, which cannot be settings.
 pub fn environment() -> Vec<(String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

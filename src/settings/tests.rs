@@ -1,4 +1,4 @@
-//! Tests of the settings: input, and expected values or errors.
+//! Tests of settings parsing and validation.
 
 use super::*;
 
@@ -498,7 +498,7 @@ fn data_directory_ignores_the_properties_file() {
 
 #[test]
 fn reads_http_api_settings() {
-    let open = read("").unwrap().open;
+    let open = read("").unwrap().http_api;
     assert!(open.client && open.admin && open.console && open.trusted_proxies.is_empty());
     let settings = read(
         "nacos.core.api.compatibility.console.enabled=false\n\
@@ -506,9 +506,9 @@ fn reads_http_api_settings() {
          nacos.naming.client.expired.time=60000\nnacos.naming.expireInstance=false",
     )
     .unwrap();
-    assert!(settings.open.client && !settings.open.console);
+    assert!(settings.http_api.client && !settings.http_api.console);
     let proxies: Vec<IpAddr> = vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()];
-    assert_eq!(settings.open.trusted_proxies, proxies);
+    assert_eq!(settings.http_api.trusted_proxies, proxies);
     assert_eq!(
         (settings.naming.client_expired_ms, settings.naming.expire_instance),
         (60_000, false)

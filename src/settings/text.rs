@@ -38,9 +38,9 @@ pub fn decode(bytes: &[u8]) -> Result<Text, String> {
     let (encoding, order, mark) = detect_encoding(bytes);
     let bytes = &bytes[mark..];
     let text = match encoding {
-        Encoding::Utf8 => lines(bytes),
-        Encoding::Utf16 => from_unicode(utf16(bytes, order).ok_or(INVALID_UTF16)?),
-        Encoding::Utf32 => from_unicode(utf32(bytes, order).ok_or(INVALID_UTF32)?),
+        Encoding::Utf8 => decode_lines(bytes),
+        Encoding::Utf16 => from_unicode(decode_utf16(bytes, order).ok_or(INVALID_UTF16)?),
+        Encoding::Utf32 => from_unicode(decode_utf32(bytes, order).ok_or(INVALID_UTF32)?),
     };
     match text.text.find('\0') {
         Some(at) => Err(format!(
@@ -74,7 +74,7 @@ fn from_unicode(text: String) -> Text {
     Text { text, latin1_lines: Vec::new() }
 }
 
-fn utf16(bytes: &[u8], order: ByteOrder) -> Option<String> {
+fn decode_utf16(bytes: &[u8], order: ByteOrder) -> Option<String> {
     let (units, []) = bytes.as_chunks::<2>() else { return None };
     let unit = |bytes: &[u8; 2]| match order {
         ByteOrder::Little => u16::from_le_bytes(*bytes),
@@ -83,7 +83,7 @@ fn utf16(bytes: &[u8], order: ByteOrder) -> Option<String> {
     char::decode_utf16(units.iter().map(unit)).collect::<Result<_, _>>().ok()
 }
 
-fn utf32(bytes: &[u8], order: ByteOrder) -> Option<String> {
+fn decode_utf32(bytes: &[u8], order: ByteOrder) -> Option<String> {
     let (units, []) = bytes.as_chunks::<4>() else { return None };
     let character = |bytes: &[u8; 4]| match order {
         ByteOrder::Little => char::from_u32(u32::from_le_bytes(*bytes)),
@@ -92,9 +92,8 @@ fn utf32(bytes: &[u8], order: ByteOrder) -> Option<String> {
     units.iter().map(character).collect()
 }
 
-/// Decodes line by line if the whole is not UTF-8, so that one comment in GBK does not change how
-/// other lines are read.
-fn lines(bytes: &[u8]) -> Text {
+/// Decodes invalid UTF-8 line by line, so that one comment in GBK does not affect other lines.
+fn decode_lines(bytes: &[u8]) -> Text {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return from_unicode(text.to_owned());
     }
@@ -161,7 +160,7 @@ pub fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn utf16_of(text: &str, order: ByteOrder) -> Vec<u8> {
+    fn utf16_bytes(text: &str, order: ByteOrder) -> Vec<u8> {
         let unit = |unit: u16| match order {
             ByteOrder::Little => unit.to_le_bytes(),
             ByteOrder::Big => unit.to_be_bytes(),
@@ -169,7 +168,7 @@ mod tests {
         text.encode_utf16().flat_map(unit).collect()
     }
 
-    fn utf32_of(text: &str, order: ByteOrder) -> Vec<u8> {
+    fn utf32_bytes(text: &str, order: ByteOrder) -> Vec<u8> {
         let unit = |character: char| match order {
             ByteOrder::Little => (character as u32).to_le_bytes(),
             ByteOrder::Big => (character as u32).to_be_bytes(),
@@ -184,10 +183,10 @@ mod tests {
             let marked = format!("{mark}{text}");
             for bytes in [
                 marked.clone().into_bytes(),
-                utf16_of(&marked, ByteOrder::Little),
-                utf16_of(&marked, ByteOrder::Big),
-                utf32_of(&marked, ByteOrder::Little),
-                utf32_of(&marked, ByteOrder::Big),
+                utf16_bytes(&marked, ByteOrder::Little),
+                utf16_bytes(&marked, ByteOrder::Big),
+                utf32_bytes(&marked, ByteOrder::Little),
+                utf32_bytes(&marked, ByteOrder::Big),
             ] {
                 assert_eq!(decode(&bytes), Ok(from_unicode(text.to_owned())), "{bytes:x?}");
             }

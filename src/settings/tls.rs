@@ -1,5 +1,4 @@
-//! TLS settings of the client ports: Nacos' keys for gRPC (`grpc-protocol.md` 10), Spring's for
-//! HTTP.
+//! TLS settings of client ports: Nacos' keys for gRPC (`grpc-protocol.md` 10), Spring's for HTTP.
 
 use super::Reader;
 use crate::settings::certificates::{
@@ -17,17 +16,16 @@ pub struct TlsSettings {
     pub http: Option<Certificates>,
 }
 
-/// Reads the settings and validates the files, so that a node does not start without its
-/// certificate.
+/// Reads the settings and validates the files, so that an unusable certificate aborts startup.
 pub(super) fn read(reader: &mut Reader<'_>) -> TlsSettings {
-    TlsSettings { grpc: grpc(reader), http: http(reader) }
+    TlsSettings { grpc: read_grpc(reader), http: read_http(reader) }
 }
 
-fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
+fn read_grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     if !reader.flag(&keys::TLS) {
         return None;
     }
-    let files = [&keys::TLS_CHAIN, &keys::TLS_KEY].map(|key| path(reader, key));
+    let files = [&keys::TLS_CHAIN, &keys::TLS_KEY].map(|key| read_path(reader, key));
     let [Some(chain), Some(key)] = files else {
         let reason = "TLS needs a certificate and its private key: set \
                    nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
@@ -35,7 +33,7 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
         reject(reader, &keys::TLS, reason);
         return None;
     };
-    let trusted = path(reader, &keys::TLS_TRUST).map(TrustSource::File);
+    let trusted = read_path(reader, &keys::TLS_TRUST).map(TrustSource::File);
     let clients = match reader.flag(&keys::TLS_MUTUAL) {
         false => ClientAuthMode::None,
         true if reader.flag(&keys::TLS_TRUST_ALL) => ClientAuthMode::Any,
@@ -46,7 +44,11 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     }
     let certificates = Certificates {
         alpn: "h2",
-        own: IdentitySource::Files { chain, key, password: redacted(reader, &keys::TLS_PASSWORD) },
+        own: IdentitySource::Files {
+            chain,
+            key,
+            password: read_secret(reader, &keys::TLS_PASSWORD),
+        },
         trusted: trusted.filter(|_| clients == ClientAuthMode::Required),
         clients,
         versions: reader.text(&keys::TLS_VERSIONS).0,
@@ -56,13 +58,13 @@ fn grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     validate(reader, &keys::TLS_CHAIN, &keys::TLS_MUTUAL, certificates)
 }
 
-fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
+fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
     let enabled = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
     if enabled == Some(false) {
         return None;
     }
-    let own = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| path(reader, key));
-    let (own, key) = match (own, path(reader, &keys::HTTPS_STORE)) {
+    let own = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| read_path(reader, key));
+    let (own, key) = match (own, read_path(reader, &keys::HTTPS_STORE)) {
         ([Some(chain), Some(key)], _) => {
             reader.layers.deactivate(&[&keys::HTTPS_STORE]);
             (
@@ -71,7 +73,7 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
             )
         }
         ([None, None], Some(path)) => {
-            let password = redacted(reader, &keys::HTTPS_PASSWORD);
+            let password = read_secret(reader, &keys::HTTPS_PASSWORD);
             let name = reader.text(&keys::HTTPS_NAME).0;
             (IdentitySource::Store { path, password, name }, &keys::HTTPS_STORE)
         }
@@ -94,9 +96,9 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
         "want" => ClientAuthMode::Optional,
         _ => ClientAuthMode::None,
     };
-    let store = path(reader, &keys::HTTPS_TRUST_STORE);
-    let password = redacted(reader, &keys::HTTPS_TRUST_PASSWORD);
-    let trusted = path(reader, &keys::HTTPS_TRUST)
+    let store = read_path(reader, &keys::HTTPS_TRUST_STORE);
+    let password = read_secret(reader, &keys::HTTPS_TRUST_PASSWORD);
+    let trusted = read_path(reader, &keys::HTTPS_TRUST)
         .map(TrustSource::File)
         .or_else(|| store.map(|path| TrustSource::Store { path, password }));
     if clients == ClientAuthMode::None {
@@ -115,8 +117,7 @@ fn http(reader: &mut Reader<'_>) -> Option<Certificates> {
     validate(reader, key, &keys::HTTPS_CLIENTS, certificates)
 }
 
-/// Rejects unusable files. `key` is the certificate's setting, and `clients` the one that enables
-/// mTLS.
+/// Rejects unusable files. `key` is the certificate's setting; `clients` enables mTLS.
 fn validate(
     reader: &mut Reader<'_>,
     key: &Key,
@@ -143,12 +144,12 @@ fn reject(reader: &mut Reader<'_>, key: &Key, reason: &str) {
     reader.reject(key, &value, origin, reason.to_owned());
 }
 
-fn redacted(reader: &mut Reader<'_>, key: &Key) -> Redacted {
+fn read_secret(reader: &mut Reader<'_>, key: &Key) -> Redacted {
     Redacted(reader.text(key).0)
 }
 
 /// A file path in Spring's notation; `None` if it is empty.
-fn path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
+fn read_path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
     let (value, origin) = reader.configured(key)?;
     if value.contains("-----BEGIN") {
         let reason = "inline PEM is not supported; save it to a file and set the path".to_owned();

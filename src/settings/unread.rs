@@ -1,28 +1,28 @@
 //! Finds the files that Nacos would read in the settings directories, and this server does not.
 
-use super::inventory::{Ignored, Reason};
+use super::inventory::{IgnoreReason, IgnoredSetting};
 use super::source::Origin;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const OTHER_FORMAT: &str = "only the properties format is supported";
-const OTHER_FILE: &str = "only one properties file is read; merge them, or select it with --config";
-const PLUGIN: &str = "Java plugins are not supported";
+const FORMAT_REASON: &str = "only the properties format is supported";
+const EXTRA_FILE_REASON: &str =
+    "only one properties file is read; merge them, or select it with --config";
+const PLUGIN_REASON: &str = "Java plugins are not supported";
 
-/// Returns the unread files in and next to the `conf` directories. `read` is the properties file in
-/// use.
-pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<Ignored> {
+/// The ignored files in and next to the `conf` directories. `read` is the properties file in use.
+pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<IgnoredSetting> {
     let mut seen: BTreeSet<_> =
         read.and_then(|path| path.canonicalize().ok()).into_iter().collect();
     let mut ignored = Vec::new();
     for path in directories.iter().flat_map(|directory| candidates(directory)) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if let Some(reason) = reason(&name)
+        if let Some(reason) = ignore_reason(&name)
             && path.is_file()
             && path.canonicalize().is_ok_and(|path| seen.insert(path))
         {
-            ignored.push(Ignored { name, origin: Origin::File { path, line: 0 }, reason });
+            ignored.push(IgnoredSetting { name, origin: Origin::File { path, line: 0 }, reason });
         }
     }
     ignored
@@ -48,19 +48,19 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn reason(name: &str) -> Option<Reason> {
+fn ignore_reason(name: &str) -> Option<IgnoreReason> {
     // Windows editors may append a hidden `.txt` extension.
     let name = name.strip_suffix(".txt").unwrap_or(name).to_ascii_lowercase();
     let (stem, extension) = name.rsplit_once('.')?;
     let is_spring =
         ["application", "bootstrap", "custom"].contains(&stem) || stem.starts_with("application-");
     Some(match extension {
-        "properties" if is_spring => Reason::UnreadFile(OTHER_FILE),
-        "yml" | "yaml" | "xml" if is_spring => Reason::UnreadFile(OTHER_FORMAT),
-        "jar" => Reason::UnreadFile(PLUGIN),
-        "xml" if stem == "nacos-logback" => Reason::NotApplicable,
+        "properties" if is_spring => IgnoreReason::UnreadFile(EXTRA_FILE_REASON),
+        "yml" | "yaml" | "xml" if is_spring => IgnoreReason::UnreadFile(FORMAT_REASON),
+        "jar" => IgnoreReason::UnreadFile(PLUGIN_REASON),
+        "xml" if stem == "nacos-logback" => IgnoreReason::NotApplicable,
         "conf" if stem == "console-guide" || stem.starts_with("announcement") => {
-            Reason::NotApplicable
+            IgnoreReason::NotApplicable
         }
         _ => return None,
     })

@@ -7,13 +7,12 @@ use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
 use std::path::Path;
 
 pub(super) fn reject_unsupported(reader: &mut Reader<'_>) {
-    modules(reader);
-    missing_features(reader);
-    profile_sections(reader);
+    reject_console_only(reader);
+    reject_missing_features(reader);
+    reject_profile_sections(reader);
 }
 
-/// Rejects YAML files. Their `key: value` lines look like properties, so they would be silently
-/// misread.
+/// Rejects YAML files, whose `key: value` lines would be silently misread as properties.
 pub(super) fn reject_yaml(path: &Path) -> Result<(), Vec<SettingError>> {
     let is_yaml =
         |extension: &str| ["yml", "yaml"].iter().any(|yaml| extension.eq_ignore_ascii_case(yaml));
@@ -36,7 +35,7 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
             None => "see nacre --help for valid keys".to_owned(),
         };
         let is_plain = keys::flag(raw_value.raw.trim()).is_some();
-        reader.push(SettingError {
+        reader.push_error(SettingError {
             key: raw_value.printable(name),
             value: if is_plain { raw_value.raw.clone() } else { NOT_SHOWN.to_owned() },
             origin: raw_value.origin.clone(),
@@ -46,7 +45,7 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
 }
 
 /// Rejects the settings that enable an integration which this build does not include.
-fn missing_features(reader: &mut Reader<'_>) {
+fn reject_missing_features(reader: &mut Reader<'_>) {
     let kubernetes = [
         &keys::KUBERNETES,
         &keys::KUBERNETES_AS_NACOS,
@@ -73,7 +72,7 @@ fn missing_features(reader: &mut Reader<'_>) {
     }
 }
 
-fn modules(reader: &mut Reader<'_>) {
+fn reject_console_only(reader: &mut Reader<'_>) {
     let configured = reader.configured(&keys::DEPLOYMENT);
     if configured.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
         let reason = "a console-only deployment is not supported; allowed: merged, which serves the \
@@ -82,7 +81,7 @@ fn modules(reader: &mut Reader<'_>) {
     }
 }
 
-fn profile_sections(reader: &mut Reader<'_>) {
+fn reject_profile_sections(reader: &mut Reader<'_>) {
     let configured = reader.configured(&keys::PROFILE);
     if matches!(configured, Some((_, Origin::File { .. }))) {
         let reason = "profile-specific sections are not supported, all lines of the file would \

@@ -25,7 +25,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         !label.is_empty() && label.bytes().all(fits)
     };
     if !domain.split('.').all(is_label) {
-        let reason = keys::XDS_DOMAIN.value_type.invalid();
+        let reason = keys::XDS_DOMAIN.value_type.error_message();
         reader.reject(&keys::XDS_DOMAIN, &domain, origin, reason);
     }
     let is_on = settings.serves(Module::Naming)

@@ -7,7 +7,7 @@ mod configs;
 mod legacy_grays;
 
 use super::entry::Entry;
-use super::limits::{SWEPT_ROWS, TRIES_MAX};
+use super::limits::{ATTEMPTS_MAX, SWEPT_ROWS};
 use super::rows::Tenants;
 use super::session::{Row, Session, SqlError, Statement};
 use super::statements as sql;
@@ -56,7 +56,7 @@ pub fn run(
     tenants: Tenants,
     command: &Command<'_>,
 ) -> Result<TransactionResult, WriteError> {
-    transaction(session, |session| change(session, scratch, tenants, command))
+    transaction(session, |session| execute_command(session, scratch, tenants, command))
 }
 
 fn transaction<T>(
@@ -78,7 +78,7 @@ fn transaction<T>(
             }
             Err(failure) => {
                 session.roll_back()?;
-                if !matches!(failure, SqlError::Conflict(_)) || tries >= TRIES_MAX {
+                if !matches!(failure, SqlError::Conflict(_)) || tries >= ATTEMPTS_MAX {
                     return Err(failure.into());
                 }
                 tries += 1;
@@ -87,7 +87,7 @@ fn transaction<T>(
     }
 }
 
-fn change(
+fn execute_command(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
     tenants: Tenants,
@@ -109,7 +109,7 @@ fn change(
 }
 
 /// Applies the rules of `shards` to the rows that were read.
-fn decide(
+fn evaluate(
     scratch: &mut ScratchState,
     command: &Command<'_>,
     rows: Vec<StoredRow>,
@@ -118,7 +118,7 @@ fn decide(
     scratch.evaluate(command, rows, usage).map_err(|error| SqlError::Rejected(error.to_string()))
 }
 
-pub fn namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, SqlError> {
+pub fn read_namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, SqlError> {
     let read = |mut row: Row| StoredRow::Namespace {
         id: row.text().into(),
         namespace: Some(Namespace {
@@ -138,11 +138,11 @@ fn change_namespace(
     id: &str,
 ) -> Result<TransactionResult, SqlError> {
     session.read(sql::NAMESPACE_LOCKED, &[id.into()])?;
-    let existing = namespaces(session)?;
+    let existing = read_namespaces(session)?;
     let is_target =
         |row: &StoredRow| matches!(row, StoredRow::Namespace { id: other, .. } if **other == *id);
     let existed = existing.iter().any(is_target);
-    let evaluation = decide(scratch, command, existing, QuotaUsage::default())?;
+    let evaluation = evaluate(scratch, command, existing, QuotaUsage::default())?;
     for row in &evaluation.rows {
         let StoredRow::Namespace { id, namespace } = row else { continue };
         let Some(Namespace { name, description, created_ms, modified_ms }) = namespace else {
@@ -175,7 +175,8 @@ pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<Sto
                 aggregate_count: size(),
                 aggregate_bytes: size(),
             };
-            let capacity = Capacity { sizes, created_ms: row.number(), modified_ms: row.number() };
+            let capacity =
+                Capacity { limits: sizes, created_ms: row.number(), modified_ms: row.number() };
             let id = match scope {
                 Scope::Namespace => tenants.namespace(&id),
                 Scope::Group => Some(&*id),
@@ -205,7 +206,7 @@ fn set_capacity(
         Scope::Group => [sql::ADD_GROUP_CAPACITY, sql::SET_GROUP_CAPACITY],
     };
     let statement = statements[usize::from(!existing.is_empty())];
-    let evaluation = decide(scratch, command, existing, QuotaUsage::default())?;
+    let evaluation = evaluate(scratch, command, existing, QuotaUsage::default())?;
     let CapacityLimits { quota, content_bytes, aggregate_count, aggregate_bytes } = draft.sizes;
     let sizes = [quota, content_bytes, aggregate_count, aggregate_bytes];
     let mut values: Vec<_> = sizes.map(|size| u64::from(size).into()).into();
@@ -216,9 +217,8 @@ fn set_capacity(
     Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
-/// Deletes up to `SWEPT_ROWS` history rows older than `before_ms`. Returns true if there may be
-/// more.
-pub fn sweep(session: &mut dyn Session, before_ms: u64) -> Result<bool, SqlError> {
+/// Deletes up to `SWEPT_ROWS` history rows older than `before_ms`. True if there may be more.
+pub fn purge_history(session: &mut dyn Session, before_ms: u64) -> Result<bool, SqlError> {
     let rows = session.read(sql::OLDEST_HISTORY, &[SWEPT_ROWS.into()])?;
     let read = |mut row: Row| (row.number(), row.number());
     let old: Vec<_> =

@@ -41,8 +41,7 @@ pub struct Counters {
     pub rejected_unavailable: Cell<u64>,
     /// Commands rejected because they waited too long for a lock or in the queue.
     pub rejected_timeout: Cell<u64>,
-    /// The number of lost connections.
-    pub lost: Cell<u64>,
+    pub connections_lost: Cell<u64>,
 }
 
 /// The connection and the current problems, for operators.
@@ -65,15 +64,14 @@ impl fmt::Display for Status {
 /// The Raft core's handle to the external database.
 pub struct Database {
     channels: DatabaseChannels,
-    woken: Pollable<OwnedFd>,
+    wake_fd: Pollable<OwnedFd>,
     /// The state served to readers, except for the parts in the Raft log.
     state: RefCell<ReplicatedState>,
     /// Called with the changed configs, before the writer gets its reply.
     on_changes: Box<dyn Fn(Arc<[ConfigChange]>)>,
     pending: RefCell<HashMap<u64, PendingJob>>,
-    next: Cell<u64>,
-    /// Bytes of the pending commands.
-    bytes: Cell<usize>,
+    next_ticket: Cell<u64>,
+    pending_bytes: Cell<usize>,
     is_loaded: Cell<bool>,
     is_stopping: Cell<bool>,
     health: RefCell<Health>,
@@ -106,12 +104,12 @@ impl Database {
         let woken = Pollable::new(channels.core_waker.descriptor()?)?;
         let database = Rc::new(Self {
             channels,
-            woken,
+            wake_fd: woken,
             state: RefCell::new(ReplicatedState::with_scope(tables, StateScope::Database)),
             on_changes: Box::new(on_changes),
             pending: RefCell::default(),
-            next: Cell::new(0),
-            bytes: Cell::new(0),
+            next_ticket: Cell::new(0),
+            pending_bytes: Cell::new(0),
             is_loaded: Cell::new(false),
             is_stopping: Cell::new(false),
             health: RefCell::default(),
@@ -131,7 +129,7 @@ impl Database {
                 continue;
             }
             let core_waker = &self.channels.core_waker;
-            if !core_waker.park(|| self.drain_reports() == 0, self.woken.readable()).await {
+            if !core_waker.park(|| self.drain_reports() == 0, self.wake_fd.readable()).await {
                 return;
             }
         }
@@ -145,8 +143,7 @@ impl Database {
             count += 1;
             match report {
                 Report::Begin => {
-                    // Keep the signing key: it comes from the Raft log, which does not send it
-                    // again.
+                    // Keep the signing key: it comes from the Raft log, which does not resend it.
                     let mut state = self.state.borrow_mut();
                     let identities = state.identities().clone();
                     state.clear();
@@ -186,7 +183,7 @@ impl Database {
         let pending = self.pending.borrow_mut().remove(&ticket);
         match (pending, result) {
             (Some(PendingJob::Change { bytes, then }), Ok(outcome)) => {
-                self.bytes.set(self.bytes.get() - bytes);
+                self.pending_bytes.set(self.pending_bytes.get() - bytes);
                 match outcome {
                     Err(CommitError::Database | CommitError::DatabaseReadOnly) => {
                         increment(&self.counters.rejected_unavailable);
@@ -225,7 +222,7 @@ impl Database {
                 "the database is read-only; writes are rejected, reads continue"
             ),
             Health::Unavailable(reason) | Health::Unusable(reason) if !self.is_loaded.get() => {
-                increment(&self.counters.lost);
+                increment(&self.counters.connections_lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
                     error = %reason,
@@ -233,7 +230,7 @@ impl Database {
                 );
             }
             Health::Unavailable(reason) | Health::Unusable(reason) => {
-                increment(&self.counters.lost);
+                increment(&self.counters.connections_lost);
                 tracing::warn!(
                     target: "nacre::external_store::client",
                     error = %reason,
@@ -301,8 +298,7 @@ impl Database {
         self.waiters.borrow_mut().wake();
     }
 
-    /// The connection status for operators: whether writes are accepted, and the server or the
-    /// error.
+    /// The status for operators: whether writes are accepted, and the server or the error.
     pub fn health(&self) -> Status {
         Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
     }
@@ -319,7 +315,7 @@ impl Database {
     ) {
         let bytes = command.len();
         let rejection = match &*self.health.borrow() {
-            _ if self.bytes.get() + bytes > JOB_BYTES_MAX => Some(CommitError::Full),
+            _ if self.pending_bytes.get() + bytes > JOB_BYTES_MAX => Some(CommitError::Full),
             Health::Starting => Some(CommitError::Starting),
             Health::Unavailable(_) | Health::Unusable(_) => Some(CommitError::Database),
             Health::ReadOnly(_) => Some(CommitError::DatabaseReadOnly),
@@ -334,7 +330,7 @@ impl Database {
             let PendingJob::Change { then, .. } = pending else { return };
             return self.reject(CommitError::Full, then);
         }
-        self.bytes.set(self.bytes.get() + bytes);
+        self.pending_bytes.set(self.pending_bytes.get() + bytes);
     }
 
     fn reject(&self, reason: CommitError, then: impl FnOnce(Result<CommandReply, CommitError>)) {
@@ -363,8 +359,8 @@ impl Database {
         if self.pending.borrow().len() >= JOBS_MAX {
             return Err(pending);
         }
-        let ticket = self.next.get();
-        self.next.set(ticket + 1);
+        let ticket = self.next_ticket.get();
+        self.next_ticket.set(ticket + 1);
         match self.channels.jobs.try_send(job(ticket)) {
             Ok(()) => {
                 self.pending.borrow_mut().insert(ticket, pending);

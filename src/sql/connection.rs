@@ -42,11 +42,8 @@ fn open(target: &Target) -> Result<Connection, SqlError> {
     Ok(Connection { session, is_writable, target: target.to_string(), unsupported, zone_lead_s })
 }
 
-/// Connects to the first writable server, or else to the first reachable one.
-///
-/// # Errors
-/// No server is usable; the message has each server's error. It is a setup error only if no retry
-/// can help.
+/// Connects to the first writable server, or else to the first reachable one. The error lists each
+/// server's failure, and is [`SqlError::Setup`] only if no retry can help.
 pub fn connect(targets: &[Target]) -> Result<Connection, SqlError> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);

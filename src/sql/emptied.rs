@@ -4,7 +4,7 @@
 //! deletion for a restore delays a revocation. So a restore needs evidence: a table was missing or
 //! recreated, or the administrator, which no API deletes, is gone.
 
-use super::limits::{CHECK_EVERY, RESTORE_GRACE};
+use super::limits::{CHECK_INTERVAL, RESTORE_GRACE};
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_shards::durable::stored::StoredRow;
@@ -50,13 +50,13 @@ pub struct EmptiedTables {
     /// when they were read.
     incarnations: Option<(Vec<u64>, Instant)>,
     /// The occupancy of the tables during a suspected restore, and when it was first seen.
-    suspect: Option<(Occupancy, Instant)>,
+    suspected_restore: Option<(Occupancy, Instant)>,
 }
 
 impl EmptiedTables {
     /// Returns true while vanished rows are still served because a restore is suspected.
     pub fn awaits_restore(&self) -> bool {
-        self.suspect.is_some()
+        self.suspected_restore.is_some()
     }
 
     /// Reads the incarnations if that is due. Call it before reading the rows, and pass the result
@@ -66,7 +66,7 @@ impl EmptiedTables {
         session: &mut dyn Session,
         now: Instant,
     ) -> Result<Option<Vec<u64>>, SqlError> {
-        let is_due = self.incarnations.as_ref().is_none_or(|(_, at)| now - *at >= CHECK_EVERY);
+        let is_due = self.incarnations.as_ref().is_none_or(|(_, at)| now - *at >= CHECK_INTERVAL);
         is_due.then(|| incarnations(session)).transpose()
     }
 
@@ -85,23 +85,24 @@ impl EmptiedTables {
                 || (served.administrator && !current.roles)
                 || self.were_recreated(session)?);
         if is_suspect {
-            // A restore empties the tables one by one, so each change of occupancy restarts the
-            // grace period.
-            let since = self.suspect.filter(|(state, _)| *state == current).map_or(now, |it| it.1);
-            self.suspect = Some((current, since));
+            // A restore empties the tables one by one, so each change restarts the grace period.
+            let since = self
+                .suspected_restore
+                .filter(|(state, _)| *state == current)
+                .map_or(now, |it| it.1);
+            self.suspected_restore = Some((current, since));
             if now - since < RESTORE_GRACE {
                 return Ok(true);
             }
         }
-        self.suspect = None;
+        self.suspected_restore = None;
         if let Some(probed) = probed {
             self.incarnations = Some((probed, now));
         }
         Ok(false)
     }
 
-    /// Returns true if the account tables were recreated, or if the server does not report
-    /// incarnations.
+    /// Whether the account tables were recreated; true if the server reports no incarnations.
     fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, SqlError> {
         let current = incarnations(session)?;
         let is_unknown = current.is_empty() || current.contains(&0);

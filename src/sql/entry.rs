@@ -4,13 +4,13 @@
 //! change only one. The choice between them depends on the tables alone, so that all nodes agree,
 //! before and after a restart.
 
-use super::leftover::{self, Change};
+use super::leftover::{self, HistoryChange};
 use super::limits::CONFIGS_PER_BATCH;
-use super::rows::{self, COPIER, ConfigRow, Origin, RowMark, Tenants, baseline, label};
+use super::rows::{self, COPIER, ConfigRow, Origin, RowMark, Tenants, baseline, describe_config};
 use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
 use nacre_shards::config::entry::{Gray, Variant};
-use nacre_shards::durable::stored::{StoredRow, sorted};
+use nacre_shards::durable::stored::{StoredRow, sorted_grays};
 use nacre_shards::key::ConfigKey;
 use std::collections::BTreeSet;
 
@@ -28,12 +28,12 @@ pub struct Entry {
     /// differ.
     last_tenant: Option<String>,
     /// The rows that are not served; see [`leftover`].
-    pub leftovers: Vec<Slot>,
+    pub leftovers: Vec<RowId>,
 }
 
-/// One row of a config.
+/// Identifies one row of a config.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Slot {
+pub struct RowId {
     /// The name of the gray variant; `None` for the formal config.
     pub gray: Option<Box<str>>,
     pub tenant: String,
@@ -58,13 +58,13 @@ fn last_changes(
     session: &mut dyn Session,
     tenants: Tenants,
     key: &ConfigKey,
-) -> Result<Vec<Change>, SqlError> {
+) -> Result<Vec<HistoryChange>, SqlError> {
     let read = |mut row: Row| {
         let (time_ms, [tenant, kind, gray, operation, user]) =
             (row.number(), [(); 5].map(|()| row.text()));
         let gray = (kind == "gray").then(|| gray.into());
         let (is_deletion, is_copy) = (operation.trim_end() == "D", user == COPIER);
-        Change { time_ms, tenant, gray, is_deletion, is_copy }
+        HistoryChange { time_ms, tenant, gray, is_deletion, is_copy }
     };
     Ok(session.read(sql::LAST_CHANGES, &key_values(tenants, key))?.into_iter().map(read).collect())
 }
@@ -87,9 +87,10 @@ impl Entry {
             false => (sql::CONFIG, sql::GRAYS),
         };
         let (values, mut entry) = (key_values(tenants, key), Self::new(key.clone()));
-        session
-            .each(configs, &values, &mut |row| entry.formals.push(rows::config(row, tenants)))?;
-        session.each(grays, &values, &mut |row| match rows::gray(row, tenants) {
+        session.each(configs, &values, &mut |row| {
+            entry.formals.push(rows::parse_config(row, tenants))
+        })?;
+        session.each(grays, &values, &mut |row| match rows::parse_gray(row, tenants) {
             Ok(gray) => entry.grays.push(gray),
             Err(mark) => entry.invalid_grays.push(mark),
         })?;
@@ -98,10 +99,10 @@ impl Entry {
         entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
         if entry.needs_history() || entry.may_have_leftovers(tenants) {
             let changes = last_changes(session, tenants, key)?;
-            let is_leftover = |(slot, row): &(Slot, &Origin)| {
+            let is_leftover = |(slot, row): &(RowId, &Origin)| {
                 leftover::is_leftover(row, changes.iter().filter(|it| it.gray == slot.gray))
             };
-            let leftovers = entry.candidates(tenants).into_iter().filter(is_leftover);
+            let leftovers = entry.leftover_candidates(tenants).into_iter().filter(is_leftover);
             entry.leftovers = leftovers.map(|(slot, _)| slot).collect();
             let last = changes.into_iter().find(|it| it.gray.is_none() && !it.is_copy);
             entry.last_tenant = last.map(|last| last.tenant);
@@ -119,13 +120,13 @@ impl Entry {
         let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
         let index = |mark: &RowMark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
         session.each(&sql::for_several(sql::CONFIG, CONFIGS_PER_BATCH), &values, &mut |row| {
-            let config = rows::config(row, tenants);
+            let config = rows::parse_config(row, tenants);
             if let Some(at) = index(&config.mark) {
                 entries[at].formals.push(config);
             }
         })?;
         session.each(&sql::for_several(sql::GRAYS, CONFIGS_PER_BATCH), &values, &mut |row| {
-            let gray = rows::gray(row, tenants);
+            let gray = rows::parse_gray(row, tenants);
             let Some(at) = index(gray.as_ref().map_or_else(|mark| mark, |it| &it.mark)) else {
                 return;
             };
@@ -137,15 +138,14 @@ impl Entry {
         Ok(entries)
     }
 
-    /// Returns true if two rows that are not copies have different contents, so that history must
-    /// decide.
+    /// Whether two original (non-copy) rows differ, so that history must decide which is served.
     pub fn needs_history(&self) -> bool {
         let originals = || self.formals.iter().map(|row| &row.origin).filter(|row| !row.is_copy);
         originals().any(|one| originals().any(|other| one.md5 != other.md5))
     }
 
     /// Each row with its content, and its rule if it is a gray variant.
-    pub fn variants(&self) -> impl Iterator<Item = (Slot, &Variant, Option<&Gray>)> {
+    pub fn variants(&self) -> impl Iterator<Item = (RowId, &Variant, Option<&Gray>)> {
         let formals = self.formals.iter().map(|row| (&row.mark, &row.origin, &row.value, None));
         let grays = self
             .grays
@@ -154,18 +154,18 @@ impl Entry {
         formals.chain(grays).map(|(mark, origin, variant, gray)| {
             let name = gray.map(|gray: &Gray| gray.name.clone());
             let tenant = origin.tenant.clone();
-            (Slot { gray: name, tenant, id: mark.id }, variant, gray)
+            (RowId { gray: name, tenant, id: mark.id }, variant, gray)
         })
     }
 
-    pub fn slots(&self) -> Vec<Slot> {
+    pub fn row_ids(&self) -> Vec<RowId> {
         self.variants().map(|(slot, ..)| slot).collect()
     }
 
     /// The rows without a counterpart that may be leftovers.
-    fn candidates(&self, tenants: Tenants) -> Vec<(Slot, &Origin)> {
-        let slots = self.slots();
-        let is_alone = |slot: &Slot| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
+    fn leftover_candidates(&self, tenants: Tenants) -> Vec<(RowId, &Origin)> {
+        let slots = self.row_ids();
+        let is_alone = |slot: &RowId| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
         let origins = self.formals.iter().map(|row| &row.origin);
         let rows = slots.iter().cloned().zip(origins.chain(self.grays.iter().map(|it| &it.origin)));
         let has_two_names = tenants.has_two_names(&self.key);
@@ -175,7 +175,7 @@ impl Entry {
 
     /// Returns true if a row may be a leftover, which only history can decide.
     pub fn may_have_leftovers(&self, tenants: Tenants) -> bool {
-        !self.candidates(tenants).is_empty()
+        !self.leftover_candidates(tenants).is_empty()
     }
 
     fn is_leftover(&self, gray: Option<&str>) -> bool {
@@ -186,21 +186,22 @@ impl Entry {
     pub fn row(&self) -> StoredRow {
         let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.value.name).collect();
         let gray =
-            |name: &str| choose(self.grays.iter().filter(|row| *row.value.name == *name), None);
+            |name: &str| choose_row(self.grays.iter().filter(|row| *row.value.name == *name), None);
         let served = names.into_iter().filter(|name| !self.is_leftover(Some(name)));
         let grays = served.filter_map(gray).map(|(row, _)| row.value.clone()).collect();
         let formal = self.formal().map(|(row, _)| row.value.clone());
-        StoredRow::Config { key: self.key.clone(), formal, grays: sorted(grays) }
+        StoredRow::Config { key: self.key.clone(), formal, grays: sorted_grays(grays) }
     }
 
     fn formal(&self) -> Option<(&ConfigRow<Variant>, bool)> {
-        choose(self.formals.iter(), self.last_tenant.as_deref()).filter(|_| !self.is_leftover(None))
+        choose_row(self.formals.iter(), self.last_tenant.as_deref())
+            .filter(|_| !self.is_leftover(None))
     }
 
     /// Describes an ambiguity that a user has to resolve.
     pub fn problem(&self) -> Option<String> {
-        if let Some(Slot { gray, tenant, id }) = self.leftovers.first() {
-            let config = label(&self.key);
+        if let Some(RowId { gray, tenant, id }) = self.leftovers.first() {
+            let config = describe_config(&self.key);
             return Some(match gray {
                 None => format!(
                     "config_info id {id} is not served: another server deleted {config} but left \
@@ -222,12 +223,12 @@ impl Entry {
         } else {
             return None;
         };
-        Some(format!("config_info id {id} is served, but {} {what}", label(&self.key)))
+        Some(format!("config_info id {id} is served, but {} {what}", describe_config(&self.key)))
     }
 }
 
 /// Returns the row to serve, and whether it hides an edit of the other row.
-fn choose<'a, T>(
+fn choose_row<'a, T>(
     rows: impl Iterator<Item = &'a ConfigRow<T>> + Clone,
     last_tenant: Option<&str>,
 ) -> Option<(&'a ConfigRow<T>, bool)> {
@@ -239,13 +240,13 @@ fn choose<'a, T>(
         (Some(named), Some(empty)) => (named, empty),
         (named, empty) => return named.or(empty).map(|only| (only, false)),
     };
-    let (is_named, is_conflict) = decide(&named.origin, &empty.origin, last_tenant);
+    let (is_named, is_conflict) = compare_rows(&named.origin, &empty.origin, last_tenant);
     Some((if is_named { named } else { empty }, is_conflict))
 }
 
 /// Returns whether to serve the row under `public` rather than the one under `''`, and whether that
 /// hides an edit. `last_tenant` is the name under which history has the last change.
-fn decide(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, bool) {
+fn compare_rows(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, bool) {
     let differ = named.md5 != empty.md5;
     let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
     if named.is_copy == empty.is_copy {
@@ -261,8 +262,7 @@ fn decide(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, b
         copy.baseline.clone().or(copy.stored_md5.filter(|_| is_edited(copy)).map(baseline));
     let (copy_changed, original_changed) = match copied {
         Some(copied) => (baseline(copy.md5) != copied, baseline(original.md5) != copied),
-        // Without a baseline, compare times: a copy under `''` is written together with its
-        // original.
+        // Without a baseline, compare times: a `''` copy is written together with its original.
         None => {
             let is_later = copy.modified_ms > original.modified_ms + ROUNDING_MS;
             (empty.is_copy && is_later && !is_edited(original), false)
@@ -277,8 +277,8 @@ mod tests {
     use super::*;
     use nacre_shards::config::md5::Md5;
 
-    const NAMED: (bool, bool) = (true, false);
-    const EMPTY: (bool, bool) = (false, false);
+    const PUBLIC_WINS: (bool, bool) = (true, false);
+    const EMPTY_WINS: (bool, bool) = (false, false);
 
     fn row(content: &str, modified_ms: u64) -> Origin {
         let (tenant, md5) = (String::new(), Md5::digest(content));
@@ -296,31 +296,31 @@ mod tests {
                 baseline: Some(baseline(Md5::digest("a"))),
                 ..copy(content, time)
             };
-            assert_eq!(decide(&row("a", 5_000), &copy_of_a("a"), None), NAMED);
-            assert_eq!(decide(&row("b", 5_000), &copy_of_a("a"), None), NAMED);
-            assert_eq!(decide(&row("a", 5_000), &copy_of_a("b"), None), EMPTY);
-            assert_eq!(decide(&row("b", 5_000), &copy_of_a("b"), None), NAMED);
-            assert_eq!(decide(&row("b", 5_000), &copy_of_a("c"), None), (true, true));
+            assert_eq!(compare_rows(&row("a", 5_000), &copy_of_a("a"), None), PUBLIC_WINS);
+            assert_eq!(compare_rows(&row("b", 5_000), &copy_of_a("a"), None), PUBLIC_WINS);
+            assert_eq!(compare_rows(&row("a", 5_000), &copy_of_a("b"), None), EMPTY_WINS);
+            assert_eq!(compare_rows(&row("b", 5_000), &copy_of_a("b"), None), PUBLIC_WINS);
+            assert_eq!(compare_rows(&row("b", 5_000), &copy_of_a("c"), None), (true, true));
         }
     }
 
     #[test]
     fn copies_without_a_baseline_are_served_only_if_edited() {
         let edited = Origin { md5: Md5::digest("b"), ..copy("a", 5_000) };
-        assert_eq!(decide(&row("a", 5_000), &edited, None), EMPTY);
-        assert_eq!(decide(&edited, &row("a", 5_000), None), NAMED);
-        assert_eq!(decide(&edited, &row("c", 5_000), None), (false, true));
-        assert_eq!(decide(&row("a", 5_000), &copy("b", 9_000), None), EMPTY);
-        assert_eq!(decide(&row("b", 8_000), &copy("a", 9_000), None), NAMED);
+        assert_eq!(compare_rows(&row("a", 5_000), &edited, None), EMPTY_WINS);
+        assert_eq!(compare_rows(&edited, &row("a", 5_000), None), PUBLIC_WINS);
+        assert_eq!(compare_rows(&edited, &row("c", 5_000), None), (false, true));
+        assert_eq!(compare_rows(&row("a", 5_000), &copy("b", 9_000), None), EMPTY_WINS);
+        assert_eq!(compare_rows(&row("b", 8_000), &copy("a", 9_000), None), PUBLIC_WINS);
         // Nacos 3 has migrated a config, and Nacos 2 has changed it since, in another time zone.
-        assert_eq!(decide(&copy("a", 9_000), &row("b", 1_000), None), EMPTY);
+        assert_eq!(compare_rows(&copy("a", 9_000), &row("b", 1_000), None), EMPTY_WINS);
     }
 
     #[test]
     fn history_orders_the_changes_of_two_servers() {
-        assert_eq!(decide(&row("a", 9_000), &row("b", 1_000), Some("")), EMPTY);
-        assert_eq!(decide(&row("a", 1_000), &row("b", 9_000), Some("public")), NAMED);
-        assert_eq!(decide(&row("a", 9_000), &row("b", 8_000), None), EMPTY);
-        assert_eq!(decide(&row("a", 9_000), &row("b", 7_000), None), NAMED);
+        assert_eq!(compare_rows(&row("a", 9_000), &row("b", 1_000), Some("")), EMPTY_WINS);
+        assert_eq!(compare_rows(&row("a", 1_000), &row("b", 9_000), Some("public")), PUBLIC_WINS);
+        assert_eq!(compare_rows(&row("a", 9_000), &row("b", 8_000), None), EMPTY_WINS);
+        assert_eq!(compare_rows(&row("a", 9_000), &row("b", 7_000), None), PUBLIC_WINS);
     }
 }

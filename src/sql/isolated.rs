@@ -26,8 +26,7 @@ impl IsolatedSession {
         let result = isolate(|| call(session));
         if matches!(result, Err(SqlError::ConnectionLost(_))) {
             let session = self.0.take();
-            // Ignore a panic during the drop: the panic hook logs it, and the call has already
-            // failed.
+            // Ignore a panic in the drop: the panic hook logs it, and the call has already failed.
             let _ = panic::isolate("database", || drop(session));
         }
         result

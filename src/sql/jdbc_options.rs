@@ -27,7 +27,7 @@ impl JdbcOptions {
         };
         match (platform, &*name.to_ascii_lowercase()) {
             (_, "sslmode") => {
-                let parsed = mode(value).ok_or_else(|| {
+                let parsed = parse_ssl_mode(value).ok_or_else(|| {
                     let allowed = match platform {
                         Platform::MySql => {
                             "DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY"
@@ -82,14 +82,13 @@ impl JdbcOptions {
                 Encryption::Preferred
             }
             (Platform::MySql, _) => match (self.is_verified, &self.ca_file) {
-                // Skip the host name check: the certificates that MySQL generates for itself name
-                // no host.
+                // Skip the host name check: MySQL's auto-generated certificates name no host.
                 (Some(true), Some(_)) => Encryption::Verified(VerifyMode::Ca),
                 (Some(true), None) => Encryption::Verified(VerifyMode::Full),
-                _ => Encryption::Any,
+                _ => Encryption::Unverified,
             },
             (Platform::PostgreSql, Some(true)) => match self.is_verified {
-                Some(false) => Encryption::Any,
+                Some(false) => Encryption::Unverified,
                 _ => Encryption::Verified(VerifyMode::Full),
             },
             (Platform::PostgreSql, Some(false)) => Encryption::None,
@@ -99,11 +98,11 @@ impl JdbcOptions {
 }
 
 /// Parses an SSL mode of MySQL, PostgreSQL or MariaDB.
-fn mode(value: &str) -> Option<Encryption> {
+fn parse_ssl_mode(value: &str) -> Option<Encryption> {
     Some(match value.to_ascii_uppercase().replace('_', "-").as_str() {
         "DISABLED" | "DISABLE" => Encryption::None,
         "PREFERRED" | "PREFER" | "ALLOW" => Encryption::Preferred,
-        "REQUIRED" | "REQUIRE" | "TRUST" => Encryption::Any,
+        "REQUIRED" | "REQUIRE" | "TRUST" => Encryption::Unverified,
         "VERIFY-CA" => Encryption::Verified(VerifyMode::Ca),
         "VERIFY-IDENTITY" | "VERIFY-FULL" => Encryption::Verified(VerifyMode::Full),
         _ => return None,
@@ -128,14 +127,14 @@ mod tests {
         for (parameters, expected) in [
             ("", Encryption::Preferred),
             ("useSSL=false", Encryption::None),
-            ("useSSL=true", Encryption::Any),
-            ("requireSSL=true", Encryption::Any),
-            ("useSSL=false&requireSSL=true", Encryption::Any),
+            ("useSSL=true", Encryption::Unverified),
+            ("requireSSL=true", Encryption::Unverified),
+            ("useSSL=false&requireSSL=true", Encryption::Unverified),
             ("verifyServerCertificate=true&useSSL=true", Encryption::Verified(VerifyMode::Full)),
             ("verifyServerCertificate=true", Encryption::Verified(VerifyMode::Full)),
             ("verifyServerCertificate=false", Encryption::Preferred),
             ("useSSL=false&verifyServerCertificate=true", Encryption::None),
-            ("useSSL=true&verifyServerCertificate=false", Encryption::Any),
+            ("useSSL=true&verifyServerCertificate=false", Encryption::Unverified),
             (
                 "useSSL=true&verifyServerCertificate=true&trustCertificateKeyStoreUrl=file:/a.pem",
                 Encryption::Verified(VerifyMode::Ca),
@@ -155,9 +154,9 @@ mod tests {
             ("ssl=false", Encryption::None),
             ("ssl=true", Encryption::Verified(VerifyMode::Full)),
             ("ssl", Encryption::Verified(VerifyMode::Full)),
-            ("ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", Encryption::Any),
+            ("ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", Encryption::Unverified),
             ("sslmode=disable&ssl=true", Encryption::None),
-            ("sslmode=require&sslrootcert=/a.pem", Encryption::Any),
+            ("sslmode=require&sslrootcert=/a.pem", Encryption::Unverified),
             ("sslmode=verify-ca", Encryption::Verified(VerifyMode::Ca)),
             ("ssl=true&sslmode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {

@@ -10,8 +10,7 @@ use super::rows::Origin;
 /// time zones differ from UTC by at most 14 hours.
 const HISTORY_EXPIRED_MS: u64 = 15 * 3_600_000;
 
-/// A row of history.
-pub struct Change {
+pub struct HistoryChange {
     pub time_ms: u64,
     pub tenant: String,
     pub gray: Option<Box<str>>,
@@ -30,7 +29,7 @@ pub fn is_candidate(row: &Origin) -> bool {
 /// existed then. `changes` are those of the same variant, newest first.
 pub fn is_leftover<'a>(
     row: &Origin,
-    mut changes: impl Iterator<Item = &'a Change> + Clone,
+    mut changes: impl Iterator<Item = &'a HistoryChange> + Clone,
 ) -> bool {
     let last = changes.clone().find(|change| !change.is_copy);
     let Some(deletion) = last.filter(|last| last.is_deletion && last.tenant != row.tenant) else {
@@ -58,7 +57,7 @@ mod tests {
         let row = Origin { tenant, modified_ms, is_copy: false, md5, stored_md5, baseline: None };
         let change = |&(tenant, is_deletion): &(&str, bool)| {
             let tenant = tenant.to_owned();
-            Change { time_ms: NOW_MS, tenant, gray: None, is_deletion, is_copy: false }
+            HistoryChange { time_ms: NOW_MS, tenant, gray: None, is_deletion, is_copy: false }
         };
         is_leftover(&row, history.iter().map(change).collect::<Vec<_>>().iter())
     }

@@ -28,23 +28,32 @@ const fn addition(
     SchemaAddition { table, column, feature, is_optional: false }
 }
 
-const KEYS: &str = "keys of encrypted configs (Nacos 2.1)";
-const HISTORY: &str = "types, tags and descriptions in the history (Nacos 2.5)";
-const COMMENTS: &str = "comments on publishes (Nacos 2.5)";
+const KEYS_FEATURE: &str = "keys of encrypted configs (Nacos 2.1)";
+const HISTORY_FEATURE: &str = "types, tags and descriptions in the history (Nacos 2.5)";
+const COMMENTS_FEATURE: &str = "comments on publishes (Nacos 2.5)";
 
 const ADDITIONS: &[SchemaAddition] = &[
     addition("permissions", "", "permissions of roles (Nacos 1.2)"),
-    addition("config_info", "encrypted_data_key", KEYS),
-    addition("his_config_info", "encrypted_data_key", KEYS),
-    addition("config_info_beta", "encrypted_data_key", KEYS),
+    addition("config_info", "encrypted_data_key", KEYS_FEATURE),
+    addition("his_config_info", "encrypted_data_key", KEYS_FEATURE),
+    addition("config_info_beta", "encrypted_data_key", KEYS_FEATURE),
     addition("config_info_gray", "", "new gray releases (Nacos 2.5)"),
-    SchemaAddition { is_optional: true, ..addition("his_config_info", "publish_type", HISTORY) },
-    SchemaAddition { is_optional: true, ..addition("his_config_info", "gray_name", HISTORY) },
-    SchemaAddition { is_optional: true, ..addition("his_config_info", "ext_info", HISTORY) },
+    SchemaAddition {
+        is_optional: true,
+        ..addition("his_config_info", "publish_type", HISTORY_FEATURE)
+    },
+    SchemaAddition {
+        is_optional: true,
+        ..addition("his_config_info", "gray_name", HISTORY_FEATURE)
+    },
+    SchemaAddition {
+        is_optional: true,
+        ..addition("his_config_info", "ext_info", HISTORY_FEATURE)
+    },
 ];
 
 /// The tables that held gray releases, with the name and rule that each row stands for.
-const OLD_GRAYS: [(&str, &str, &str); 2] = [
+const LEGACY_GRAY_TABLES: [(&str, &str, &str); 2] = [
     (
         "config_info_beta",
         "'beta'",
@@ -57,7 +66,7 @@ const OLD_GRAYS: [(&str, &str, &str); 2] = [
     ),
 ];
 
-/// The columns of [`OLD_GRAYS`] that are read, besides name and rule.
+/// The columns of [`LEGACY_GRAY_TABLES`] that are read, besides name and rule.
 const GRAY_COLUMNS: [&str; 11] = [
     "data_id",
     "group_id",
@@ -116,7 +125,7 @@ impl Tables {
 enum AdaptedStatement {
     /// The table is missing: reads return nothing, and writes are rejected.
     MissingTable(&'static str),
-    Sent {
+    Rewritten {
         text: String,
         /// The indices of the omitted values, in order. A value that must be empty comes with the
         /// feature to name in the error.
@@ -131,8 +140,7 @@ pub struct LegacySession {
     adapted: HashMap<String, AdaptedStatement>,
 }
 
-/// Inspects the schema and wraps the session if it is an older one. Also returns the features that
-/// it cannot store.
+/// Wraps the session if the schema is an older one. Also returns the features that it cannot store.
 pub fn adapt(
     mut session: Box<dyn Session>,
 ) -> Result<(Box<dyn Session>, Option<String>), SqlError> {
@@ -144,8 +152,7 @@ pub fn adapt(
     ))
 }
 
-/// Re-reads the schema and returns the features that it cannot store. Tables may appear during an
-/// upgrade or a restore.
+/// Re-reads the schema, which an upgrade or restore may change, and returns what it cannot store.
 pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>, SqlError> {
     Ok(Tables::read(session)?.unsupported_features())
 }
@@ -170,7 +177,7 @@ impl Session for LegacySession {
     ) -> Result<(), SqlError> {
         match self.adapted(statement) {
             AdaptedStatement::MissingTable(_) => Ok(()),
-            AdaptedStatement::Sent { text, .. } => self.inner.each(&text, values, take),
+            AdaptedStatement::Rewritten { text, .. } => self.inner.each(&text, values, take),
         }
     }
 
@@ -182,7 +189,7 @@ impl Session for LegacySession {
         };
         let (text, omitted) = match self.adapted(statement) {
             AdaptedStatement::MissingTable(feature) => return reject(feature),
-            AdaptedStatement::Sent { text, omitted } => (text, omitted),
+            AdaptedStatement::Rewritten { text, omitted } => (text, omitted),
         };
         let mut values = values.to_vec();
         for (at, feature) in omitted {
@@ -193,7 +200,7 @@ impl Session for LegacySession {
             }
             // `ext_info` may be omitted, unless it has a comment.
             if matches!(&value, Value::Text(text) if !read_comment(text).is_empty()) {
-                return reject(COMMENTS);
+                return reject(COMMENTS_FEATURE);
             }
         }
         self.inner.write(&text, &values)
@@ -227,9 +234,10 @@ fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
     for addition in tables.missing().into_iter().filter(|addition| addition.table == table) {
         if addition.column.is_empty() {
             let is_read = statement.starts_with("SELECT ");
-            let old = old_grays(statement, tables).filter(|_| is_read && table == GRAYS);
+            let old =
+                legacy_gray_subquery(statement, tables).filter(|_| is_read && table == GRAY_TABLE);
             return match old {
-                Some(old) => AdaptedStatement::Sent {
+                Some(old) => AdaptedStatement::Rewritten {
                     text: statement
                         .replace("FROM config_info_gray", &format!("FROM ({old}) AS grays"))
                         .replace(" FOR UPDATE", ""),
@@ -247,15 +255,16 @@ fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
             );
         }
     }
-    AdaptedStatement::Sent { text, omitted }
+    AdaptedStatement::Rewritten { text, omitted }
 }
 
-const GRAYS: &str = "config_info_gray";
+const GRAY_TABLE: &str = "config_info_gray";
 
 /// Builds a subquery that presents the legacy tables as `config_info_gray`, with the columns that
 /// `statement` uses; `None` if they do not exist either.
-fn old_grays(statement: &str, tables: &Tables) -> Option<String> {
-    let existing = OLD_GRAYS.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
+fn legacy_gray_subquery(statement: &str, tables: &Tables) -> Option<String> {
+    let existing =
+        LEGACY_GRAY_TABLES.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
     let selects = existing.map(|(at, (table, name, rule))| {
         // Keeps the ids of both tables distinct.
         let mut select = format!("SELECT id * 2 + {at} AS id");
@@ -312,27 +321,27 @@ mod tests {
         Tables(with.into_iter().chain(others).collect())
     }
 
-    fn sent(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
+    fn rewrite(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
         match adapt_statement(statement, &tables()) {
-            AdaptedStatement::Sent { text, omitted } => (text, omitted),
+            AdaptedStatement::Rewritten { text, omitted } => (text, omitted),
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
     fn missing_columns_are_omitted_from_statements() {
-        let (text, omitted) = sent(sql::SET_CONFIG);
+        let (text, omitted) = rewrite(sql::SET_CONFIG);
         assert!(!text.contains("encrypted_data_key"), "{text}");
         assert!(text.ends_with("c_schema = ? WHERE id = ?"), "{text}");
-        assert_eq!(omitted, [(10, Some(KEYS))]);
-        let (text, omitted) = sent(sql::ADD_HISTORY);
+        assert_eq!(omitted, [(10, Some(KEYS_FEATURE))]);
+        let (text, omitted) = rewrite(sql::ADD_HISTORY);
         let expected = "gmt_modified, op_type) VALUES \
                         (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?) RETURNING nid";
         assert!(text.ends_with(expected), "{text}");
-        assert_eq!(omitted, [(13, Some(KEYS)), (10, None), (10, None), (10, None)]);
-        let (text, _) = sent(sql::LAST_CHANGES);
+        assert_eq!(omitted, [(13, Some(KEYS_FEATURE)), (10, None), (10, None), (10, None)]);
+        let (text, _) = rewrite(sql::LAST_CHANGES);
         assert!(text.contains("tenant_id, '', '', op_type"), "{text}");
-        assert_eq!(sent(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
+        assert_eq!(rewrite(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
     }
 
     #[test]
@@ -363,7 +372,8 @@ mod tests {
             sql::HISTORY_OF_ID,
             sql::HISTORY_BEFORE,
         ] {
-            if let AdaptedStatement::Sent { text, omitted } = adapt_statement(statement, &tables())
+            if let AdaptedStatement::Rewritten { text, omitted } =
+                adapt_statement(statement, &tables())
             {
                 let count = |text: &str| text.matches('?').count();
                 assert_eq!(count(&text) + omitted.len(), count(statement), "{text}");
@@ -381,10 +391,10 @@ mod tests {
 
     #[test]
     fn gray_releases_are_read_from_legacy_tables() {
-        let (text, _) = sent(sql::GRAY_MARKS);
+        let (text, _) = rewrite(sql::GRAY_MARKS);
         assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
         assert!(!text.contains("config_info_gray"), "{text}");
-        let (text, _) = sent(sql::GRAYS_LOCKED);
+        let (text, _) = rewrite(sql::GRAYS_LOCKED);
         assert!(text.contains("'' AS encrypted_data_key, 'beta' AS gray_name"), "{text}");
         assert!(!text.contains("FOR UPDATE"), "{text}");
         for statement in [sql::ADD_GRAY, sql::SET_GRAY, sql::DROP_GRAY] {

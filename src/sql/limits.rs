@@ -12,31 +12,28 @@ pub const JOB_BYTES_MAX: usize = 64 << 20;
 pub const REPORTS_MAX: usize = 256;
 
 /// Maximum attempts of a transaction that conflicts with others.
-pub const TRIES_MAX: u32 = 5;
+pub const ATTEMPTS_MAX: u32 = 5;
 
-/// A job that could not start for this long is rejected, so that no write is applied long after its
-/// client has given up.
+/// A job queued this long is rejected, so that no write is applied long after its client gave up.
 pub const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The shortest pause between two polls for changes.
 pub const POLL_PAUSE_MIN: Duration = Duration::from_millis(200);
 
-/// The pause between polls, as a multiple of a typical poll's duration, so that a slow database has
-/// time for writes.
-pub const PAUSE_PER_POLL: u32 = 4;
+/// The pause between polls, as a multiple of a poll's duration, to leave time for writes.
+pub const POLL_PAUSE_FACTOR: u32 = 4;
 
 /// The longest pause between two polls.
 pub const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Maximum time that one poll spends reading changed configs. Queued jobs run before the next poll
-/// continues.
+/// Maximum time that one poll spends reading changed configs before queued jobs run again.
 pub const READ_TIME_PER_POLL: Duration = Duration::from_millis(250);
 
 /// Changed configs that are read with one statement.
 pub const CONFIGS_PER_BATCH: usize = 25;
 
 /// Interval of checking the server's clock and schema.
-pub const CHECK_EVERY: Duration = Duration::from_secs(3);
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// A larger difference between the database's clock and ours is reported.
 pub const CLOCK_SKEW_MAX_S: u64 = 10;
@@ -50,11 +47,10 @@ pub const RESTORE_GRACE: Duration = Duration::from_secs(30);
 /// Maximum problems that are logged and listed individually. All are counted.
 pub const PROBLEMS_LISTED_MAX: usize = 20;
 
-/// Pause between connection attempts.
-pub const CONNECT_EVERY: Duration = Duration::from_secs(1);
+pub const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval of searching for a writable server while there is none.
-pub const FIND_WRITABLE_EVERY: Duration = Duration::from_secs(2);
+pub const FIND_WRITABLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum rows compared per statement. Their contents are not fetched.
 pub const MARKS_PER_PAGE: u64 = 1_000;
@@ -65,8 +61,7 @@ pub const MARKED_BYTES_PER_PAGE: u64 = 4 << 20;
 /// Configs read per statement at startup, including their contents.
 pub const CONFIGS_PER_PAGE: u64 = 100;
 
-/// The number of recent history rows that each poll reads again, because transactions may commit
-/// out of id order.
+/// Recent history rows that each poll re-reads, because transactions may commit out of id order.
 pub const HISTORY_OVERLAP: u64 = 100;
 
 /// If history grows by more rows between two polls, the tables are compared instead.

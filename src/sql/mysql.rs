@@ -16,7 +16,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// Size of the prepared statement cache; exceeds the number of distinct statements.
-const PREPARED_MAX: usize = 128;
+const STATEMENT_CACHE_SIZE: usize = 128;
 
 /// The protocol's largest packet. Rows may be larger than the server's `max_allowed_packet`, which
 /// only limits what it receives.
@@ -27,8 +27,7 @@ const PACKET_OVERHEAD_BYTES: usize = 512;
 
 /// Session settings that differ from the server's defaults.
 const SESSION_SETUP: [&str; 4] = [
-    // Use the shortest possible lock timeout, so that other jobs run before the statement is
-    // retried.
+    // The shortest possible lock timeout lets other jobs run before the statement is retried.
     "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
     // With this level, two nodes that insert different configs do not block each other.
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
@@ -50,7 +49,7 @@ pub struct MySql {
 
 impl MySql {
     pub fn connect(target: &Target) -> Result<Self, SqlError> {
-        let tls = tls(target)?;
+        let tls = tls_options(target)?;
         let connected = match open(target, tls) {
             Err(error) if target.encryption == Encryption::Preferred && is_tls_error(&error) => {
                 open(target, None)
@@ -78,7 +77,7 @@ impl MySql {
     /// The single value of a query, whatever its type.
     fn scalar(&mut self, query: &str) -> Result<Row, SqlError> {
         let first: Option<mysql::Value> = self.conn.query_first(query).map_err(classify_error)?;
-        Ok(Row::new(first.into_iter().map(value).collect()))
+        Ok(Row::new(first.into_iter().map(from_mysql_value).collect()))
     }
 
     /// Keeps the session in the URL's time zone. It is set as an offset, because most servers have
@@ -94,17 +93,17 @@ impl MySql {
         Ok(())
     }
 
-    fn prepared(
+    fn prepare(
         &mut self,
         statement: &str,
         values: &[Value],
     ) -> Result<(mysql::Statement, Params), SqlError> {
         self.apply_zone()?;
         if !self.translations.contains_key(statement) {
-            self.translations.insert(statement.to_owned(), translated(statement));
+            self.translations.insert(statement.to_owned(), translate(statement));
         }
         let Translated { text, order } = &self.translations[statement];
-        let sent: Vec<_> = order.iter().map(|at| parameter(&values[*at])).collect();
+        let sent: Vec<_> = order.iter().map(|at| to_mysql_value(&values[*at])).collect();
         let length = |value: &mysql::Value| match value {
             mysql::Value::Bytes(bytes) => bytes.len(),
             _ => 0,
@@ -125,16 +124,16 @@ impl Session for MySql {
         values: &[Value],
         take: &mut dyn FnMut(Row),
     ) -> Result<(), SqlError> {
-        let (prepared, parameters) = self.prepared(statement, values)?;
+        let (prepared, parameters) = self.prepare(statement, values)?;
         for row in self.conn.exec_iter(prepared, parameters).map_err(classify_error)? {
             let columns = row.map_err(classify_error)?.unwrap();
-            take(Row::new(columns.into_iter().map(value).collect()));
+            take(Row::new(columns.into_iter().map(from_mysql_value).collect()));
         }
         Ok(())
     }
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
-        let (prepared, parameters) = self.prepared(statement, values)?;
+        let (prepared, parameters) = self.prepare(statement, values)?;
         self.conn.exec_drop(prepared, parameters).map_err(classify_error)?;
         Ok(match statement.contains(" RETURNING ") {
             true => self.conn.last_insert_id(),
@@ -172,7 +171,7 @@ fn open(target: &Target, tls: Option<SslOpts>) -> Result<Conn, Error> {
         .tcp_connect_timeout(Some(target.connect_timeout))
         .read_timeout(Some(target.response_timeout))
         .write_timeout(Some(target.response_timeout))
-        .stmt_cache_size(PREPARED_MAX)
+        .stmt_cache_size(STATEMENT_CACHE_SIZE)
         .max_allowed_packet(Some(PACKET_BYTES_MAX))
         // An update counts the rows that match, even if their values stay the same.
         .additional_capabilities(CapabilityFlags::CLIENT_FOUND_ROWS)
@@ -201,11 +200,11 @@ fn is_unreachable(error: &Error) -> bool {
 }
 
 /// Builds the TLS options. The driver trusts public CAs in addition to those of the CA file.
-fn tls(target: &Target) -> Result<Option<SslOpts>, SqlError> {
+fn tls_options(target: &Target) -> Result<Option<SslOpts>, SqlError> {
     let any_host = SslOpts::default().with_danger_skip_domain_validation(true);
     let tls = match target.encryption {
         Encryption::None => return Ok(None),
-        Encryption::Preferred | Encryption::Any => {
+        Encryption::Preferred | Encryption::Unverified => {
             return Ok(Some(any_host.with_danger_accept_invalid_certs(true)));
         }
         Encryption::Verified(VerifyMode::Ca) => any_host,
@@ -217,8 +216,7 @@ fn tls(target: &Target) -> Result<Option<SslOpts>, SqlError> {
     Ok(Some(tls.with_root_cert_path(target.ca_file.clone())))
 }
 
-/// Whether the error is a TLS failure: the server has no TLS, an outdated version, or an invalid
-/// certificate.
+/// Whether TLS failed: the server has no TLS, an outdated version, or an invalid certificate.
 fn is_tls_error(error: &Error) -> bool {
     match error {
         Error::TlsError(_) | Error::DriverError(DriverError::TlsNotSupported) => true,
@@ -251,7 +249,7 @@ struct Translated {
 /// Translates a statement to MySQL: an insert needs no `RETURNING`, and times are rounded up to
 /// whole seconds. Nacos polls with `gmt_modified >=` its last poll time, which has milliseconds, so
 /// it would miss a time that was rounded down.
-fn translated(statement: &str) -> Translated {
+fn translate(statement: &str) -> Translated {
     let text = statement.split(" RETURNING ").next().unwrap_or(statement);
     let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
     let text = text.replace("CLOCK()", "UNIX_TIMESTAMP()");
@@ -279,7 +277,7 @@ fn translated(statement: &str) -> Translated {
     translated
 }
 
-fn parameter(value: &Value) -> mysql::Value {
+fn to_mysql_value(value: &Value) -> mysql::Value {
     match value {
         Value::Null => mysql::Value::NULL,
         Value::Number(number) => mysql::Value::Int(*number),
@@ -287,7 +285,7 @@ fn parameter(value: &Value) -> mysql::Value {
     }
 }
 
-fn value(received: mysql::Value) -> Value {
+fn from_mysql_value(received: mysql::Value) -> Value {
     match received {
         mysql::Value::NULL => Value::Null,
         mysql::Value::Int(number) => Value::Number(number),
@@ -339,13 +337,13 @@ mod tests {
             ("INSERT INTO t (a) VALUES (?) RETURNING id", "INSERT INTO t (a) VALUES (?)"),
             ("UPDATE t SET a = SOON()", "UPDATE t SET a = (NOW() + INTERVAL 1 SECOND)"),
         ] {
-            assert_eq!(translated(statement).text, expected);
+            assert_eq!(translate(statement).text, expected);
         }
     }
 
     #[test]
     fn exact_comparisons_send_their_value_twice() {
-        let Translated { text, order } = translated("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
+        let Translated { text, order } = translate("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
         let exact = "(b = ? AND CAST(CONVERT(b USING utf8mb4) AS BINARY) = CAST(? AS BINARY))";
         assert_eq!(text, format!("UPDATE t SET a = ? WHERE ({exact}) LIMIT ?"));
         assert_eq!(order, [0, 1, 1, 2]);

@@ -27,7 +27,7 @@ pub struct Postgres {
     client: Client,
     driver: Driver,
     /// The statements that begin a transaction and apply its settings.
-    begin: String,
+    begin_sql: String,
     is_in_transaction: bool,
 }
 
@@ -45,8 +45,7 @@ impl Driver {
         Ok(Self { runtime: Some(runtime), timeout })
     }
 
-    /// Runs a call with a timeout. A timeout leaves the connection in an unknown state, so it is
-    /// reported as lost.
+    /// Runs a call. A timeout leaves the connection in an unknown state, so it counts as lost.
     fn with_timeout<T>(
         &self,
         timeout: Duration,
@@ -112,7 +111,7 @@ impl Postgres {
         config.ssl_mode(match target.encryption {
             Encryption::None => SslMode::Disable,
             Encryption::Preferred => SslMode::Prefer,
-            Encryption::Any | Encryption::Verified(_) => SslMode::Require,
+            Encryption::Unverified | Encryption::Verified(_) => SslMode::Require,
         });
         let tls = Tls(ca::client_config(target)?);
         let driver = Driver::new(target.response_timeout)?;
@@ -135,7 +134,7 @@ impl Postgres {
             accepted => accepted?,
         }
         let begin = format!("BEGIN; {}", setup::statements(target, &zone));
-        Ok(Self { client, driver, begin, is_in_transaction: false })
+        Ok(Self { client, driver, begin_sql: begin, is_in_transaction: false })
     }
 
     /// Runs a statement, in a transaction of its own if none is open. That takes one round trip.
@@ -146,14 +145,14 @@ impl Postgres {
         take: &mut dyn FnMut(Row),
     ) -> Result<u64, SqlError> {
         let Self { client, driver, .. } = self;
-        let statement = translated(statement);
+        let statement = translate(statement);
         // The server infers the types of the values from the statement.
         let values: Vec<_> = values.iter().map(|value| (value, Type::UNKNOWN)).collect();
         let mut query = pin!(client.query_typed_raw(&statement, values));
         if self.is_in_transaction {
             return driver.receive(query, take);
         }
-        let mut begin = pin!(client.batch_execute(&self.begin));
+        let mut begin = pin!(client.batch_execute(&self.begin_sql));
         // After an error, `COMMIT` rolls back.
         let mut commit = pin!(client.batch_execute("COMMIT"));
         driver.send(begin.as_mut())?;
@@ -191,7 +190,7 @@ impl Session for Postgres {
 
     fn begin(&mut self) -> Result<(), SqlError> {
         self.is_in_transaction = true;
-        self.driver.call(self.client.batch_execute(&self.begin))
+        self.driver.call(self.client.batch_execute(&self.begin_sql))
     }
 
     fn commit(&mut self) -> Result<(), SqlError> {
@@ -210,7 +209,7 @@ impl Session for Postgres {
 }
 
 /// Translates a statement to PostgreSQL: numbered parameters, identifier quotes and time functions.
-fn translated(statement: &str) -> String {
+fn translate(statement: &str) -> String {
     let text = statement.replace('`', "\"").replace("SOON()", "NOW()");
     let text = text.replace("CLOCK()", "CAST(EXTRACT(EPOCH FROM NOW()) AS bigint)");
     let text = text.replace("DIGEST()", "md5(content)").replace(" == ?", " = ?");
@@ -333,7 +332,7 @@ mod tests {
                  CAST(EXTRACT(EPOCH FROM CAST(a AS timestamptz)) * 1000 AS bigint) END FROM t",
             ),
         ] {
-            assert_eq!(translated(statement), expected);
+            assert_eq!(translate(statement), expected);
         }
     }
 }

@@ -3,7 +3,7 @@
 //! A job whose rows are locked is retried later, so that it does not block jobs for other configs.
 //! Jobs for the same config stay in order.
 
-use super::rows::label;
+use super::rows::describe_config;
 use bytes::Bytes;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::query::StateQuery;
@@ -18,9 +18,9 @@ pub enum Job {
     Query { ticket: u64, query: StateQuery },
 }
 
-/// The ordering key of a job. Jobs with the same subject run in order.
+/// Jobs with the same key run in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Subject {
+enum OrderingKey {
     Config(ConfigKey),
     Accounts,
     OtherTables,
@@ -28,21 +28,22 @@ enum Subject {
 }
 
 impl Job {
-    fn subject(&self) -> Subject {
-        let Job::Change { command, .. } = self else { return Subject::History };
-        let config = |name| ConfigKey::new(name).map_or(Subject::OtherTables, Subject::Config);
+    fn ordering_key(&self) -> OrderingKey {
+        let Job::Change { command, .. } = self else { return OrderingKey::History };
+        let config =
+            |name| ConfigKey::new(name).map_or(OrderingKey::OtherTables, OrderingKey::Config);
         match Command::decode(command) {
             Ok(Command::Publish(publish)) => config(publish.name),
             Ok(Command::Remove(remove)) => config(remove.name),
-            Ok(Command::Identity(_)) => Subject::Accounts,
-            _ => Subject::OtherTables,
+            Ok(Command::Identity(_)) => OrderingKey::Accounts,
+            _ => OrderingKey::OtherTables,
         }
     }
 
     /// The config that the job changes, for the log.
     pub fn config(&self) -> Option<String> {
-        let Subject::Config(key) = self.subject() else { return None };
-        Some(label(&key))
+        let OrderingKey::Config(key) = self.ordering_key() else { return None };
+        Some(describe_config(&key))
     }
 }
 
@@ -50,44 +51,43 @@ impl Job {
 pub struct Pending {
     pub job: Job,
     pub received: Instant,
-    subject: Subject,
+    key: OrderingKey,
 }
 
 #[derive(Debug, Default)]
 pub struct Queue {
     jobs: VecDeque<Pending>,
-    /// The retry time of each subject whose job hit a lock.
-    retry_at: HashMap<Subject, Instant>,
+    /// The retry time of each key whose job hit a lock.
+    retry_at: HashMap<OrderingKey, Instant>,
 }
 
 impl Queue {
     pub fn push(&mut self, job: Job, now: Instant) {
-        self.jobs.push_back(Pending { subject: job.subject(), job, received: now });
+        self.jobs.push_back(Pending { key: job.ordering_key(), job, received: now });
     }
 
-    /// Returns the earliest time at which [`Queue::pop`] yields a job; `None` if the queue is
-    /// empty.
+    /// The earliest time at which [`Queue::pop`] yields a job; `None` if the queue is empty.
     pub fn ready_at(&self, now: Instant) -> Option<Instant> {
-        if self.jobs.iter().any(|pending| !self.retry_at.contains_key(&pending.subject)) {
+        if self.jobs.iter().any(|pending| !self.retry_at.contains_key(&pending.key)) {
             return Some(now);
         }
         self.retry_at.values().min().copied()
     }
 
-    /// The first job whose subject does not wait for a retry.
+    /// Removes the first job whose key does not wait for a retry.
     pub fn pop(&mut self, now: Instant) -> Option<Pending> {
         self.retry_at.retain(|_, at| *at > now);
-        let at = self.jobs.iter().position(|job| !self.retry_at.contains_key(&job.subject))?;
+        let at = self.jobs.iter().position(|job| !self.retry_at.contains_key(&job.key))?;
         self.jobs.remove(at)
     }
 
-    /// Moves a job that hit a lock, and the other jobs of its subject, to the end of the queue.
+    /// Moves a job that hit a lock, and the other jobs with its key, to the end of the queue.
     /// Removes and returns those that would be older than `timeout` at the retry.
     pub fn defer(&mut self, locked: Pending, retry_at: Instant, timeout: Duration) -> Vec<Job> {
-        let subject = locked.subject.clone();
+        let subject = locked.key.clone();
         self.jobs.push_front(locked);
         let (same, others): (VecDeque<_>, _) =
-            self.jobs.drain(..).partition(|pending| pending.subject == subject);
+            self.jobs.drain(..).partition(|pending| pending.key == subject);
         let (expired, retained): (Vec<_>, Vec<_>) =
             same.into_iter().partition(|pending| retry_at - pending.received > timeout);
         if !retained.is_empty() {

@@ -9,19 +9,18 @@ use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use serde_json::{Map, Value as Json};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The author of a row that copies a config to the default namespace's other name. Nacos recognizes
-/// copies by this author.
+/// The author by which Nacos marks a config's copy under the default namespace's other name.
 pub const COPIER: &str = "nacos_namespace_migrate";
 
-/// The names of namespaces in the tables. The default one is `''` for Nacos 2 and `public` for
-/// Nacos 3; if both are in use, configs are kept under both.
+/// Maps namespaces to `tenant_id` values. The default namespace is `''` in Nacos 2 and `public` in
+/// Nacos 3; if `both` is set, its configs are stored under both.
 #[derive(Debug, Clone, Copy)]
 pub struct Tenants {
     pub both: bool,
 }
 
 impl Tenants {
-    /// Returns both table names of a namespace. A namespace with a single name has it twice.
+    /// Both `tenant_id` values of a namespace. If it has only one, that one is repeated.
     pub fn names<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
@@ -31,7 +30,7 @@ impl Tenants {
         self.both && key.name().namespace == PUBLIC
     }
 
-    /// The namespace of a row; `None`: the row belongs to none that is served.
+    /// The namespace for a row's `tenant_id`; `None` if it is not served.
     pub fn namespace<'a>(&self, tenant: &'a str) -> Option<&'a str> {
         match tenant {
             "" => self.both.then_some(PUBLIC),
@@ -39,8 +38,7 @@ impl Tenants {
         }
     }
 
-    /// Returns the config key of a row; `None` if its name is invalid or its namespace is not
-    /// served.
+    /// A row's config key; `None` if its name is invalid or its namespace is not served.
     pub fn key(&self, data_id: &str, group: &str, tenant: &str) -> Option<ConfigKey> {
         let name = ConfigName { data_id, group, namespace: self.namespace(tenant)? };
         ConfigKey::new(name).ok()
@@ -92,7 +90,10 @@ impl RowMark {
                 "{data_id:?} is not served: data_id, group_id or tenant_id is NULL or invalid"
             )),
             Some(key) => is_lossy.then(|| {
-                format!("{} has invalid UTF-8, served with replacement characters", label(key))
+                format!(
+                    "{} has invalid UTF-8, served with replacement characters",
+                    describe_config(key)
+                )
             }),
         };
         (Self { id, fingerprint: hasher.finish(), content_bytes, key, problem }, tenant)
@@ -100,7 +101,7 @@ impl RowMark {
 }
 
 /// Names a config in a message.
-pub fn label(key: &ConfigKey) -> String {
+pub fn describe_config(key: &ConfigKey) -> String {
     let ConfigName { data_id, group, namespace } = key.name();
     format!("config {data_id:?} (group {group:?}, namespace {namespace:?})")
 }
@@ -129,7 +130,7 @@ pub struct ConfigRow<T> {
 }
 
 /// The columns that both tables have.
-struct Common {
+struct CommonColumns {
     mark: RowMark,
     origin: Origin,
     created_ms: u64,
@@ -140,7 +141,7 @@ struct Common {
     data_key: String,
 }
 
-impl Common {
+impl CommonColumns {
     /// Reads the common columns, and also returns the `N` columns specific to the table.
     fn read<const N: usize>(mut row: Row, tenants: Tenants) -> (Self, [String; N]) {
         let (mark, tenant) = RowMark::read(&mut row, tenants);
@@ -182,9 +183,9 @@ impl Common {
     }
 }
 
-pub fn config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
+pub fn parse_config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
-        Common::read(row, tenants);
+        CommonColumns::read(row, tenants);
     let details = Details {
         config_type: details::config_type(Some(&config_type)),
         tags: &tags,
@@ -198,21 +199,22 @@ pub fn config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
     common.into_row(variant)
 }
 
+/// Parses a row of `config_info_gray`.
+///
 /// # Errors
-/// Parses a row of `config_info_gray`. If its rule is invalid or unsupported, returns the mark with
-/// the problem set.
-pub fn gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark> {
-    let (common, [name, rule]) = Common::read(row, tenants);
+/// The rule is invalid or unsupported; returns the row's mark with the problem set.
+pub fn parse_gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark> {
+    let (common, [name, rule]) = CommonColumns::read(row, tenants);
     let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
     let Some((kind, expression, priority)) = rule else {
-        let config = common.mark.key.as_ref().map(label).unwrap_or_default();
+        let config = common.mark.key.as_ref().map(describe_config).unwrap_or_default();
         let problem = format!(
             "gray release {name:?} of {config} is not served: gray_rule is invalid or unsupported"
         );
         return Err(RowMark { problem: Some(problem), ..common.mark });
     };
     let rule = Rule { kind, expression: &expression, priority };
-    let details = Details { config_type: details::TEXT, ..Details::default() };
+    let details = Details { config_type: details::DEFAULT_TYPE, ..Details::default() };
     let gray = Gray::new(&name, rule, &common.draft(details));
     Ok(common.into_row(gray))
 }
@@ -229,7 +231,7 @@ fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
     };
     let expression = rule["expr"].as_str().unwrap_or_default().to_owned();
     kind.validate(&expression).ok()?;
-    Some((kind, expression, priority.unwrap_or(kind.priority())))
+    Some((kind, expression, priority.unwrap_or(kind.default_priority())))
 }
 
 /// Encodes a rule as the JSON of the `gray_rule` column.
@@ -250,7 +252,11 @@ const EXTRAS: [&str; 7] =
 const COMMENT: &str = "comment";
 
 /// Encodes the `ext_info` column of a history row.
-pub fn extras(details: &Details<'_>, gray: Option<(&str, Rule<'_>)>, comment: &str) -> String {
+pub fn encode_extras(
+    details: &Details<'_>,
+    gray: Option<(&str, Rule<'_>)>,
+    comment: &str,
+) -> String {
     let mut json = Map::new();
     if !comment.is_empty() {
         json.insert(COMMENT.to_owned(), comment.into());
@@ -308,13 +314,13 @@ mod tests {
     fn gray_rules_and_ext_info_round_trip() {
         let rule = Rule { kind: RuleKind::Tag, expression: "a\"b", priority: 7 };
         let details = Details { tags: "x,y", source_user: "me", ..Details::default() };
-        let (texts, none) = read_extras(&extras(&details, None, ""));
+        let (texts, none) = read_extras(&encode_extras(&details, None, ""));
         assert_eq!((&*texts[1], &*texts[2], none), ("x,y", "me", None));
-        let (_, read) = read_extras(&extras(&details, Some(("tag_a", rule)), ""));
+        let (_, read) = read_extras(&encode_extras(&details, Some(("tag_a", rule)), ""));
         assert_eq!(read, Some((RuleKind::Tag, "a\"b".to_owned(), 7)));
         assert_eq!(read_extras("not json").1, None);
         let rule = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -3 };
-        let (_, read) = read_extras(&extras(&details, Some(("named", rule)), ""));
+        let (_, read) = read_extras(&encode_extras(&details, Some(("named", rule)), ""));
         assert_eq!(read, Some((RuleKind::MultiLabel, "a=1&&b=2".to_owned(), -3)));
     }
 

@@ -1,5 +1,4 @@
-//! Compares a table of configs with what was read before, one page at a time. This finds changes
-//! that left no history, such as SQL edits and restores.
+//! Diffs a config table page by page, to find changes without history: SQL edits and restores.
 
 use super::limits::{
     CONFIGS_PER_PAGE, MARKED_BYTES_PER_PAGE, MARKS_PER_PAGE, MASS_DELETION_ROWS, RESTORE_GRACE,
@@ -18,7 +17,7 @@ struct RecordedRow {
     key: Option<ConfigKey>,
 }
 
-/// The rows of one table as they were read last, by id.
+/// A paged scan of one table, with each row as last read.
 #[derive(Debug)]
 pub struct Scan {
     table: &'static str,
@@ -29,7 +28,7 @@ pub struct Scan {
     missing: HashMap<u64, Instant>,
     /// The last id that was compared; 0 starts a new pass.
     cursor: u64,
-    /// The current pass runs without pauses.
+    /// True if the current pass runs without pauses.
     is_urgent: bool,
 }
 
@@ -136,8 +135,7 @@ impl Scan {
         let range = (Excluded(self.cursor), Included(if is_last { u64::MAX } else { end }));
         let ids = self.recorded.range(range).map(|(id, _)| *id);
         let vanished: Vec<u64> = ids.filter(|id| !present.contains(id)).collect();
-        // A restore empties the table temporarily. Clients must not be notified that everything was
-        // deleted.
+        // A restore empties the table temporarily; clients must not see that as mass deletion.
         let is_suspect = (vanished.len() >= MASS_DELETION_ROWS && vanished.len() > present.len())
             || (may_restore && present.is_empty() && self.cursor == 0);
         for id in vanished {

@@ -130,8 +130,8 @@ pub trait Session: Send {
         Ok(rows)
     }
 
-    /// Changes rows. Returns the id of the inserted row if the statement ends with `RETURNING`, and
-    /// otherwise the number of rows that matched.
+    /// Changes rows. Returns the inserted id if the statement has `RETURNING`, else the match
+    /// count.
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError>;
 
     /// Updates or deletes a row on condition that it still has the values that were read.

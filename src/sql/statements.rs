@@ -36,7 +36,7 @@ pub const ACCOUNT_TABLES: Statement = "SELECT INCARNATION() FROM information_sch
 
 pub const CLOCK: Statement = "SELECT CLOCK()";
 
-/// Selects one config under both names of its namespace.
+/// The SQL condition that matches one config under both names of its namespace.
 macro_rules! named {
     () => {
         "data_id == ? AND group_id == ? AND (tenant_id == ? OR tenant_id == ?)"
@@ -80,8 +80,7 @@ pub const ADD_CONFIG: Statement = "INSERT INTO config_info (data_id, group_id, t
     type, c_schema, encrypted_data_key) \
     VALUES (?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?, ?, ?, ?, ?, ?) RETURNING id";
 
-/// Updates a config. `gmt_modified` never decreases, because Nacos ignores a row that is older than
-/// its cached one.
+/// Updates a config. `gmt_modified` never decreases: Nacos ignores rows older than its cache.
 pub const SET_CONFIG: Statement = "UPDATE config_info SET app_name = ?, content = ?, md5 = ?, \
     src_ip = ?, src_user = ?, \
     gmt_modified = CASE WHEN gmt_modified > SOON() THEN gmt_modified ELSE SOON() END, \
@@ -127,7 +126,7 @@ pub const SET_GRAY: Statement = "UPDATE config_info_gray SET gray_rule = ?, app_
 
 pub const DROP_GRAY: Statement = "DELETE FROM config_info_gray WHERE id = ?";
 
-/// Selects one config under one name of its namespace.
+/// The `WHERE` clause that matches one config under a single `tenant_id`.
 macro_rules! exactly {
     () => {
         " WHERE data_id == ? AND group_id == ? AND tenant_id == ?"
@@ -171,8 +170,7 @@ pub const LAST_HISTORY: Statement = "SELECT MAX(nid) FROM his_config_info";
 pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id \
     FROM his_config_info WHERE nid > ? ORDER BY nid LIMIT ?";
 
-/// Selects the configs that Nacos 2 has deleted from the default namespace, within a range of
-/// history rows.
+/// Selects configs that Nacos 2 deleted from the default namespace, in a range of history rows.
 pub const DELETIONS: Statement = "SELECT data_id, group_id FROM his_config_info \
     WHERE nid > ? AND nid <= ? AND tenant_id = '' AND op_type LIKE 'D%'";
 
@@ -201,8 +199,7 @@ macro_rules! history {
     };
 }
 
-/// Excludes the copies between the two names of the default namespace. The parameter is the author
-/// of copies.
+/// Excludes copies between the default namespace's two names. The parameter is their author.
 macro_rules! no_copies {
     () => {
         " AND (src_user IS NULL OR tenant_id NOT IN ('', 'public') OR NOT src_user == ?)"
@@ -263,8 +260,7 @@ pub const TENANT_CAPACITIES: Statement = "SELECT tenant_id, quota, max_size, max
 pub const GROUP_CAPACITIES: Statement = "SELECT group_id, quota, max_size, max_aggr_count, \
     max_aggr_size, MS(gmt_create), MS(gmt_modified) FROM group_capacity";
 
-/// Sets `usage` and `max_history_count` explicitly, because the PostgreSQL plugins' schemas have no
-/// defaults for them.
+/// Sets `usage` and `max_history_count`, which have no defaults in the PostgreSQL schemas.
 pub const ADD_TENANT_CAPACITY: Statement = "INSERT INTO tenant_capacity (quota, max_size, \
     max_aggr_count, max_aggr_size, gmt_create, gmt_modified, tenant_id, `usage`, \
     max_history_count) VALUES (?, ?, ?, ?, SOON(), SOON(), ?, 0, 0)";

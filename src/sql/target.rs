@@ -23,7 +23,7 @@ impl Platform {
         }
     }
 
-    const fn port(self) -> u16 {
+    const fn default_port(self) -> u16 {
         match self {
             Platform::MySql => 3306,
             Platform::PostgreSql => 5432,
@@ -45,11 +45,10 @@ impl fmt::Debug for Password {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encryption {
     None,
-    /// TLS without verification if the server supports it, else plaintext: the default of the Java
-    /// drivers.
+    /// Unverified TLS if the server supports it, else plaintext: the Java drivers' default.
     Preferred,
     /// TLS is required, but the certificate is not verified.
-    Any,
+    Unverified,
     /// TLS is required, and the certificate is verified.
     Verified(VerifyMode),
 }
@@ -81,12 +80,11 @@ pub struct Target {
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Connection modes of the MySQL and MariaDB drivers. All mean the same here: the first writable
-/// host is used.
+/// Multi-host modes of the MySQL and MariaDB drivers. Here, all use the first writable host.
 const MULTI_HOST_MODES: [&str; 4] = ["loadbalance:", "replication:", "sequential:", "failover:"];
 
 /// Parameters that tune the Java driver's internals, or select behaviour that is fixed here.
-const WITHOUT_EFFECT: &[&str] = &[
+const NO_OP_PARAMS: &[&str] = &[
     "allowLoadLocalInfile",
     "allowMultiQueries",
     "allowPublicKeyRetrieval",
@@ -123,8 +121,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "zeroDateTimeBehavior",
 ];
 
-/// Parts of the names of parameters that concern encryption, authentication, or which data is
-/// accessed and how. Ignoring one could weaken security.
+/// Name fragments of security-relevant parameters, which are not safe to ignore.
 const SECURITY_TERMS: &str = "ssl tls cert trust keystore cipher rsa fips secure security \
     encrypt auth password credential gss kerberos jaas channelbinding socketfactory socks readonly \
     options";
@@ -209,7 +206,7 @@ impl Target {
         let mut target = Self {
             platform,
             host: String::new(),
-            port: platform.port(),
+            port: platform.default_port(),
             database: percent_decode(database)?,
             schema: None,
             user: user.to_owned(),
@@ -226,7 +223,7 @@ impl Target {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             let value = percent_decode(value)?;
             if !options.set(platform, name, &value)? {
-                target.set(name, &value)?;
+                target.set_param(name, &value)?;
             }
         }
         target.encryption = options.encryption(platform);
@@ -234,19 +231,19 @@ impl Target {
         let with_host = |host: &str| {
             let (host, port) = host_and_port(host)
                 .ok_or_else(|| UrlError::Host { host: host.to_owned(), example })?;
-            Ok(Self { host, port: port.unwrap_or(platform.port()), ..target.clone() })
+            Ok(Self { host, port: port.unwrap_or(platform.default_port()), ..target.clone() })
         };
         split_hosts(hosts).map(with_host).collect()
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), UrlError> {
+    fn set_param(&mut self, name: &str, value: &str) -> Result<(), UrlError> {
         let is = |known: &str| name.eq_ignore_ascii_case(known);
         match self.platform {
             _ if is("connectTimeout") => {
-                set_time(&mut self.connect_timeout, self.platform, name, value)?
+                set_timeout(&mut self.connect_timeout, self.platform, name, value)?
             }
             _ if is("socketTimeout") => {
-                set_time(&mut self.response_timeout, self.platform, name, value)?
+                set_timeout(&mut self.response_timeout, self.platform, name, value)?
             }
             // PostgreSQL's JDBC driver ignores both, so Nacos does too.
             Platform::MySql if is("serverTimezone") || is("connectionTimeZone") => {
@@ -265,7 +262,7 @@ impl Target {
                 }
                 self.schema = Some(value.to_owned());
             }
-            _ if WITHOUT_EFFECT.iter().any(|known| is(known)) => {}
+            _ if NO_OP_PARAMS.iter().any(|known| is(known)) => {}
             _ if !affects_security(name, value) => self.ignored.push(name.to_owned()),
             _ => {
                 let supported = match self.platform {
@@ -283,9 +280,8 @@ pub(super) fn unknown_value(name: &str, value: &str, expected: &'static str) -> 
     UrlError::Value { name: name.to_owned(), value: value.to_owned(), expected }
 }
 
-/// Sets a timeout from a value in milliseconds (MySQL) or seconds (PostgreSQL). The value 0, "no
-/// limit" in JDBC, keeps the default.
-fn set_time(
+/// Sets a timeout in ms (MySQL) or seconds (PostgreSQL). 0, JDBC's "no limit", keeps the default.
+fn set_timeout(
     time: &mut Duration,
     platform: Platform,
     name: &str,
@@ -311,8 +307,8 @@ fn split_hosts(hosts: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Converts `(host=h)(port=1)` or `(host=h,port=1)` to `h:1`. `None` for any other property,
-/// because it may concern security.
+/// Converts `(host=h)(port=1)` or `(host=h,port=1)` to `h:1`. `None` if it has an unknown property,
+/// which may affect security.
 fn authority_of_properties(properties: &str) -> Option<String> {
     let (mut host, mut port) = (None, None);
     for property in properties.split(['(', ')', ',']).filter(|part| !part.trim().is_empty()) {
@@ -380,7 +376,7 @@ mod tests {
         let two = parse(Platform::MySql, "jdbc:mariadb://a,[::1]:1/n?sslMode=REQUIRED").unwrap();
         let addresses: Vec<_> = two.iter().map(|target| (&*target.host, target.port)).collect();
         assert_eq!(addresses, [("a", 3306), ("::1", 1)]);
-        assert_eq!(two[1].encryption, Encryption::Any);
+        assert_eq!(two[1].encryption, Encryption::Unverified);
         let url = "jdbc:postgresql://h/nacos?currentSchema=own&socketTimeout=7&\
                    sslmode=verify-ca&sslrootcert=/etc/a%20b.pem";
         let [target] = &parse(Platform::PostgreSql, url).unwrap()[..] else { panic!() };

@@ -6,8 +6,9 @@ use super::connection::{Connection, connect};
 use super::history;
 use super::legacy_schema;
 use super::limits::{
-    CHECK_EVERY, CLOCK_SKEW_MAX_S, CONNECT_EVERY, FIND_WRITABLE_EVERY, JOBS_MAX, PAUSE_PER_POLL,
-    POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, REPORTS_MAX, SWEEPS_MAX,
+    CHECK_INTERVAL, CLOCK_SKEW_MAX_S, FIND_WRITABLE_INTERVAL, JOBS_MAX, POLL_PAUSE_FACTOR,
+    POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, RECONNECT_INTERVAL,
+    REPORTS_MAX, SWEEPS_MAX,
 };
 use super::queue::{Job, Pending, Queue};
 use super::rows::Tenants;
@@ -30,7 +31,7 @@ use std::{fmt, io};
 /// A message to the core. Rows precede the replies that depend on them.
 #[derive(Debug)]
 pub enum Report {
-    /// A full reload starts: rows reported earlier are void.
+    /// A full reload starts, which invalidates the rows reported earlier.
     Begin,
     /// The current values of these rows.
     Rows(Vec<StoredRow>),
@@ -134,7 +135,7 @@ struct Worker {
     targets: Vec<Target>,
     tenants: Tenants,
     connection: Option<Connection>,
-    /// The initial load has completed.
+    /// True once the initial load has completed.
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
     warned: (Option<String>, i32),
@@ -151,7 +152,7 @@ struct Worker {
     check_at: Instant,
     watcher: TableWatcher,
     scratch: ScratchState,
-    outlet: ReportSender,
+    reports: ReportSender,
     health: Health,
     connect_at: Instant,
     poll_at: Instant,
@@ -185,7 +186,7 @@ impl Worker {
             check_at: now(),
             watcher: TableWatcher::new(tenants, reads_configs),
             scratch: ScratchState::default(),
-            outlet,
+            reports: outlet,
             health: Health::Starting,
             connect_at: now(),
             poll_at: now(),
@@ -194,7 +195,7 @@ impl Worker {
     }
 
     fn run(mut self, inbox: &Receiver<Job>) {
-        while !self.outlet.is_closed {
+        while !self.reports.is_closed {
             let next = if self.connection.is_some() { self.poll_at } else { self.connect_at };
             let next = self.queue.ready_at(now()).map_or(next, |ready| ready.min(next));
             match inbox.recv_timeout(next.saturating_duration_since(now())) {
@@ -223,11 +224,11 @@ impl Worker {
             && let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded)
         {
             let session = &mut *connection.session;
-            let mut sink = |rows| self.outlet.send(Report::Rows(rows));
+            let mut sink = |rows| self.reports.send(Report::Rows(rows));
             match self.watcher.verify(session, verification, now(), &mut sink) {
                 Ok(true) => {
                     let (ticket, reply) = (*ticket, StateReply::Current);
-                    self.outlet.send(Report::QueryReply { ticket, reply });
+                    self.reports.send(Report::QueryReply { ticket, reply });
                     self.syncs.remove(index);
                 }
                 Ok(false) => {
@@ -248,7 +249,7 @@ impl Worker {
     fn set_health(&mut self, health: Health) {
         if self.health != health {
             self.health = health.clone();
-            self.outlet.send(Report::Health(health));
+            self.reports.send(Report::Health(health));
         }
     }
 
@@ -257,8 +258,7 @@ impl Worker {
         match connect(&self.targets) {
             Ok(opened) if !opened.is_writable && self.connection.is_some() => {}
             Ok(opened) => {
-                // Compare everything again: the new server may lack the previous one's last
-                // changes, or have others.
+                // Rescan everything, because the new server's data may differ.
                 self.watcher.resync();
                 self.warn_about(&opened);
                 self.check_at = now();
@@ -268,7 +268,8 @@ impl Worker {
             Err(failure) if self.connection.is_none() => self.disconnect(failure),
             Err(_) => {}
         }
-        let pause = if self.connection.is_some() { FIND_WRITABLE_EVERY } else { CONNECT_EVERY };
+        let pause =
+            if self.connection.is_some() { FIND_WRITABLE_INTERVAL } else { RECONNECT_INTERVAL };
         self.connect_at = now() + pause;
     }
 
@@ -301,7 +302,7 @@ impl Worker {
     /// Drops the connection and reports the error.
     fn disconnect(&mut self, failure: SqlError) {
         (self.connection, self.locked_since) = (None, None);
-        self.connect_at = now() + CONNECT_EVERY;
+        self.connect_at = now() + RECONNECT_INTERVAL;
         self.set_health(match failure {
             SqlError::Setup(reason) => Health::Unusable(reason),
             other => Health::Unavailable(other.to_string()),
@@ -313,13 +314,13 @@ impl Worker {
             self.connect();
         }
         let started_at = now();
-        let polled = self.check().and_then(|()| self.poll());
+        let polled = self.check_clock_and_schema().and_then(|()| self.poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
         // The shorter of the last two polls counts, so that one stall does not delay the next poll.
         let elapsed = started_at.elapsed();
         let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
-        let mut pause = (typical * PAUSE_PER_POLL).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
+        let mut pause = (typical * POLL_PAUSE_FACTOR).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
         match polled {
             Ok(()) => {
                 self.locked_since = None;
@@ -355,9 +356,9 @@ impl Worker {
     fn poll(&mut self) -> Result<(), SqlError> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         if !self.is_loaded {
-            self.outlet.send(Report::Begin);
+            self.reports.send(Report::Begin);
         }
-        let (session, outlet) = (&mut *connection.session, &mut self.outlet);
+        let (session, outlet) = (&mut *connection.session, &mut self.reports);
         let mut sink = |rows: Vec<StoredRow>| {
             if !rows.is_empty() {
                 outlet.send(Report::Rows(rows));
@@ -373,15 +374,15 @@ impl Worker {
         let health = if connection.is_writable { Health::Writable } else { Health::ReadOnly };
         self.report_problems();
         self.set_health(health(server));
-        self.outlet.send(Report::Loaded);
+        self.reports.send(Report::Loaded);
         Ok(())
     }
 
     /// Checks the server's clock, and reconnects if tables or columns have appeared.
-    fn check(&mut self) -> Result<(), SqlError> {
+    fn check_clock_and_schema(&mut self) -> Result<(), SqlError> {
         let is_due = now() >= self.check_at;
         let Some(connection) = self.connection.as_mut().filter(|_| is_due) else { return Ok(()) };
-        self.check_at = now() + CHECK_EVERY;
+        self.check_at = now() + CHECK_INTERVAL;
         let unix_s = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
         let before_s = unix_s();
         let server_s = connection.session.read(sql::CLOCK, &[])?.first_mut().map_or(0, Row::number);
@@ -413,7 +414,7 @@ impl Worker {
         let problems = Problems { count: all.len(), listed };
         if problems != self.problems {
             self.problems = problems.clone();
-            self.outlet.send(Report::Problems(problems));
+            self.reports.send(Report::Problems(problems));
         }
     }
 
@@ -430,14 +431,13 @@ impl Worker {
             }
             Job::Query { ticket, query: state_query } => {
                 let reply = self.query(state_query);
-                return self.outlet.send(Report::QueryReply { ticket: *ticket, reply });
+                return self.reports.send(Report::QueryReply { ticket: *ticket, reply });
             }
         };
         let outcome = match Command::decode(command).map(|command| self.change(&command)) {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(LockError(reason))) => {
-                // Pause as long as the attempt took, so that one lock uses at most half of the
-                // thread's time.
+                // Back off as long as the attempt took, so a lock costs at most half the time.
                 let retry_at = now() + started_at.elapsed();
                 for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
                     self.time_out(&expired, &reason);
@@ -446,7 +446,7 @@ impl Worker {
             }
             Err(error) => Ok(rejection(error.to_owned())),
         };
-        self.outlet.send(Report::Changed { ticket, outcome });
+        self.reports.send(Report::Changed { ticket, outcome });
     }
 
     /// Rejects a job that has timed out. Nothing has been written for it.
@@ -457,7 +457,7 @@ impl Worker {
             reason,
             "a database request timed out"
         );
-        self.outlet.send(match *job {
+        self.reports.send(match *job {
             Job::Change { ticket, .. } => {
                 Report::Changed { ticket, outcome: Err(CommitError::Full) }
             }
@@ -502,7 +502,7 @@ impl Worker {
                 Ok(done) => {
                     let rows = self.watcher.record_write(done.rows, &done.entries, &done.history);
                     if !rows.is_empty() {
-                        self.outlet.send(Report::Rows(rows));
+                        self.reports.send(Report::Rows(rows));
                     }
                     return Ok(Ok(done.reply));
                 }
@@ -512,8 +512,7 @@ impl Worker {
                 }
                 Err(WriteError::NotWritten(failure)) => failure,
             };
-            // Nothing was written. If the database was restarted or has failed over, the command is
-            // retried there.
+            // Nothing was written, so retry once in case of a restart or failover.
             let cause = match failure {
                 SqlError::ConnectionLost(_) => CommitError::Database,
                 SqlError::ReadOnly(_) => CommitError::DatabaseReadOnly,
@@ -538,7 +537,7 @@ impl Worker {
             return Err(CommitError::Database);
         };
         for _ in 0..SWEEPS_MAX {
-            match change::sweep(&mut *connection.session, before_ms) {
+            match change::purge_history(&mut *connection.session, before_ms) {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(SqlError::ConnectionLost(reason)) => {

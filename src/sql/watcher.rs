@@ -1,7 +1,6 @@
 //! Loads the tables and polls them for changes by other writers. The rows are authoritative.
 //!
-//! * Every server adds a history row with each change, so new history rows identify the configs to
-//!   read.
+//! * Every change adds a history row, so new history rows identify the configs to read.
 //! * Both tables of configs are compared page by page (`scan`), which finds SQL edits.
 //! * The small tables (namespaces, quotas and accounts) are read in full.
 //!
@@ -11,12 +10,12 @@ mod verify;
 
 use super::change;
 use super::emptied::{EmptiedTables, Occupancy};
-use super::entry::{Entry, Slot};
+use super::entry::{Entry, RowId};
 use super::limits::{
     CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, MARKS_PER_PAGE,
     READ_TIME_PER_POLL, REMOVALS_PER_PAGE, REMOVALS_SEARCHED, RESTORE_GRACE,
 };
-use super::rows::{self, Tenants, label};
+use super::rows::{self, Tenants, describe_config};
 use super::scan::Scan;
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
@@ -31,7 +30,7 @@ const AWAITING_RESTORE: &str = "rows have vanished without history, as during a 
 
 /// The history rows that were already seen.
 #[derive(Debug, Default)]
-struct Tail {
+struct HistoryTail {
     last: u64,
     /// The ids seen within [`HISTORY_OVERLAP`] of `last`, and newer ids written by this node.
     seen: BTreeSet<u64>,
@@ -46,14 +45,14 @@ pub struct TableWatcher {
     reads_configs: bool,
     configs: Scan,
     grays: Scan,
-    tail: Tail,
+    tail: HistoryTail,
     /// The rows of each config, as they are served.
-    slots: HashMap<ConfigKey, Vec<Slot>>,
+    slots: HashMap<ConfigKey, Vec<RowId>>,
     /// Changed configs that have not been read yet. The set survives a lost connection.
     changed: HashSet<ConfigKey>,
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
-    small: SmallRows,
+    small_rows: SmallRows,
     emptied: EmptiedTables,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
@@ -71,11 +70,11 @@ impl TableWatcher {
             reads_configs,
             configs: Scan::new("config_info", sql::CONFIG_MARKS),
             grays: Scan::new("config_info_gray", sql::GRAY_MARKS),
-            tail: Tail::default(),
+            tail: HistoryTail::default(),
             slots: HashMap::new(),
             changed: HashSet::new(),
             retries: HashSet::new(),
-            small: BTreeMap::new(),
+            small_rows: BTreeMap::new(),
             emptied: EmptiedTables::default(),
             config_problems: BTreeMap::new(),
             account_problems: Vec::new(),
@@ -92,11 +91,11 @@ impl TableWatcher {
     ) -> Result<(), SqlError> {
         *self = Self::new(self.tenants, self.reads_configs);
         if !self.reads_configs {
-            return self.compare_small(session, (now, false), sink);
+            return self.compare_small_tables(session, (now, false), sink);
         }
-        let last = last_history(session)?;
-        self.tail = Tail { last, seen: BTreeSet::new() };
-        // Configs that need more than their rows of `config_info` are read one by one.
+        let last = last_history_id(session)?;
+        self.tail = HistoryTail { last, seen: BTreeSet::new() };
+        // Configs that need more than their `config_info` rows are read individually.
         let mut separate = HashSet::new();
         self.grays.restart();
         while self.grays.is_urgent() {
@@ -106,7 +105,7 @@ impl TableWatcher {
         for key in separate {
             self.refresh(session, &key, sink)?;
         }
-        self.compare_small(session, (now, false), sink)
+        self.compare_small_tables(session, (now, false), sink)
     }
 
     /// Reads `config_info` page by page, except for the configs in `separate`, which it extends.
@@ -125,7 +124,7 @@ impl TableWatcher {
             let mut ready = Vec::new();
             let page = [after.into(), CONFIGS_PER_PAGE.into()];
             session.each(sql::CONFIGS, &page, &mut |row| {
-                let config = rows::config(row, self.tenants);
+                let config = rows::parse_config(row, self.tenants);
                 (count, after) = (count + 1, config.mark.id);
                 self.configs.record(&config.mark);
                 let Some(key) = config.mark.key.clone().filter(|key| !separate.contains(key))
@@ -178,8 +177,7 @@ impl TableWatcher {
         self.grays.restart();
     }
 
-    /// Records that a table is missing, which suggests a restore: it drops the tables and recreates
-    /// them empty.
+    /// Records a missing table, which suggests a restore: that drops and recreates the tables.
     pub fn suspect_restore(&mut self, now: Instant) {
         self.restore_until = Some(now + RESTORE_GRACE);
     }
@@ -224,7 +222,7 @@ impl TableWatcher {
         };
         let may_restore = self.restore_until.is_some_and(|until| now < until);
         if !self.reads_configs {
-            return self.compare_small(session, (now, may_restore), sink);
+            return self.compare_small_tables(session, (now, may_restore), sink);
         }
         despite_lock(self.read_history(session))?;
         // Read the deletions in history first, or the scan would mistake them for a restore.
@@ -238,7 +236,7 @@ impl TableWatcher {
             }
         }
         let may_restore = may_restore || self.configs.awaits_restore();
-        despite_lock(self.compare_small(session, (now, may_restore), sink))?;
+        despite_lock(self.compare_small_tables(session, (now, may_restore), sink))?;
         lock.map_or(Ok(()), Err)
     }
 
@@ -289,7 +287,7 @@ impl TableWatcher {
         let (mut rows, mut singles) = (Vec::new(), Vec::new());
         for entry in entries {
             let has_problem = self.config_problems.contains_key(&entry.key);
-            let has_same_rows = self.slots.get(&entry.key) == Some(&entry.slots());
+            let has_same_rows = self.slots.get(&entry.key) == Some(&entry.row_ids());
             let may_have_leftovers = !has_same_rows && entry.may_have_leftovers(self.tenants);
             if has_problem || entry.needs_history() || may_have_leftovers {
                 singles.push(entry.key);
@@ -302,8 +300,7 @@ impl TableWatcher {
         Ok(singles)
     }
 
-    /// Reads one config and serves it. An error specific to this config is recorded as a problem
-    /// instead of returned.
+    /// Reads and serves one config. Errors specific to it are recorded as problems, not returned.
     fn refresh(
         &mut self,
         session: &mut dyn Session,
@@ -312,7 +309,7 @@ impl TableWatcher {
     ) -> Result<(), SqlError> {
         let entry = match Entry::read(session, self.tenants, key, false) {
             Err(SqlError::Rejected(reason)) => {
-                let problem = format!("{} cannot be read: {reason}", label(key));
+                let problem = format!("{} cannot be read: {reason}", describe_config(key));
                 self.config_problems.insert(key.clone(), problem);
                 return Ok(());
             }
@@ -335,7 +332,7 @@ impl TableWatcher {
         for mark in entry.grays.iter().map(|row| &row.mark).chain(&entry.invalid_grays) {
             self.changed.extend(self.grays.record(mark));
         }
-        let slots = entry.slots();
+        let slots = entry.row_ids();
         if !slots.is_empty() {
             self.slots.insert(key.clone(), slots);
         }
@@ -356,8 +353,8 @@ impl TableWatcher {
         self.tail.seen.extend(history);
         for row in &rows {
             match small_row_key(row) {
-                Some(key) if *row == row.deleted() => _ = self.small.remove(&key),
-                Some(key) => _ = self.small.insert(key, row.clone()),
+                Some(key) if *row == row.deleted() => _ = self.small_rows.remove(&key),
+                Some(key) => _ = self.small_rows.insert(key, row.clone()),
                 None => {}
             }
         }
@@ -367,10 +364,10 @@ impl TableWatcher {
 
     /// Marks the configs in new history rows as changed.
     fn read_history(&mut self, session: &mut dyn Session) -> Result<(), SqlError> {
-        let last = last_history(session)?;
+        let last = last_history_id(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
             // The table was restored or emptied, or comparing the configs is less work.
-            self.tail = Tail { last, seen: BTreeSet::new() };
+            self.tail = HistoryTail { last, seen: BTreeSet::new() };
             self.resync();
         }
         let mut after = self.tail.last.saturating_sub(HISTORY_OVERLAP);
@@ -392,39 +389,39 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// Reads the small tables and reports their changes. Reports nothing while an account table
-    /// awaits a restore.
-    fn compare_small(
+    /// Reads the small tables and reports their changes, unless an account table awaits a restore.
+    fn compare_small_tables(
         &mut self,
         session: &mut dyn Session,
         (poll_start, may_restore): (Instant, bool),
         sink: Sink<'_>,
     ) -> Result<(), SqlError> {
         let probed = self.emptied.probe(session, poll_start)?;
-        let mut rows = change::namespaces(session)?;
+        let mut rows = change::read_namespaces(session)?;
         rows.extend(change::capacities(session, self.tenants)?);
         let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
         self.account_problems = accounts.problems;
         let current: SmallRows =
             rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
-        let occupancy = (Occupancy::new(self.small.values()), Occupancy::new(current.values()));
+        let occupancy =
+            (Occupancy::new(self.small_rows.values()), Occupancy::new(current.values()));
         if self.emptied.keeps_rows(session, occupancy, probed, (poll_start, may_restore))? {
             return Ok(());
         }
         let is_new =
-            |(key, row): &(&(u8, Box<str>), &StoredRow)| self.small.get(*key) != Some(*row);
+            |(key, row): &(&(u8, Box<str>), &StoredRow)| self.small_rows.get(*key) != Some(*row);
         let mut changed: Vec<_> =
             current.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
-        let removed = self.small.iter().filter(|(key, _)| !current.contains_key(*key));
+        let removed = self.small_rows.iter().filter(|(key, _)| !current.contains_key(*key));
         changed.extend(removed.map(|(_, row)| row.deleted()));
-        self.small = current;
+        self.small_rows = current;
         sink(changed);
         Ok(())
     }
 }
 
-fn last_history(session: &mut dyn Session) -> Result<u64, SqlError> {
+fn last_history_id(session: &mut dyn Session) -> Result<u64, SqlError> {
     Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::number))
 }
 

@@ -81,7 +81,7 @@ impl Zone {
 mod tests {
     use super::*;
 
-    fn minutes(text: &str, month: u32) -> Option<i32> {
+    fn offset_minutes(text: &str, month: u32) -> Option<i32> {
         let time = Utc.with_ymd_and_hms(2025, month, 1, 0, 0, 0).unwrap();
         Zone::parse(text).map(|zone| zone.offset_s_at(time) / 60)
     }
@@ -89,12 +89,18 @@ mod tests {
     #[test]
     fn zones_are_parsed_as_in_java() {
         for text in ["Asia/Shanghai", "PRC", "CTT", "GMT+8", "GMT+08:00", "UTC+0800", "+8:00"] {
-            assert_eq!(minutes(text, 1), Some(480), "{text}");
+            assert_eq!(offset_minutes(text, 1), Some(480), "{text}");
         }
-        assert_eq!([minutes("UTC", 1), minutes("GMT-03:30", 1)], [Some(0), Some(-210)]);
-        assert_eq!([1, 7].map(|month| minutes("Europe/Berlin", month)), [Some(60), Some(120)]);
+        assert_eq!(
+            [offset_minutes("UTC", 1), offset_minutes("GMT-03:30", 1)],
+            [Some(0), Some(-210)]
+        );
+        assert_eq!(
+            [1, 7].map(|month| offset_minutes("Europe/Berlin", month)),
+            [Some(60), Some(120)]
+        );
         for text in ["Mars/Olympus", "GMT+", "GMT+25", "+08:60", "8", "+é1é", "GMTé"] {
-            assert_eq!(minutes(text, 1), None, "{text}");
+            assert_eq!(offset_minutes(text, 1), None, "{text}");
         }
     }
 }

@@ -35,8 +35,7 @@ pub enum FetchError {
     Empty,
 }
 
-/// Fetches the member list, falling back to the cached one. Also returns true if the cache was
-/// used.
+/// Fetches the member list, or else reads the cached one. The flag is true for the cache.
 ///
 /// # Errors
 /// The error of the last attempt, if no list is saved.
@@ -59,7 +58,7 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
     }
 }
 
-/// Saves a list for later starts.
+/// Caches a member list for later starts.
 pub fn save(list: &str, data: &Path) -> io::Result<()> {
     nacre_runtime::file::write_atomic(&data.join(CACHE_FILE), list.as_bytes())
 }
@@ -80,7 +79,7 @@ fn fetch(server: &AddressServer) -> Result<String, FetchError> {
 }
 
 #[cfg(test)]
-// A test may start a thread.
+// Tests may spawn threads.
 #[allow(clippy::disallowed_methods)]
 mod tests {
     use super::*;

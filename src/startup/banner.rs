@@ -26,7 +26,7 @@ pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool
         && policy.has_local_users()
         && !shared.tables.identities().load().has_administrator()
     {
-        let data = shell_word(&data.to_string_lossy());
+        let data = shell_quote(&data.to_string_lossy());
         authentication.push(format!("create the administrator: nacre user admin --data {data}"));
     }
     let console = if console_urls.is_empty() { vec!["disabled".to_owned()] } else { console_urls };
@@ -43,8 +43,7 @@ pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool
         }
     }
     text.push('\n');
-    // Print on a separate thread and ignore errors: standard output may be closed or block forever,
-    // and this thread handles the signals.
+    // This thread handles signals and stdout may block or be closed, so print on another thread.
     let print = move || drop(io::stdout().write_all(text.as_bytes()));
     drop(thread::Builder::new().name("summary".to_owned()).spawn(print));
 }
@@ -83,7 +82,7 @@ fn console_urls(settings: &Settings, has_console_port: bool) -> Vec<String> {
     let own = own.map(|console| (&console.addresses, &console.context_path));
     std::iter::once((&settings.http, &settings.context_path))
         .chain(own)
-        .filter(|_| settings.open.pages)
+        .filter(|_| settings.http_api.pages)
         .filter_map(|(all, path)| Some(format!("{scheme}://{}{path}/", connectable(all.first()?))))
         .collect()
 }
@@ -140,8 +139,7 @@ fn connectable(address: &SocketAddr) -> SocketAddr {
     }
 }
 
-/// Quotes a text for a POSIX shell, if necessary.
-fn shell_word(text: &str) -> String {
+fn shell_quote(text: &str) -> String {
     match text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
         true => text.to_owned(),
         false => format!("'{}'", text.replace('\'', r"'\''")),

@@ -11,10 +11,9 @@ use nacre_shards::budget::{Budget, BudgetRejection};
 use std::sync::Arc;
 use std::time::Duration;
 
-const UPDATE_EVERY: Duration = Duration::from_millis(250);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The overhead is the minimum of this many samples, because the allocator releases memory with a
-/// delay.
+/// The overhead is the minimum of this many samples, since the allocator frees memory lazily.
 const OVERHEAD_SAMPLES: usize = 4;
 
 /// The alert stays raised for this long after a rejection.
@@ -55,7 +54,7 @@ pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
     let (mut rejections, mut exhausted_at) = (0, None);
     let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);
     loop {
-        sleep(UPDATE_EVERY).await;
+        sleep(UPDATE_INTERVAL).await;
         overheads.rotate_right(1);
         overheads[0] = charged_bytes(detected).saturating_sub(heap::allocated());
         budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());

@@ -1,5 +1,4 @@
-//! Follows the system clock, and keeps revisions from decreasing across restarts with a file in the
-//! data directory.
+//! Tracks the system clock, and uses a file to keep revisions from decreasing across restarts.
 //!
 //! The file records the highest revision. Revisions are assumed to grow by one per millisecond from
 //! there, like the clock, and the file is rewritten when they grow faster. The next run adds the
@@ -24,18 +23,16 @@ use std::time::Duration;
 /// place, so it needs no new space on a full disk.
 const WIDTH: usize = 255;
 
-/// Interval of checking the machine's clock, and so the delay with which a corrected clock is
-/// followed.
+/// Interval of checking the system clock, and so the delay before a correction takes effect.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An offset added to the stored revision. Older releases use the stored sum as their revision
-/// floor.
-const AHEAD: u64 = 240_000;
+/// Offset added to the stored revision. Older releases use the sum as their revision floor.
+const REVISION_MARGIN: u64 = 240_000;
 
 /// Interval of writing the file. It bounds what a reboot can add to revisions.
 const WRITE_EVERY_MS: u64 = 10_000;
 
-/// The file is written again if time or revisions have moved ahead of it by more than this, in ms.
+/// The file is rewritten if time or revisions have moved ahead of it by more than this.
 const DRIFT_MS_MAX: u64 = 10;
 
 /// The error margin of the uptime: its resolution plus [`DRIFT_MS_MAX`].
@@ -46,7 +43,7 @@ const UPTIME_STEP_MS: u64 = 20;
 struct ClockRecord {
     /// The time served to clients when the file was written.
     unix_ms: u64,
-    /// The highest revision when the file was written, plus [`AHEAD`].
+    /// The highest revision when the file was written, plus [`REVISION_MARGIN`].
     revisions_to: u64,
     /// The boot id of the machine when the file was written, and its uptime.
     machine_start: String,
@@ -57,16 +54,17 @@ struct ClockRecord {
 
 impl ClockRecord {
     fn revision(&self) -> u64 {
-        self.revisions_to.saturating_sub(AHEAD)
+        self.revisions_to.saturating_sub(REVISION_MARGIN)
     }
 
     /// The highest time and revision that the last run may have served. If the machine has not
     /// rebooted since, its uptime gives the age of the file.
     fn earlier_runs(&self, now: &Uptime) -> EarlierRuns {
-        let is_same = !now.machine_start.is_empty() && now.machine_start == self.machine_start;
+        let is_same = !now.boot_id.is_empty() && now.boot_id == self.machine_start;
         let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same);
         let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_STEP_MS);
-        let ran_ms = passed_ms.or(self.valid_ms).map_or(AHEAD, |ms| ms.min(AHEAD));
+        let ran_ms =
+            passed_ms.or(self.valid_ms).map_or(REVISION_MARGIN, |ms| ms.min(REVISION_MARGIN));
         let unix_ms = self.unix_ms.saturating_add(passed_ms.unwrap_or(0));
         EarlierRuns { unix_ms, revision: self.revision() + ran_ms }
     }
@@ -75,7 +73,7 @@ impl ClockRecord {
 /// The machine's uptime, which does not depend on its clock. Empty if it cannot be read.
 #[derive(Debug, Default)]
 struct Uptime {
-    machine_start: String,
+    boot_id: String,
     ms: u64,
 }
 
@@ -85,10 +83,7 @@ impl Uptime {
             let machine_start = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
             let uptime = fs::read_to_string("/proc/uptime").ok()?;
             let seconds: f64 = uptime.split(' ').next()?.parse().ok()?;
-            Some(Self {
-                machine_start: machine_start.trim().to_owned(),
-                ms: (seconds * 1_000.0) as u64,
-            })
+            Some(Self { boot_id: machine_start.trim().to_owned(), ms: (seconds * 1_000.0) as u64 })
         };
         read().unwrap_or_default()
     }
@@ -124,9 +119,8 @@ impl Drop for ClockThread {
     }
 }
 
-/// Starts the clock, with the revisions of the last run. If the file cannot be read or
-/// written, this logs a warning and continues. If the thread cannot be created, the machine's clock
-/// is not followed after the start.
+/// Starts the clock, above the last run's revisions. File errors are only logged. If the thread
+/// cannot be created, later changes of the system clock are ignored.
 pub fn start(data: &Path) -> ClockThread {
     let path = data.join(FILE);
     let record = read(&path).unwrap_or_else(|reason| {
@@ -223,12 +217,12 @@ impl ClockFile {
     }
 
     fn write(&mut self, unix_ms: u64) {
-        let Uptime { machine_start, ms } = Uptime::now();
-        let revisions_to = self.epoch.revision().max(unix_ms) + AHEAD;
+        let Uptime { boot_id: machine_start, ms } = Uptime::now();
+        let revisions_to = self.epoch.revision().max(unix_ms) + REVISION_MARGIN;
         let valid_ms = Some(WRITE_EVERY_MS + 2 * CHECK_INTERVAL.as_millis() as u64);
         let record = ClockRecord { unix_ms, revisions_to, machine_start, uptime_ms: ms, valid_ms };
         let written_ms = self.elapsed_ms();
-        match replace(&self.path, &record) {
+        match write_record(&self.path, &record) {
             Ok(()) => {
                 self.written_ms = written_ms;
                 (self.record, self.has_failed) = (record, false);
@@ -246,7 +240,7 @@ impl ClockFile {
 }
 
 /// Overwrites the file in place, durably.
-fn replace(path: &Path, record: &ClockRecord) -> io::Result<()> {
+fn write_record(path: &Path, record: &ClockRecord) -> io::Result<()> {
     let is_new = !path.try_exists()?;
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
@@ -263,10 +257,9 @@ fn replace(path: &Path, record: &ClockRecord) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// A temporary directory, removed when dropped.
-    struct Scratch(PathBuf);
+    struct TempDir(PathBuf);
 
-    impl Scratch {
+    impl TempDir {
         fn new(name: &str) -> Self {
             let name = format!("nacre-clock-{}-{name}", std::process::id());
             let path = std::env::temp_dir().join(name);
@@ -279,7 +272,7 @@ mod tests {
         }
     }
 
-    impl Drop for Scratch {
+    impl Drop for TempDir {
         fn drop(&mut self) {
             let _ = fs::remove_dir_all(&self.0);
         }
@@ -287,28 +280,28 @@ mod tests {
 
     #[test]
     fn revisions_start_above_those_of_the_previous_run() {
-        let scratch = Scratch::new("above");
+        let scratch = TempDir::new("above");
         let first = start(&scratch.0);
-        assert_eq!(first.epoch.revisions_above(), 0);
+        assert_eq!(first.epoch.revision_floor(), 0);
         let served_ms = first.epoch.unix_ms();
         first.epoch.record_revision(served_ms + 90_000);
         drop(first);
         let ended = scratch.record();
         // Pretend that the previous run was an hour ahead of the system clock.
         let ahead = ClockRecord { unix_ms: ended.unix_ms + 3_600_000, ..ended };
-        replace(&scratch.0.join(FILE), &ahead).unwrap();
+        write_record(&scratch.0.join(FILE), &ahead).unwrap();
         let second = start(&scratch.0);
-        assert!(second.epoch.revisions_above() >= served_ms + 90_000);
+        assert!(second.epoch.revision_floor() >= served_ms + 90_000);
         assert!(second.epoch.unix_ms() < ahead.unix_ms);
         assert!(second.epoch.behind_ms() > 3_000_000);
     }
 
     #[test]
     fn restarts_do_not_move_revisions_ahead_of_the_clock() {
-        let scratch = Scratch::new("restarts");
+        let scratch = TempDir::new("restarts");
         for _ in 0..3 {
             let epoch = start(&scratch.0).epoch;
-            assert!(epoch.revision() < epoch.unix_ms() + AHEAD / 8);
+            assert!(epoch.revision() < epoch.unix_ms() + REVISION_MARGIN / 8);
         }
     }
 
@@ -327,7 +320,7 @@ mod tests {
             (&new, "another", 60_480, 1_000_000, 1_512_000),
             (&old, "another", 60_480, 1_000_000, 1_740_000),
         ] {
-            let now = Uptime { machine_start: boot.to_owned(), ms };
+            let now = Uptime { boot_id: boot.to_owned(), ms };
             assert_eq!(
                 record.earlier_runs(&now),
                 EarlierRuns { unix_ms, revision },
@@ -340,7 +333,7 @@ mod tests {
 
     #[test]
     fn invalid_clock_file_does_not_fail_startup() {
-        let scratch = Scratch::new("none");
+        let scratch = TempDir::new("none");
         for text in ["", "no mark", "{\"unix_ms\":7}"] {
             fs::write(scratch.0.join(FILE), text).unwrap();
             drop(start(&scratch.0));

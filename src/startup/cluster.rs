@@ -37,8 +37,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of reloading the cluster secret file.
-const SECRET_EVERY: Duration = Duration::from_secs(2);
+const SECRET_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The state that the cluster's tasks share with the rest of the node.
 pub struct ClusterContext {
@@ -63,10 +62,9 @@ pub struct Node {
     pub port: Rc<PeerPort>,
     pub prober: Rc<Prober>,
     pub distro: Rc<Distro>,
-    /// This node is a voter and has caught up.
+    /// True once this node is a voter and has caught up.
     pub is_member: Cell<bool>,
-    /// This node serves the instances of its last run, and their clients have not had time to
-    /// reconnect.
+    /// True while this node serves its last run's instances and waits for their clients to return.
     pub awaits_clients: Cell<bool>,
     /// The error of the last join request.
     pub join_error: RefCell<Option<JoinError>>,
@@ -138,7 +136,7 @@ impl Node {
             is_serving: Cell::new(false),
             cluster_version: Cell::new(1),
             view: RefCell::default(),
-            settles_at: now() + REDO_WINDOW,
+            grace_ends_at: now() + REDO_WINDOW,
         });
         let secret = CurrentSecret::new(settings.secret.clone());
         let links = Links::new(me.clone(), secret.clone());
@@ -152,7 +150,7 @@ impl Node {
         spawn(async move {
             loop {
                 secret_file.reload().await;
-                sleep(SECRET_EVERY).await;
+                sleep(SECRET_RELOAD_INTERVAL).await;
             }
         });
         Ok(Rc::new(Self {
@@ -204,8 +202,7 @@ impl Node {
         ClusterSurvey { status, observations, listed: &self.settings.members }
     }
 
-    /// The addresses of the other members.
-    pub fn others(&self, status: &Status) -> Vec<String> {
+    pub fn peer_addresses(&self, status: &Status) -> Vec<String> {
         let addresses: BTreeSet<&String> = status.members.iter().map(|(_, at, _)| at).collect();
         addresses.into_iter().filter(|address| **address != self.me.address).cloned().collect()
     }

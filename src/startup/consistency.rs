@@ -17,8 +17,7 @@ use std::time::Duration;
 /// Interval of checking whether the node has halted.
 const HALT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The reason why the node must not continue with its data. Set on the Raft core, read by the main
-/// thread.
+/// Why the node must not continue with its data. Set on the Raft core, read by the main thread.
 #[derive(Debug, Clone, Default)]
 pub struct Halt(Arc<OnceLock<String>>);
 
@@ -45,8 +44,7 @@ impl Halt {
     }
 }
 
-/// Starts the version upgrade and state check tasks. Call it after the group is open and before the
-/// node reports that it is ready.
+/// Starts the version upgrade and state check tasks, after the group opens and before readiness.
 ///
 /// # Errors
 /// The `raft/diverged` marker cannot be read.
@@ -57,8 +55,7 @@ pub fn start(
 ) -> Result<(), FatalError> {
     let Some(group) = replica.group() else { return Ok(()) };
     group.set_max_version(settings.consistency.max_version);
-    // A standalone node raises its version only for a command that needs it, which keeps rollback
-    // possible.
+    // A standalone node raises its version only on demand, which keeps rollback possible.
     if settings.cluster.is_none() {
         return Ok(());
     }

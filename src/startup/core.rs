@@ -73,8 +73,7 @@ pub struct CoreParts {
     pub passwords: worker::JobSender,
 }
 
-/// Creates the engine, shard and loop of one core. Call it on the core's own thread. Nothing
-/// listens yet.
+/// Creates a core's engine, shard and event loop, without listeners. Call it on that core's thread.
 pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, EngineError> {
     let CoreParts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
         parts;
@@ -98,7 +97,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
     let core = Core(core as u16);
     let map = CoreMap { cores: node.cores };
     let shard = Shard::new(core, map, shard_settings(settings), RandomState::new().hash_one(core))
-        .with_revisions_above(epoch.revisions_above())
+        .with_revisions_above(epoch.revision_floor())
         .with_tables(tables.clone());
     let clock = Clock::new(epoch);
     let codec = grpc::Codec::new(grpc_limits(settings));
@@ -184,8 +183,8 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
             client_expired_ms: naming.client_expired_ms,
             sudden_loss: naming.sudden_loss_percent as f32 / 100.0,
             redirect_grace_ms: u64::from(naming.redirect_grace_ms),
-            labels: !settings.dns_addresses().is_empty(),
-            probes: probes(settings),
+            index_dns_labels: !settings.dns_addresses().is_empty(),
+            probe_policy: probe_policy(settings),
             ..NamingSettings::default()
         },
         config: config_rules(settings),
@@ -193,9 +192,8 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
     }
 }
 
-/// Health checks may connect to loopback addresses if the server listens on one, because then
-/// clients that register are on this host.
-pub fn probes(settings: &Settings) -> health::Policy {
+/// Health checks may probe loopback if the server listens there, since clients are then local.
+pub fn probe_policy(settings: &Settings) -> health::Policy {
     let mut listened = settings.http.iter().chain(&settings.grpc);
     health::Policy {
         loopback: listened.any(|address| address.ip().is_loopback()),
@@ -219,7 +217,7 @@ pub fn config_rules(settings: &Settings) -> config::rules::ConfigSettings {
         }),
         push_timeout_ms: rules.push_timeout_ms,
         push_tries_max: rules.push_tries_max,
-        fuzzy_batch: rules.fuzzy_batch,
+        fuzzy_batch_size: rules.fuzzy_batch,
         fuzzy_patterns_max: rules.fuzzy_patterns_max,
         fuzzy_matches_max: rules.fuzzy_matches_max,
     }

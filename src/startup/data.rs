@@ -37,8 +37,7 @@ pub struct DataDirError(pub String);
 #[derive(Clone, Copy)]
 enum Opener {
     Node,
-    /// A command-line tool. Its errors must not suggest taking ownership of the directory from the
-    /// node's user.
+    /// A command-line tool. Its errors must not suggest a `chown` away from the node's user.
     Tool,
 }
 
@@ -99,11 +98,11 @@ impl DataDirectory {
         match take_lock(&lock) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                return Err(DataDirError(in_use(&path, &lock)));
+                return Err(DataDirError(in_use_message(&path, &lock)));
             }
             Err(error) => return Err(unusable("cannot be locked", error)),
         }
-        let was_killed = holder(&lock).is_some();
+        let was_killed = holder_pid(&lock).is_some();
         write_holder(&lock, &std::process::id().to_string())
             .map_err(|error| unusable("cannot be written", error))?;
         Ok(DataDirectory { path, lock, was_killed })
@@ -161,14 +160,14 @@ fn write_holder(lock: &File, name: &str) -> io::Result<()> {
 }
 
 /// The process id in the lock file.
-fn holder(lock: &File) -> Option<u32> {
+fn holder_pid(lock: &File) -> Option<u32> {
     let mut name = String::new();
     lock.take(HOLDER_BYTES_MAX).read_to_string(&mut name).ok()?;
     name.trim().parse().ok()
 }
 
-fn in_use(path: &Path, lock: &File) -> String {
-    let holder = match holder(lock) {
+fn in_use_message(path: &Path, lock: &File) -> String {
+    let holder = match holder_pid(lock) {
         Some(pid) => format!("process {pid}"),
         None => "another process".to_owned(),
     };
@@ -181,20 +180,19 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
 
-    /// A temporary directory, removed when dropped.
-    struct Scratch(PathBuf);
+    struct TempDir(PathBuf);
 
-    impl Scratch {
-        fn new(name: &str) -> Scratch {
+    impl TempDir {
+        fn new(name: &str) -> TempDir {
             let name = format!("nacre-data-{}-{name}", std::process::id());
             let path = std::env::temp_dir().join(name);
             let _ = std::fs::remove_dir_all(&path);
             std::fs::create_dir(&path).unwrap();
-            Scratch(path)
+            TempDir(path)
         }
     }
 
-    impl Drop for Scratch {
+    impl Drop for TempDir {
         fn drop(&mut self) {
             let _ = std::fs::remove_dir_all(&self.0);
         }
@@ -202,7 +200,7 @@ mod tests {
 
     #[test]
     fn open_creates_locks_and_releases_the_directory() {
-        let scratch = Scratch::new("holds");
+        let scratch = TempDir::new("holds");
         let path = scratch.0.join("a/b");
         let held = DataDirectory::open(&path).unwrap();
         let mode = std::fs::metadata(held.path()).unwrap().permissions().mode();
@@ -222,7 +220,7 @@ mod tests {
 
     #[test]
     fn stale_process_id_in_lock_file_is_fully_overwritten() {
-        let scratch = Scratch::new("stale");
+        let scratch = TempDir::new("stale");
         let read = || std::fs::read_to_string(scratch.0.join(LOCK_FILE)).unwrap();
         for stale in ["99999999999999\n".to_owned(), "9".repeat(99), "1\n".to_owned()] {
             std::fs::write(scratch.0.join(LOCK_FILE), stale).unwrap();
@@ -248,7 +246,7 @@ mod tests {
 
     #[test]
     fn open_fails_if_the_path_is_a_file() {
-        let scratch = Scratch::new("file");
+        let scratch = TempDir::new("file");
         let path = scratch.0.join("data");
         std::fs::write(&path, "").unwrap();
         let DataDirError(message) = DataDirectory::open(&path).unwrap_err();

@@ -1,5 +1,4 @@
-//! The key of an encrypted data directory: loaded or generated at startup, and re-encrypted when
-//! the key service rotates its key.
+//! The data encryption key: loaded or generated at startup, and rewrapped on KMS key rotation.
 
 use crate::settings::Settings;
 use crate::startup::saved_instances;
@@ -29,7 +28,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Small files with secrets, which are encrypted as a whole.
-const SECRETS: [&str; 2] = [crate::startup::token_key::FILE, nacre_node::hooks::webhook::FILE];
+const SECRET_FILES: [&str; 2] =
+    [crate::startup::token_key::FILE, nacre_node::hooks::webhook::BACKLOG_FILE];
 
 /// Counters of the periodic key checks.
 #[derive(Debug)]
@@ -102,7 +102,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
     };
     remove_staging(&dir).map_err(failed)?;
     let cipher = SmallFileCipher::new(Some(key_store.key.clone()));
-    for name in SECRETS {
+    for name in SECRET_FILES {
         encrypt_file(&settings.data, name, &cipher).map_err(failed)?;
     }
     saved_instances::encrypt(&settings.data, &cipher).map_err(failed)?;
@@ -219,8 +219,7 @@ impl KeyWatcher {
         }
     }
 
-    /// Re-encrypts the data key with the service's current key. Returns whether that key has
-    /// changed.
+    /// Re-encrypts the data key if the service's key has changed. Returns whether it has.
     fn renew(&mut self) -> io::Result<bool> {
         let key_id = self.kms.key_id()?;
         if key_id == self.key_store.envelope.key_id {

@@ -31,21 +31,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval of removing history that is too old, as in Nacos.
-const SWEEP_EVERY: Duration = Duration::from_secs(600);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Interval of comparing the history index with its share of the memory.
-const INDEX_CHECK_EVERY: Duration = Duration::from_secs(1);
+const INDEX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The error for a cluster member whose list has no other member: on its own it would serve
-/// incomplete instance lists.
-const UNLISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
+/// The error for a cluster member that lists no others; alone it would serve incomplete lists.
+const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
                         list all members in nacos.member.list or conf/cluster.conf, or use an \
                         empty data directory to run a standalone node";
 
 /// Interval of retrying to store a signing key that the group could not accept.
-const OFFER_EVERY: Duration = Duration::from_millis(200);
+const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The threads of a node's stores.
 pub struct Stores {
@@ -74,8 +73,7 @@ pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
     Err(FatalError::new(exit::DATA, message))
 }
 
-/// Starts the threads. Call it on the main thread before the cores start, because a thread inherits
-/// the CPU affinity of its creator.
+/// Starts the threads. Call it on the main thread, since threads inherit their creator's affinity.
 pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::adjust(&dir)?;
@@ -91,8 +89,7 @@ pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
     Ok(Stores { disk, database, cipher: key.file_cipher() })
 }
 
-/// Opens the group and replays its log. Readers see the state when this returns. Call it on the
-/// Raft core.
+/// Opens the group on the Raft core and replays its log. Readers see the state when this returns.
 pub async fn open(
     Stores { disk, database, cipher: file_cipher }: Stores,
     settings: &Settings,
@@ -126,13 +123,13 @@ pub async fn open(
                 discovered.map_err(|error| StoreError::Rejected(error.to_string()))?;
         }
     } else if Marker::Joining.is_set(&dir) {
-        return Err(StoreError::Rejected(UNLISTED.to_owned()));
+        return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
     store.dir = dir;
     let group = replica.open_group(disk, store).await?;
     replica.set_group(group.clone());
-    if cluster.is_none() && group.has_others().await? {
-        return Err(StoreError::Rejected(UNLISTED.to_owned()));
+    if cluster.is_none() && group.has_other_voters().await? {
+        return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
     // These steps send requests to the other cores, which exit when the node is stopped.
     let loaded = unless_stopped(stop, async {
@@ -147,7 +144,7 @@ pub async fn open(
         Ok::<_, StoreError>(has_restored)
     });
     let Some(has_restored) = loaded.await.transpose()? else { return Ok(()) };
-    offer_key(replica, policy).await;
+    ensure_signing_key(replica, policy).await;
     if let (Some(database), Some(config)) = (database, &settings.database)
         && !database
             .ready(config.startup_timeout)
@@ -163,20 +160,20 @@ pub async fn open(
 
 /// If tokens are required and no signing key is configured, stores a random one in the replicated
 /// state, so that clients can log in as soon as the node is ready. Retries while writes fail.
-async fn offer_key(replica: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
-    if has_key(replica, policy).await {
+async fn ensure_signing_key(replica: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
+    if try_store_key(replica, policy).await {
         return;
     }
     let (replica, policy) = (replica.clone(), policy.clone());
     executor::spawn(async move {
-        while !has_key(&replica, &policy).await {
-            executor::sleep(OFFER_EVERY).await;
+        while !try_store_key(&replica, &policy).await {
+            executor::sleep(KEY_RETRY_INTERVAL).await;
         }
     })
     .detach();
 }
 
-async fn has_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
+async fn try_store_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
     let is_available = || {
         let all = replica.tables.identities().load();
         !policy.is_enabled() || policy.keys.is_configured() || all.signing_key().is_some()
@@ -186,20 +183,18 @@ async fn has_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
     }
     if let Some(group) = replica.group() {
         let key = policy.keys.key_to_propose();
-        // If another node has stored a key first, that one is used. A rejected write is detected by
-        // `is_available`.
+        // The first key that any node stores wins. `is_available` detects a rejected write.
         let _ = group.put(Command::Identity(IdentityChange::OfferKey { key: &key }).encode()).await;
     }
     is_available()
 }
 
-/// Removes expired history, as long as the node runs. Pauses while a large clock step is
-/// unconfirmed. Only the leader sweeps the log, so that the wrong clock of a follower deletes
-/// nothing.
-pub async fn sweep(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32) {
+/// Periodically removes expired history, pausing while a large clock step is unconfirmed. Only the
+/// leader sweeps the log, so that a follower's wrong clock deletes nothing.
+pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {
-        executor::sleep(SWEEP_EVERY).await;
+        executor::sleep(SWEEP_INTERVAL).await;
         if !durable.tables.modules().is_active(Module::Config) {
             continue;
         }
@@ -232,11 +227,10 @@ pub async fn sweep(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32
     }
 }
 
-/// Deletes the oldest history while its index exceeds its share of the memory limit. Only the
-/// leader deletes.
+/// On the leader, deletes the oldest history while its index exceeds its share of the memory limit.
 pub async fn bound_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::Core) {
     while durable.database().is_none() {
-        executor::sleep(INDEX_CHECK_EVERY).await;
+        executor::sleep(INDEX_CHECK_INTERVAL).await;
         let Some(group) = durable.group() else { continue };
         let limit = durable.tables.budget().history_limit();
         let excess = |replica: &mut Replica| replica.state().history().excess_before_ms(limit);
@@ -260,8 +254,7 @@ pub async fn bound_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::C
     }
 }
 
-/// Stops the group. Everything acknowledged is on the disk already; its last checkpoint makes the
-/// next start fast.
+/// Stops the group. Acknowledged writes are already durable; a last checkpoint speeds up restart.
 pub async fn stop(replica: &ReplicaHandle) {
     if let Some(group) = replica.group() {
         group.stop().await;

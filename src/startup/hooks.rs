@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-/// Interval of reloading the rule files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The webhook of a node, if it has one: its queue, and the thread that sends.
@@ -57,8 +56,7 @@ impl Webhook {
     }
 }
 
-/// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before the node is
-/// ready.
+/// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before readiness.
 pub fn watch_rules(settings: &Settings, limits: &Arc<RateLimits>) {
     let Some(directory) = &settings.plugins.rules else { return };
     let mut files = RuleFiles::new(directory, Arc::clone(limits));

@@ -16,8 +16,7 @@ pub struct Host {
     pub io_uring_disabled: Option<u8>,
     /// Whether a seccomp filter applies to this process, as in most containers.
     pub seccomp: bool,
-    /// RLIMIT_MEMLOCK in bytes, after the soft limit was raised to the hard one; `u64::MAX`:
-    /// unlimited.
+    /// RLIMIT_MEMLOCK after raising the soft limit to the hard one; `u64::MAX` if unlimited.
     pub memlock_bytes: u64,
     /// The process has CAP_IPC_LOCK, so `memlock_bytes` does not apply.
     pub ipc_lock: bool,
@@ -27,8 +26,7 @@ pub struct Host {
 
 impl Host {
     /// Queries the kernel. Also raises the soft limits for open files and locked memory to the hard
-    /// limits. That needs no privileges, and lower limits would only cause connections to be
-    /// rejected.
+    /// ones, which needs no privileges; lower limits would only cause rejected connections.
     pub fn detect() -> Host {
         raise_limit(Resource::Nofile);
         raise_limit(Resource::Memlock);
@@ -37,9 +35,9 @@ impl Host {
             kernel: first_line("/proc/sys/kernel/osrelease"),
             ring: probe_ring(),
             io_uring_disabled: first_line("/proc/sys/kernel/io_uring_disabled").parse().ok(),
-            seccomp: field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
+            seccomp: status_field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
             memlock_bytes: limit(Resource::Memlock).0,
-            ipc_lock: field(&status, "CapEff:")
+            ipc_lock: status_field(&status, "CapEff:")
                 .and_then(|bits| u64::from_str_radix(bits, 16).ok())
                 .is_some_and(|bits| bits & (1 << CAP_IPC_LOCK) != 0),
             nofile: limit(Resource::Nofile).0,
@@ -50,8 +48,7 @@ impl Host {
 /// Bit number of the capability (`capabilities(7)`).
 const CAP_IPC_LOCK: u32 = 14;
 
-/// CPUs this process may run on, ascending. In a container this is its cpuset, not all CPUs of the
-/// machine.
+/// The CPUs this process may run on, ascending: in a container, its cpuset.
 pub fn cpus() -> Vec<u16> {
     // SAFETY: a cpu_set_t is plain bits; all zero is the empty set.
     let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
@@ -120,7 +117,7 @@ fn first_line(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default().trim().to_owned()
 }
 
-fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
+fn status_field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
     status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim)
 }
 
@@ -188,8 +185,8 @@ mod tests {
     #[test]
     fn parses_status_fields() {
         let status = "Name:\tx\nCapEff:\t0000000000004000\nSeccomp:\t2\n";
-        assert_eq!(field(status, "Seccomp:"), Some("2"));
-        assert_eq!(field(status, "CapEff:"), Some("0000000000004000"));
-        assert_eq!(field(status, "Absent:"), None);
+        assert_eq!(status_field(status, "Seccomp:"), Some("2"));
+        assert_eq!(status_field(status, "CapEff:"), Some("0000000000004000"));
+        assert_eq!(status_field(status, "Absent:"), None);
     }
 }

@@ -8,15 +8,13 @@ use nacre_runtime::engine::Kind;
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 use std::fmt;
 
-/// The oldest kernel whose io_uring can be used: Linux 6.1 of December 2022 introduced
-/// IORING_SETUP_DEFER_TASKRUN. With it, completions are delivered only when a core asks for them,
-/// which its loop relies on. Multishot receive, provided buffer rings and direct accepts are older.
-/// Every long-term kernel since then has it.
+/// The oldest kernel with usable io_uring. Linux 6.1 (December 2022) added
+/// IORING_SETUP_DEFER_TASKRUN, which the event loop relies on to receive completions only when it
+/// asks. Multishot receive, provided buffer rings and direct accepts are older.
 pub const KERNEL_MIN: (u32, u32) = (6, 1);
 
-/// Before Linux 6.13 a closed socket of a ring is released only after all older requests have
-/// ended. The receive of an idle client never ends, so sockets of disconnected clients stay
-/// allocated.
+/// Before Linux 6.13, a ring releases a closed socket only after all older requests have ended. An
+/// idle client's receive never ends, so the sockets of disconnected clients stay allocated.
 pub const KERNEL_SOCKET_RELEASE_FIX: (u32, u32) = (6, 13);
 
 /// Minimum open-files limit, for listeners, rings, the log and HTTP.
@@ -69,7 +67,7 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
                 let remedy = format!("{}; or leave nacre.engine at auto", problem.remedy);
                 HostProblem { remedy, ..problem }
             }));
-            report.warnings.extend(releases_sockets_late(host));
+            report.warnings.extend(socket_leak_warning(host));
         }
         Some(Kind::Epoll) => {}
     }
@@ -96,11 +94,11 @@ fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
 
 fn epoll_fallback_reason(host: &Host, cores: usize) -> Option<String> {
     let problems = io_uring_problems(host, cores);
-    problems.into_iter().next().map(|problem| problem.what).or_else(|| releases_sockets_late(host))
+    problems.into_iter().next().map(|problem| problem.what).or_else(|| socket_leak_warning(host))
 }
 
-fn releases_sockets_late(host: &Host) -> Option<String> {
-    let is_late = version(&host.kernel)? < KERNEL_SOCKET_RELEASE_FIX;
+fn socket_leak_warning(host: &Host) -> Option<String> {
+    let is_late = kernel_version(&host.kernel)? < KERNEL_SOCKET_RELEASE_FIX;
     is_late.then(|| {
         let (kernel, (major, minor)) = (&host.kernel, KERNEL_SOCKET_RELEASE_FIX);
         format!(
@@ -116,7 +114,7 @@ fn problem(what: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
 
 /// Reports a kernel that is too old. An unparsable version passes, so that the ring probe decides.
 fn check_kernel(host: &Host) -> Option<HostProblem> {
-    let current = version(&host.kernel)?;
+    let current = kernel_version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
     (current < KERNEL_MIN).then(|| {
         problem(
@@ -132,7 +130,7 @@ fn check_kernel(host: &Host) -> Option<HostProblem> {
     })
 }
 
-fn version(release: &str) -> Option<(u32, u32)> {
+fn kernel_version(release: &str) -> Option<(u32, u32)> {
     let mut parts = release.split(|character: char| !character.is_ascii_digit());
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
@@ -229,17 +227,17 @@ mod tests {
     fn problems_with(change: impl FnOnce(&mut Host)) -> Vec<HostProblem> {
         let mut host = supported_host();
         change(&mut host);
-        let mut engine = configured(Some(Kind::IoUring));
+        let mut engine = engine_settings(Some(Kind::IoUring));
         check(&host, 2, &mut engine).problems
     }
 
-    fn configured(configured: Option<Kind>) -> EngineSettings {
+    fn engine_settings(configured: Option<Kind>) -> EngineSettings {
         EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None }
     }
 
     #[test]
     fn supported_host_uses_io_uring_without_problems() {
-        let mut engine = configured(None);
+        let mut engine = engine_settings(None);
         assert_eq!(check(&supported_host(), 2, &mut engine), HostReport::default());
         assert_eq!((engine.kind, engine.fallback_reason), (Kind::IoUring, None));
     }
@@ -260,13 +258,13 @@ mod tests {
         for (change, word) in cases {
             let mut host = supported_host();
             change(&mut host);
-            let mut engine = configured(None);
+            let mut engine = engine_settings(None);
             let report = check(&host, 2, &mut engine);
             let reason = engine.fallback_reason.unwrap_or_default();
             assert!(engine.kind == Kind::Epoll && reason.contains(word), "{word}: {reason}");
             assert!(report.problems.is_empty(), "{report:?}");
             assert!(report.warnings[0].contains(&reason), "{report:?}");
-            let mut engine = configured(Some(Kind::Epoll));
+            let mut engine = engine_settings(Some(Kind::Epoll));
             assert_eq!(check(&host, 2, &mut engine), HostReport::default());
         }
     }
@@ -335,7 +333,7 @@ mod tests {
             (u64::MAX, 128, false, true),
         ] {
             let host = Host { memlock_bytes: bytes, ipc_lock, ..supported_host() };
-            let problems = check(&host, cores, &mut configured(Some(Kind::IoUring))).problems;
+            let problems = check(&host, cores, &mut engine_settings(Some(Kind::IoUring))).problems;
             assert_eq!(problems.is_empty(), enough, "{bytes} bytes, {cores} cores, {ipc_lock}");
         }
     }
@@ -347,6 +345,6 @@ mod tests {
         assert!(problems_with(|host| host.nofile = NOFILE_MIN).is_empty());
         let mut host = supported_host();
         host.nofile = NOFILE_RECOMMENDED - 1;
-        assert_eq!(check(&host, 2, &mut configured(None)).warnings.len(), 1);
+        assert_eq!(check(&host, 2, &mut engine_settings(None)).warnings.len(), 1);
     }
 }

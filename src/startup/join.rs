@@ -36,13 +36,13 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polling interval of each step.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Intervals of join requests before and after the node has become a voter.
 const JOIN_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 /// A wait that is shorter than this is not logged.
-const FIRST_WARNING: Duration = Duration::from_secs(5);
+const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 
 /// Reports what startup is waiting for, in `nacre status` and periodically in the log.
 struct Progress<'a> {
@@ -52,7 +52,7 @@ struct Progress<'a> {
 
 impl<'a> Progress<'a> {
     fn new(node: &'a Node) -> Self {
-        Self { node, warn_at: now() + FIRST_WARNING }
+        Self { node, warn_at: now() + FIRST_WARNING_DELAY }
     }
 
     async fn wait(&mut self, reason: impl Display) {
@@ -61,7 +61,7 @@ impl<'a> Progress<'a> {
             tracing::warn!(target: "nacre::cluster::founding", %reason, "not ready yet");
         }
         self.node.shared.members.set_alert("startup", Some(reason.to_string()));
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -75,7 +75,7 @@ impl Drop for Progress<'_> {
 pub async fn unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
     let stopped = async {
         while stop.phase() == Phase::Running {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         None
     };
@@ -143,7 +143,7 @@ pub async fn join(
     spawn(step_down_at_stop(node.clone(), group.clone()));
     catch_up(node, group).await?;
     node.distro.start(group.identity().node, node.shared.stop.clone());
-    let others = node.others(&group.status());
+    let others = node.peer_addresses(&group.status());
     node.distro.set_peers(&others);
     node.is_member.set(true);
     let (status, observations) = (group.status(), node.prober.observations());
@@ -156,7 +156,7 @@ pub async fn join(
     for address in node.settings.members.iter().filter(is_non_member) {
         tracing::warn!(target: "nacre::boot::keeper", address, "a listed node is not a member; add it with `nacre cluster add`");
     }
-    let instances = take_over(node).await;
+    let instances = await_instances(node).await;
     let node = node.clone();
     spawn(async move {
         if instances == InstanceSync::Partial {
@@ -186,15 +186,14 @@ async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreE
             Outcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
             outcome => matches!(outcome, Outcome::Pending),
         });
-        if !is_pending || group.is_joining() || group.has_others().await? {
+        if !is_pending || group.is_joining() || group.has_other_voters().await? {
             return Ok(());
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Repeats the join request as long as the node runs, and stops the node when it must not be a
-/// member any longer.
+/// Keeps repeating the join request, and stops the node once it must no longer be a member.
 async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -268,8 +267,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     }
 }
 
-/// Returns the reason why a voter may not serve yet, if any. `target` is the commit index when it
-/// first had a leader.
+/// Why a voter may not serve yet, if so. `target` is the commit index when it first had a leader.
 fn not_ready_reason(
     node: &Node,
     cluster: &ClusterSurvey<'_>,
@@ -304,9 +302,8 @@ fn not_ready_reason(
     Some(format!("member {isolated} has not been able to connect to this node"))
 }
 
-/// Waits until this node has the ephemeral instances of the others. Clients that connected earlier
-/// would receive incomplete lists.
-async fn take_over(node: &Node) -> InstanceSync {
+/// Waits for the other members' ephemeral instances, without which clients get incomplete lists.
+async fn await_instances(node: &Node) -> InstanceSync {
     let (started_at, mut progress) = (now(), Progress::new(node));
     let instances = loop {
         // After a restart of all nodes, the instances of the last run are not replicated. A node
@@ -333,7 +330,7 @@ async fn take_over(node: &Node) -> InstanceSync {
     // The next assessment decides whether this node is ready.
     let previous = node.assessment();
     while Rc::ptr_eq(&previous, &node.assessment()) {
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
     instances
 }

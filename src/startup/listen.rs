@@ -10,8 +10,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-/// Connections that may wait to be accepted on one core. The kernel limits this to
-/// `net.core.somaxconn`.
+/// The accept backlog of one core. The kernel limits it to `net.core.somaxconn`.
 const BACKLOG: i32 = 1_024;
 
 /// Interval of the retries while an address is in use.
@@ -34,9 +33,8 @@ fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
 /// Excludes other reservations of overlapping addresses in this network namespace, also while
 /// nothing listens on the address.
 ///
-/// A reservation is a bound socket with SO_REUSEPORT and without SO_REUSEADDR: the node's own
-/// listeners can share its port, but a socket without SO_REUSEPORT cannot. It receives no
-/// connections.
+/// A reservation is a bound socket with SO_REUSEPORT and without SO_REUSEADDR. It receives no
+/// connections. The node's listeners can share its port, but a socket without SO_REUSEPORT cannot.
 #[derive(Debug)]
 pub struct Reservation {
     _socket: OwnedFd,

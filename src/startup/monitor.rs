@@ -1,5 +1,4 @@
-//! Monitors the cluster from the Raft core: routes to members, readiness, alerts, and the member
-//! list that all cores read.
+//! Monitors the cluster from the Raft core: member routes, readiness, alerts and the member list.
 
 use crate::startup::cluster::Node;
 use crate::startup::redirect;
@@ -30,16 +29,16 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 /// Pause between attempts to hand leadership to a better connected voter.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
 
-const BEHIND: &str = "this node has not stored or applied committed entries and is not ready; \
+const BEHIND_ALERT: &str = "this node has not stored or applied committed entries and is not ready; \
                       check its disk and its network";
 
-const FORKED: &str = "the other members have lost committed entries that this node has applied, \
+const FORKED_ALERT: &str = "the other members have lost committed entries that this node has applied, \
                       and have continued without them; this node keeps its data and is not ready. \
                       Back it up, then see \"Disaster recovery\" in the manual";
 
-const LINKS_DOWN: &str = "replication links keep failing from these members";
+const LINKS_DOWN_ALERT: &str = "replication links keep failing from these members";
 
-const INCOMPLETE: &str = "instance lists are incomplete, because the instances of these running \
+const INCOMPLETE_ALERT: &str = "instance lists are incomplete, because the instances of these running \
                           members do not arrive";
 
 pub struct Monitor {
@@ -84,8 +83,7 @@ impl Monitor {
         let node = self.node.clone();
         let (status, observations) = (self.group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
-        // Also probe moved members, found through their inbound connections, and an unlisted
-        // leader, found through peers.
+        // Also probe moved members (seen inbound) and an unlisted leader (reported by peers).
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
             .port
@@ -122,7 +120,7 @@ impl Monitor {
         let (readiness, previous) = (&node.shared.readiness, node.assessment());
         let inputs = AssessmentInputs {
             node: cluster.status.node,
-            serves: node.me.is_serving.get(),
+            is_serving: node.me.is_serving.get(),
             is_healthy: readiness.get() != State::Stopping && !readiness.has_stale_store(),
             leader: cluster.leader(),
             voters: &cluster.voters(|member, incarnation| node.distro.inbound(member, incarnation)),
@@ -130,7 +128,7 @@ impl Monitor {
         };
         let assessment =
             Rc::new(previous.next((now() - self.started_at).as_millis() as u64, &inputs));
-        if inputs.serves && assessment.visibility != previous.visibility {
+        if inputs.is_serving && assessment.visibility != previous.visibility {
             log_visibility(cluster, &previous, &assessment);
         }
         node.distro.set_assessment(&assessment);
@@ -205,7 +203,7 @@ impl Monitor {
         // A leadership transfer is not a loss of quorum.
         let grace = self.node.settings.timing.election_min();
         let has_quorum = self.quorum_at.is_some_and(|at| now() - at < grace);
-        let (foreign, unreachable) = (cluster.foreign(), cluster.unreachable());
+        let (foreign, unreachable) = (cluster.foreign_nodes(), cluster.unreachable());
         let is_forked = cluster.status.is_forked;
         let addresses: Vec<&str> = foreign.iter().map(|hello| &*hello.address).collect();
         let foreign_alert = format!(
@@ -216,17 +214,17 @@ impl Monitor {
         let is_foreign = !foreign.is_empty() || shared.readiness.has(Impairment::Foreign);
         for (name, is_raised, message) in [
             ("quorum", !has_quorum && !is_forked, "no quorum; writes are rejected"),
-            ("behind", is_behind && !is_forked && self.node.is_member.get(), BEHIND),
-            ("forked", is_forked, FORKED),
+            ("behind", is_behind && !is_forked && self.node.is_member.get(), BEHIND_ALERT),
+            ("forked", is_forked, FORKED_ALERT),
             ("foreign-cluster", is_foreign, &foreign_alert),
         ] {
             self.set_alert(name, is_raised.then(|| message.to_owned()));
         }
         let missing = addresses_of(cluster, &assessment.missing);
-        let message = || format!("{INCOMPLETE}: {missing}");
+        let message = || format!("{INCOMPLETE_ALERT}: {missing}");
         self.set_alert("incomplete-view", (!missing.is_empty()).then(message));
         let failing = self.node.distro.links_down();
-        let message = || format!("{LINKS_DOWN}: {}", failing.join(", "));
+        let message = || format!("{LINKS_DOWN_ALERT}: {}", failing.join(", "));
         self.set_alert("links-down", (!failing.is_empty()).then(message));
         let message = || format!("unreachable members: {}", unreachable.join(", "));
         shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
@@ -310,7 +308,7 @@ impl Monitor {
         }
         let members: Vec<Member> = members.into_values().collect();
         if node.is_member.get() {
-            node.distro.set_peers(&node.others(status));
+            node.distro.set_peers(&node.peer_addresses(status));
         }
         self.log_changes(&members);
         node.shared.members.set(members);

@@ -26,7 +26,7 @@ pub fn start(
     tables: &Arc<Tables>,
     epoch: Epoch,
 ) -> io::Result<JobSender> {
-    let (mut sender, inbox) = worker::pair();
+    let (mut sender, inbox) = worker::password_queue();
     let throttle = Arc::<Throttle>::default();
     if let Some(oidc) = &policy.oidc {
         let client = Client::new(oidc.clone(), policy.keys.clone(), epoch);
@@ -48,8 +48,7 @@ pub fn start(
     Ok(sender)
 }
 
-/// Maintains the credential baselines if authentication is enabled. Runs only on the Raft core,
-/// where `replica` is `Some`.
+/// Maintains the credential baselines if authentication is on. Only the Raft core has `replica`.
 pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<ReplicaHandle>>) {
     let Some(replica) = replica.filter(|_| authenticator.policy().is_enabled()) else { return };
     let (authenticator, replica) = (authenticator.clone(), replica.clone());

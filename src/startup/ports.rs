@@ -15,8 +15,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// close them, and closes the listeners last.
 const RELEASE_TIMEOUT_AFTER_KILL: Duration = Duration::from_secs(60);
 
-/// The timeout for the console's default port: enough for a restart, but no noticeable delay if
-/// another program uses it.
+/// The timeout for the console's default port: enough for a restart, but no noticeable delay.
 const DEFAULT_CONSOLE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The purpose of a port, and how to choose another one.
@@ -78,7 +77,7 @@ impl ReservedPorts {
     /// data directory did not shut down cleanly.
     pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, FatalError> {
         let mut reservations = Vec::new();
-        for (address, role) in required(settings) {
+        for (address, role) in required_addresses(settings) {
             let reservation = reserve(address, after_kill);
             reservations.push(reservation.map_err(|error| role.failure(address, &error))?);
         }
@@ -97,8 +96,7 @@ impl ReservedPorts {
     }
 }
 
-/// Reserves the console's default port. Logs a warning and returns `None` if an address is
-/// unavailable.
+/// Reserves the console's default port. Warns and returns `None` if an address is unavailable.
 fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>> {
     let reserve = |&address| {
         let reservation = Reservation::acquire(address, DEFAULT_CONSOLE_TIMEOUT);
@@ -119,7 +117,7 @@ fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>>
 
 /// Returns the addresses that the node needs in order to start. All nodes reserve them in ascending
 /// order, so that two competing nodes cannot deadlock and one succeeds.
-fn required(settings: &Settings) -> Vec<(SocketAddr, Role)> {
+fn required_addresses(settings: &Settings) -> Vec<(SocketAddr, Role)> {
     let console = settings.console.as_ref().filter(|console| console.is_explicit);
     let roles: [(&[SocketAddr], Role); 7] = [
         (&settings.http, HTTP),

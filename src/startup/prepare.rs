@@ -20,8 +20,7 @@ pub struct PreparedNode {
     pub ports: ReservedPorts,
 }
 
-/// Checks the host, locks the data directory, initializes logging, reserves the ports and installs
-/// signal handling.
+/// Checks the host, locks the data directory, and sets up logging, ports and signal handling.
 pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     process::record_start();
     let report = host_check::check(&Host::detect(), settings.cores.len(), &mut settings.engine);

@@ -27,7 +27,8 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
         let mode = node.shared.tables.modules().local();
         let is_eligible =
             |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
-        let has_alternative = cluster.peers().chain(cluster.foreign()).any(|it| is_eligible(&it));
+        let has_alternative =
+            cluster.peers().chain(cluster.foreign_nodes()).any(|it| is_eligible(&it));
         let (own, readiness) = (node.me.clients.get(), &node.shared.readiness);
         let replacement = readiness.replacement();
         match readiness.get() {
@@ -36,7 +37,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                 redirect(&node, |_| ResetScope::Any(own as usize), None).await;
             }
             State::Impaired if replacement.is_some() => {
-                // Always redirect subscribers, the only clients that staying would harm.
+                // Always redirect subscribers: only they are harmed by incomplete lists.
                 redirect(&node, |_| ResetScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
                     redirect(&node, |_| ResetScope::Optional, replacement).await;

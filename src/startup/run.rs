@@ -84,11 +84,11 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         stop: stop.clone(),
         readiness,
         metrics,
-        node: Arc::new(node(&settings).with_tls(tls[0].clone()).with_limits(limits)),
+        node: Arc::new(new_node(&settings).with_tls(tls[0].clone()).with_limits(limits)),
         http_tls: tls[1].clone(),
         epoch: time.epoch,
         redo,
-        passwords: start_passwords(&settings, &policy, &tables, (time.epoch, key.file_cipher()))
+        passwords: start_auth_threads(&settings, &policy, &tables, (time.epoch, key.file_cipher()))
             .map_err(|error| failed("failed to start the password thread", &error))?,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
@@ -99,7 +99,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         core_links,
     };
     let disk = durable::start(&settings, &key).map_err(store_failed)?;
-    let (mut disk, mut peers) = (Some(disk), peer_port(&settings)?);
+    let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
     let (mut socket, (started, starts)) = (open_socket(&settings.data), sync_channel(count));
     let threads = ports.into_iter().enumerate().map(|(core, port)| {
         let is_last = core + 1 == count;
@@ -127,7 +127,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     webhook.stop();
     socket::close(&settings.data);
     drop((time, key, reserved, data));
-    shared.halt.failure().or(start_error).map_or_else(|| outcome(ended, reason), Err)
+    shared.halt.failure().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
 }
 
 fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), FatalError> {
@@ -183,7 +183,7 @@ fn start_integrations(
 }
 
 /// The exit result of a node that started successfully.
-fn outcome(ended: Result<(), String>, reason: StopReason) -> Result<(), FatalError> {
+fn exit_result(ended: Result<(), String>, reason: StopReason) -> Result<(), FatalError> {
     match (ended, reason) {
         (Ok(()), StopReason::Requested) => Ok(()),
         (Ok(()), _) => Err(FatalError::new(exit::FAILED, "a core exited unexpectedly")),
@@ -204,11 +204,11 @@ fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalEr
 }
 
 /// Opens the peer listeners, if the node is part of a cluster.
-fn peer_port(settings: &Settings) -> Result<Vec<TcpListener>, FatalError> {
+fn open_peer_listeners(settings: &Settings) -> Result<Vec<TcpListener>, FatalError> {
     ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
-fn node(settings: &Settings) -> Node {
+fn new_node(settings: &Settings) -> Node {
     let own_ip = settings.grpc.first().map_or("127.0.0.1".into(), |at| at.ip().to_string());
     let transport = &settings.transport;
     let connections_max = u64::from(transport.connections_max);
@@ -233,15 +233,14 @@ fn metrics_config(
         sources: Vec::new(),
         bounds: Bounds {
             connections: u64::from(settings.transport.connections_max),
-            http_connections: u64::from(settings.open.connections_max),
+            http_connections: u64::from(settings.http_api.connections_max),
             reserve_bytes: settings.config.reserve_bytes,
         },
     };
     key.add_metrics(ai::add_metrics(settings, config.with_source(limits.clone())))
 }
 
-/// Starts the authentication threads.
-fn start_passwords(
+fn start_auth_threads(
     settings: &Settings,
     policy: &Arc<Policy>,
     tables: &Arc<Tables>,
@@ -251,9 +250,8 @@ fn start_passwords(
     passwords::start(files, policy, tables, epoch)
 }
 
-/// Waits for the cores to start. Returns how many started, and the first error, after which it
-/// stops waiting. A signal during the wait requests a stop, because a node may wait for other
-/// members for hours.
+/// Waits until all cores have started or one fails; returns how many started, and the error. A
+/// signal during the wait requests a stop, because a node may wait for other members for hours.
 fn wait_for_cores(
     starts: &Receiver<Result<(), FatalError>>,
     signals: &Signals,
@@ -278,7 +276,7 @@ fn api_context(
     limits: &Arc<RateLimits>,
 ) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
-    let open = &settings.open;
+    let open = &settings.http_api;
     let is_guarded = settings.auth.clients || settings.is_reachable();
     NodeInfo {
         cores: settings.cores.len() as u16,
@@ -294,7 +292,7 @@ fn api_context(
         discovery: open.discovery,
         consul: open.consul.then(|| consul::ConsulSettings {
             remove_after_ms: open.consul_remove_after_s * 1_000,
-            probes: core::probes(settings),
+            probes: core::probe_policy(settings),
         }),
         console_enabled: open.pages,
         hosts: (!is_guarded).then(|| open.hosts.clone()),

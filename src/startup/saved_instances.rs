@@ -39,8 +39,7 @@ const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 /// Maximum snapshot size. Publications that do not fit are omitted.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 
-/// The minimum of bytes that may be appended after a snapshot. A larger snapshot allows its own
-/// size.
+/// Bytes that may be appended after a snapshot; a larger snapshot allows its own size.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 
 /// Publications that a core loads per request.
@@ -72,8 +71,7 @@ impl SavedInstances {
         Self { path: data.join(file::NAME), cipher, shard_client, map: CoreMap { cores }, metrics }
     }
 
-    /// Restores the instances of the previous run. Call it before clients are served. Returns
-    /// whether there were any.
+    /// Restores the previous run's instances before clients are served. True if there were any.
     pub async fn load(&self) -> bool {
         let (path, cipher) = (self.path.clone(), self.cipher.clone());
         let read = run_blocking(move || file::read(&path, &cipher)).await;
@@ -95,7 +93,8 @@ impl SavedInstances {
             return false;
         }
         for core in (0..self.map.cores).map(Core) {
-            self.call(core, Request::Departed { peer: Peer::EARLIER, is_departed: true }).await;
+            self.call(core, Request::Departed { peer: Peer::PREVIOUS_RUN, is_departed: true })
+                .await;
         }
         for items in saved.chunks(LOAD_BATCH) {
             let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(self.map.cores)];
@@ -104,8 +103,11 @@ impl SavedInstances {
             }
             for (core, items) in (0..).map(Core).zip(by_core) {
                 if !items.is_empty() {
-                    self.call(core, Request::Apply { peer: Peer::EARLIER, items, digests: None })
-                        .await;
+                    self.call(
+                        core,
+                        Request::Apply { peer: Peer::PREVIOUS_RUN, items, digests: None },
+                    )
+                    .await;
                 }
             }
         }
@@ -156,7 +158,7 @@ impl SavedInstances {
             let mut page = Some(0);
             while let Some(from) = page
                 && let Reply::Purged { next, kept, .. } =
-                    self.call(core, Request::Purge { peer: Peer::EARLIER, from, scope }).await
+                    self.call(core, Request::Purge { peer: Peer::PREVIOUS_RUN, from, scope }).await
             {
                 (page, left) = (next, left + kept);
             }
@@ -173,9 +175,8 @@ impl SavedInstances {
         self.save(&stop).await;
     }
 
-    /// Appends the changes every [`WRITE_INTERVAL`], and when a stop is requested. Writes a
-    /// snapshot instead when the appended changes outgrow the last one, or when some are missing
-    /// from the file.
+    /// Appends the changes every [`WRITE_INTERVAL`] and on a stop request. Writes a snapshot
+    /// instead when the appended changes outgrow the last one, or some are missing from the file.
     async fn save(&self, stop: &Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.hold()), false);
         let mut stop_requested = pin!(stop.requested(usize::from(self.map.cores) - 1));
@@ -262,8 +263,7 @@ impl SavedInstances {
         let mut written = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut next = Some(0);
-            // Request the first page even if it does not fit, because that request restarts the
-            // recording of changes.
+            // Always request the first page, because that restarts the recording of changes.
             while let Some(from) = next
                 && let Reply::Slots { items, next: rest } =
                     self.call(core, Request::Published { from }).await

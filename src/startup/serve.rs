@@ -97,7 +97,7 @@ pub(super) async fn serve(
         serve_admin_socket(socket, &shared, core, shard_client, raft_core, &kubernetes);
     }
     monitor_locks(&reactor_state, &shared);
-    let server = Server::with_limit(shared.settings.open.connections_max as usize)
+    let server = Server::with_limit(shared.settings.http_api.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
         start_node_tasks(&shared, &api);
@@ -140,8 +140,7 @@ fn monitor_locks(reactor: &Reactor, shared: &NodeContext) {
     }
 }
 
-/// Pairs each listener with its API. In `listeners`, those of the main port precede those of the
-/// registry port.
+/// Pairs each listener with its API. `listeners` has the main port first, then the registry port.
 fn with_apis(
     api: &Api,
     shared: &NodeContext,
@@ -155,8 +154,7 @@ fn with_apis(
     listeners.into_iter().zip(apis).chain(console_listeners).collect()
 }
 
-/// Spawns a core's background tasks: HTTP deadlines, HTTP gauges, and the reaction to a stop
-/// request.
+/// Spawns a core's tasks for HTTP deadlines, HTTP gauges and stop requests.
 fn spawn_background_tasks(
     server: &Server,
     api: &Api,
@@ -203,7 +201,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         shard_client: reactor.core_state.shard_client.clone(),
         authenticator: reactor.core_state.authenticator.clone(),
         tables: Arc::clone(&shared.tables),
-        rules: shared.info.config.clone(),
+        config_settings: shared.info.config.clone(),
         plugins: Arc::clone(&shared.info.plugins),
         limits: Arc::clone(&shared.info.limits),
         readiness: shared.readiness.clone(),
@@ -212,7 +210,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         feeds: Feeds::new(reactor.core_state.shard_client.clone()),
         metrics: reactor.core_state.metrics.clone(),
         epoch: shared.epoch,
-        redo: shared.redo.clone(),
+        redo_window: shared.redo.clone(),
         cores: shared.settings.cores.len() as u16,
     };
     let feeds = typed.feeds.clone();
@@ -286,7 +284,7 @@ fn serve_admin_socket(
         engine_reason: settings.engine.fallback_reason.clone(),
         auth_enabled: settings.auth.clients,
         known_passwords: shared.policy.known_passwords.clone(),
-        http_connections_max: u64::from(settings.open.connections_max)
+        http_connections_max: u64::from(settings.http_api.connections_max)
             * settings.cores.len() as u64,
         reserve_bytes: settings.config.reserve_bytes,
     };
@@ -310,8 +308,7 @@ fn serve_admin_socket(
     .detach();
 }
 
-/// Replays the log, while the cores respond that the node is starting. Then starts the store's
-/// maintenance tasks.
+/// Replays the log while the cores report "starting", then starts the store's maintenance tasks.
 async fn open_store(
     disk: Stores,
     (peers, shard_client, api): (Vec<TcpListener>, ShardClient, Api),
@@ -369,7 +366,7 @@ async fn open_store(
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
     let days = shared.settings.config.retention_days;
     if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
-        executor::spawn(durable::sweep(replica.clone(), shared.epoch, days)).detach();
+        executor::spawn(durable::sweep_history(replica.clone(), shared.epoch, days)).detach();
     }
     let metrics = shared.metrics.core(core);
     executor::spawn(durable::bound_history_index(replica.clone(), metrics)).detach();
@@ -421,8 +418,7 @@ fn open_all(
     )
 }
 
-/// While there is no administrator, offers a one-time token for creating the first one. Deletes the
-/// token afterwards.
+/// Offers a one-time token for creating the first administrator, and deletes it once one exists.
 async fn offer_first_token(token: &BootstrapToken, policy: &Policy, tables: &Tables) {
     let has_admin = || tables.identities().load().has_administrator();
     if policy.is_enabled() && policy.has_local_users() && !has_admin() {
@@ -475,6 +471,6 @@ async fn update_gauges(server: &Server, api: &Api, metrics: &Core) {
         metrics.gauge(Gauge::HttpConnections, server.connections() as u64);
         metrics.gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
         metrics.gauge(Gauge::HttpBodiesHeld, api.body_bytes() as u64);
-        metrics.gauge(Gauge::ConfigExports, api.exports() as u64);
+        metrics.gauge(Gauge::ConfigExports, api.active_exports() as u64);
     }
 }

@@ -56,8 +56,7 @@ pub(super) struct StartupBarrier {
 }
 
 impl StartupBarrier {
-    /// Waits for all cores. Returns false if one of them failed. Blocks the thread, which has
-    /// nothing else to do yet.
+    /// Blocks the thread until all cores arrive. Returns false if one of them failed.
     pub fn wait(&self, succeeded: bool) -> bool {
         if !succeeded {
             self.failed.store(true, Ordering::SeqCst);

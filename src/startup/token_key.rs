@@ -1,8 +1,7 @@
 //! Token signing key files: watches the properties file for a changed key, and copies the
 //! replicated key to a local file.
 //!
-//! Runs on the password thread, for which no core waits, so a slow file system can only delay
-//! logins.
+//! Runs on the password thread, so a slow file system can delay logins but never a core.
 
 use crate::settings::source;
 use crate::settings::{self, Settings};
@@ -26,17 +25,15 @@ pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Name of the copy in the data directory.
 pub const FILE: &str = "token.key";
 
-/// A file's inode, size and modification time. Detects both a replaced file and one edited in
-/// place.
-type Stamp = (u64, u64, i64, i64);
+/// A file's inode, size and modification time, which reveal both replacement and in-place edits.
+type FileStamp = (u64, u64, i64, i64);
 
-fn stamp(path: &Path) -> Option<Stamp> {
+fn stamp(path: &Path) -> Option<FileStamp> {
     let metadata = fs::metadata(path).ok()?;
     Some((metadata.ino(), metadata.size(), metadata.mtime(), metadata.mtime_nsec()))
 }
 
-/// Reads this node's copy of the replicated key; `None` if there is none or it is too short to
-/// sign.
+/// Reads this node's copy of the replicated key; `None` if it is missing or too short.
 pub fn read_saved(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> {
     let text = cipher.open(FILE, fs::read(data.join(FILE)).ok()?).ok()?;
     let text = String::from_utf8(text).ok()?;
@@ -47,7 +44,7 @@ pub struct KeyFiles {
     keys: Arc<TokenKeys>,
     tables: Arc<Tables>,
     /// The properties file if it may contain the key, and its stamp when it was last read.
-    properties: Option<(PathBuf, Option<Stamp>)>,
+    properties: Option<(PathBuf, Option<FileStamp>)>,
     /// The path of this node's copy of the replicated key. `written` is the key in that file.
     copy_path: PathBuf,
     cipher: SmallFileCipher,
@@ -120,8 +117,7 @@ impl KeyFiles {
         tracing::warn!(target: "nacre::auth", "{message}");
     }
 
-    /// Copies the replicated key to a file, for the operator's backups. If the replicated state is
-    /// lost, tokens stay valid.
+    /// Copies the replicated key to a file for backups, so tokens survive a loss of the state.
     fn save_replicated_key(&mut self) {
         let key = self.tables.identities().load().signing_key().cloned();
         if key.is_none() || key == self.written {

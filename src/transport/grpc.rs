@@ -1,5 +1,4 @@
-//! gRPC calls over [`crate::http2`], without I/O and without knowledge of any service. Runs on the
-//! home core.
+//! Service-agnostic, sans-I/O gRPC over [`crate::http2`]. Runs on the connection's home core.
 //!
 //! See `grpc/README.md`; the protocol is described in gRPC's PROTOCOL-HTTP2 document.
 

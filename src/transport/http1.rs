@@ -34,7 +34,6 @@ pub struct ConnectionInfo {
     pub peer: std::net::SocketAddr,
     /// The server's address that the client connected to.
     pub local: std::net::SocketAddr,
-    /// Lets the handler extend the deadline of the response.
     pub deadline: DeadlineExtension,
 }
 

@@ -1,5 +1,4 @@
-//! HTTP/2, server side (RFC 9113, RFC 7541), without I/O: bytes in, frames out. Runs on the home
-//! core.
+//! Server-side HTTP/2 (RFC 9113, RFC 7541) without I/O: bytes in, frames out.
 //!
 //! This layer does not interpret messages, never blocks and reads no clock. See `http2/README.md`.
 

@@ -1,5 +1,4 @@
-//! TLS for the client-facing gRPC and HTTP ports. Links between nodes have their own TLS
-//! (`cluster`).
+//! TLS for the client-facing gRPC and HTTP ports. Links between nodes use their own (`cluster`).
 
 mod client;
 mod create;

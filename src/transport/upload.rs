@@ -6,8 +6,8 @@
 use nacre_runtime::heap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// A connection may always buffer this much, so that heartbeats and registrations that arrive in
-/// two packets are served whatever other clients do. The connection limits bound the total.
+/// A connection may always buffer this much, so that a heartbeat or registration split across two
+/// packets is served regardless of other clients. The connection limits bound the total.
 pub const EXEMPT_BYTES: usize = 4 << 10;
 
 /// Maximum number of unfinished bodies per node, not counting those within [`EXEMPT_BYTES`].
@@ -18,14 +18,13 @@ const UPLOADS_MAX: u64 = 32_768;
 /// small ones.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Share of the heap limit that all uploads together may use while the heap is below
-/// [`OPPORTUNISTIC_HEAP_PERCENT`] of its limit. That level is below the threshold at which state
-/// may no longer grow.
+/// Share of the heap limit that all uploads may use while heap usage is below
+/// [`OPPORTUNISTIC_HEAP_PERCENT`], which is lower than the level at which state stops growing.
 const OPPORTUNISTIC_PERCENT: u64 = 25;
 const OPPORTUNISTIC_HEAP_PERCENT: u64 = 60;
 
 static UPLOADS: AtomicU64 = AtomicU64::new(0);
-static BYTES: AtomicU64 = AtomicU64::new(0);
+static UPLOAD_BYTES: AtomicU64 = AtomicU64::new(0);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
 /// Accounts for one unfinished body until it is dropped.
@@ -35,15 +34,14 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    /// Accounts for the body growing to `bytes`. Returns false and counts a rejection if that
-    /// exceeds the limits.
+    /// Accounts for growth to `bytes`. Returns false and counts a rejection if over the limits.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         let added = (bytes as u64).saturating_sub(self.bytes);
         if added == 0 {
             return true;
         }
         let earlier_uploads = if self.bytes == 0 { UPLOADS.fetch_add(1, Relaxed) } else { 0 };
-        let others = BYTES.fetch_add(added, Relaxed) - self.bytes;
+        let others = UPLOAD_BYTES.fetch_add(added, Relaxed) - self.bytes;
         self.bytes += added;
         let fits = fits(earlier_uploads, self.bytes, others, (heap::allocated(), heap::limit()));
         if !fits {
@@ -57,7 +55,7 @@ impl Drop for Upload {
     fn drop(&mut self) {
         if self.bytes > 0 {
             UPLOADS.fetch_sub(1, Relaxed);
-            BYTES.fetch_sub(self.bytes, Relaxed);
+            UPLOAD_BYTES.fetch_sub(self.bytes, Relaxed);
         }
     }
 }
@@ -72,7 +70,7 @@ fn fits(earlier_uploads: u64, own: u64, others: u64, (allocated, limit): (u64, u
 
 /// Returns the part of a core's body budget that a buffer of `bytes` bytes may use. The last fifth
 /// is reserved for buffers within [`EXEMPT_BYTES`].
-pub(crate) fn usable(budget: usize, bytes: usize) -> usize {
+pub(crate) fn usable_budget(budget: usize, bytes: usize) -> usize {
     if bytes <= EXEMPT_BYTES { budget } else { budget - budget / 5 }
 }
 

@@ -7,7 +7,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Core(pub u16);
 
-/// The time, read once per turn by the driver of the shard.
+/// The current time, read once per event-loop iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Now {
     /// Milliseconds since the process started. Never decreases.

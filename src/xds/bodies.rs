@@ -1,5 +1,4 @@
-//! The encoded resources of the latest response. After a change most streams of a core send the
-//! same resources, so they are encoded for the first stream only.
+//! Caches the latest encoded response body, since after a change most streams send the same one.
 
 use super::resource::Resource;
 use super::watch::Protocol;

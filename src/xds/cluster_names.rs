@@ -29,8 +29,7 @@ impl ClusterNames {
             Some(names) if !names.contains(&state.cluster_name) => {
                 return Rc::clone(names.iter().min().unwrap_or(&state.cluster_name));
             }
-            // Usually the proxy already uses the shared name. That name no longer changes, so drop
-            // the entry.
+            // The proxy already uses the shared name, which is now stable, so drop the entry.
             Some(_) => _ = adopted.remove(key),
             None => {}
         }

@@ -29,7 +29,7 @@ pub struct UsableInstance<'a> {
 /// The enabled, healthy instances; if there are none, unhealthy ones too, as in Nacos. Instances
 /// with an invalid address, a weight of 0 or a duplicate address are skipped, because one such
 /// entry makes clients reject the whole list.
-pub fn usable(instances: &[Instance]) -> Vec<UsableInstance<'_>> {
+pub fn usable_instances(instances: &[Instance]) -> Vec<UsableInstance<'_>> {
     let mut seen = BTreeSet::new();
     let mut all: Vec<_> = instances
         .iter()
@@ -68,11 +68,10 @@ pub fn from_instances(instances: &[Instance]) -> Endpoints {
 /// instances of different weights get different localities. `None` if all weights are 1.
 pub fn by_weight(instances: &[Instance]) -> Option<Endpoints> {
     let is_plain = |it: &UsableInstance<'_>| it.instance.weight == 1.0;
-    if usable(instances).iter().all(is_plain) {
+    if usable_instances(instances).iter().all(is_plain) {
         return None;
     }
-    // A locality's name depends only on its own instances, because a client reconnects to instances
-    // whose locality changes.
+    // A locality's name depends only on its own instances: changing it makes clients reconnect.
     Some(group_by_locality(instances, |instance| {
         let mut it = locality(instance);
         if instance.weight != 1.0 {
@@ -88,7 +87,7 @@ fn group_by_locality(
     locality: impl Fn(&Instance) -> Locality,
 ) -> Endpoints {
     let mut localities: BTreeMap<Locality, Vec<LbEndpoint>> = BTreeMap::new();
-    let usable = usable(instances);
+    let usable = usable_instances(instances);
     let is_empty = usable.is_empty();
     for it in usable {
         let address = SocketAddress { address: it.ip.to_string(), port_value: it.port.into() };
@@ -129,7 +128,7 @@ mod tests {
     }
 
     fn weights(instances: &[Instance]) -> Vec<u32> {
-        usable(instances).iter().map(|it| it.weight).collect()
+        usable_instances(instances).iter().map(|it| it.weight).collect()
     }
 
     #[test]
@@ -160,7 +159,7 @@ mod tests {
             instance("10.0.0.2", 0, 1.0),
             instance("[::1]", 80, 1.0),
         ];
-        let left: Vec<_> = usable(&all).iter().map(|it| it.ip.to_string()).collect();
+        let left: Vec<_> = usable_instances(&all).iter().map(|it| it.ip.to_string()).collect();
         assert_eq!(left, ["10.0.0.1", "::1"]);
     }
 
@@ -168,11 +167,11 @@ mod tests {
     fn unhealthy_instances_are_used_if_none_is_healthy() {
         let mut all = [instance("10.0.0.1", 80, 1.0), instance("10.0.0.2", 80, 1.0)];
         all[0].healthy = false;
-        assert_eq!(usable(&all).len(), 1);
+        assert_eq!(usable_instances(&all).len(), 1);
         all[1].healthy = false;
-        assert_eq!(usable(&all).len(), 2);
+        assert_eq!(usable_instances(&all).len(), 2);
         all[1].enabled = false;
-        assert_eq!(usable(&all).len(), 1, "one that was switched off stays out");
+        assert_eq!(usable_instances(&all).len(), 1, "one that was switched off stays out");
         assert!(from_instances(&[]).is_empty);
     }
 

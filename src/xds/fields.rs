@@ -4,18 +4,18 @@ use nacre_proto::fields::{Field, Fields};
 use std::hash::BuildHasher;
 
 /// The field number of `resource_names` in a state-of-the-world request.
-const NAMES: u32 = 3;
+const NAMES_FIELD: u32 = 3;
 /// The field number of `user_agent_name` in a `Node`.
-const USER_AGENT: u32 = 6;
+const USER_AGENT_FIELD: u32 = 6;
 
-/// Calls `on_name` for each resource name in a state-of-the-world request. Returns the request
-/// without the names.
+/// Calls `on_name` for each resource name in a state-of-the-world request; returns the other
+/// fields.
 pub fn split_names<'a>(message: &'a [u8], mut on_name: impl FnMut(&'a [u8])) -> Vec<u8> {
     let (mut rest, mut others) = (message, Vec::new());
     while !rest.is_empty() {
         let mut fields = Fields(rest);
         match fields.next() {
-            Ok(Some(Field { number: NAMES, bytes })) => on_name(bytes.unwrap_or_default()),
+            Ok(Some(Field { number: NAMES_FIELD, bytes })) => on_name(bytes.unwrap_or_default()),
             Ok(_) => others.extend_from_slice(&rest[..rest.len() - fields.0.len()]),
             Err(_) => {
                 // Leave it to the decoder to report the error.
@@ -38,14 +38,14 @@ pub fn digest_names(message: &[u8], hasher: &impl BuildHasher) -> (Vec<u8>, u64)
     (others, digest)
 }
 
-fn find(message: &[u8], number: u32) -> Option<&[u8]> {
+fn find_field(message: &[u8], number: u32) -> Option<&[u8]> {
     let mut fields = Fields(message);
     std::iter::from_fn(|| fields.next().ok()?).find(|field| field.number == number)?.bytes
 }
 
 /// Whether a request is from a gRPC library. `node` is the field number of the request's `Node`.
 pub fn is_from_grpc(message: &[u8], node: u32) -> bool {
-    let agent = find(message, node).and_then(|node| find(node, USER_AGENT));
+    let agent = find_field(message, node).and_then(|node| find_field(node, USER_AGENT_FIELD));
     agent.is_some_and(|agent| agent.starts_with(b"gRPC"))
 }
 

@@ -274,8 +274,7 @@ impl Session {
         }
     }
 
-    /// Waits for the next request, change or timer. `inbox` is `None` after the client has
-    /// half-closed.
+    /// Waits for the next request, change or timer. `inbox` is `None` after a half-close.
     async fn next_event(&self, inbox: &mut Option<&mut Inbox>) -> Event {
         let request = async {
             match inbox {

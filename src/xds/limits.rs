@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-/// Maximum services that the streams of a core watch. A stream that needs more ends with
-/// RESOURCE_EXHAUSTED.
+/// Maximum services watched per core. A stream that needs more ends with RESOURCE_EXHAUSTED.
 pub const SERVICES_PER_CORE_MAX: usize = nacre_node::reactor::limits::PROXIED_SERVICES_MAX;
 
-/// Maximum resources that one stream watches, across all types. A stream that exceeds it ends with
-/// RESOURCE_EXHAUSTED.
+/// Maximum resources of all types per stream. Beyond it, the stream ends with RESOURCE_EXHAUSTED.
 pub const RESOURCES_PER_STREAM_MAX: usize = 65_536;
 
 /// Maximum resource types per stream; istiod requests about forty. A stream that exceeds it ends
@@ -21,8 +19,7 @@ pub const RESPONSE_BYTES: usize = 1 << 20;
 /// Listing all services may take at most 1/N of the time, where N is this value.
 pub const SCAN_TIME_DIVISOR: u32 = 50;
 
-/// Number of service list changes that are retained. A stream that missed more rereads the whole
-/// list.
+/// Number of service list changes retained. A stream that missed more rereads the whole list.
 pub const CHANGES_KEPT: usize = 4_096;
 
 /// Delay before retrying a call that an overloaded shard rejected.

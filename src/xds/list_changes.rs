@@ -59,8 +59,7 @@ impl ListChanges {
     }
 }
 
-/// Returns the number of the latest change once it differs from `after`. `None` if the core is
-/// overloaded.
+/// Returns the latest change number once it differs from `after`; `None` if the core is overloaded.
 async fn poll_change(shard_client: ShardClient, core: Core, after: Option<u64>) -> Option<u64> {
     let inspect = |inspect| Call::Inspection { core, query: Box::new(inspect) };
     let call = inspect(Inspection::ListChange { after });

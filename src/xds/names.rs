@@ -21,8 +21,7 @@ const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
 /// The escaped form of a dot in a group or namespace, because dots separate the parts of a name.
 const DOT: &str = "%2E";
 
-/// Literal text that looks like an escape sequence, and its escaped form. The first entry must be
-/// applied first.
+/// Literal text that looks like an escape, and its escaped form. The first entry must apply first.
 const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%252D")];
 
 #[derive(Debug, Clone)]
@@ -76,8 +75,7 @@ impl ResourceNames {
         let (last, group, service) = (parts.next(), parts.next(), parts.next());
         let (namespace, group, service) = match (last, group, service) {
             (Some(namespace), Some(group), Some(service)) => (namespace, group, service),
-            // A name with fewer than two dots is a bare service name: group and namespace are given
-            // together or not at all.
+            // Fewer than two dots means a bare service name: group and namespace come as a pair.
             _ => (PUBLIC, DEFAULT_GROUP, name),
         };
         let group = match group {

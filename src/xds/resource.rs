@@ -13,8 +13,7 @@ pub struct Resource {
     pub content: Bytes,
 }
 
-/// A hash of name and content, so it is the same after a restart, on each core, and in both
-/// protocols.
+/// A hash of name and content, so it is stable across restarts, cores and protocols.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Version(pub u64);
 

@@ -1,5 +1,4 @@
-//! Route rules from configs, indexed by the service that they apply to. Configs are scanned as long
-//! as a client subscribes to routes.
+//! Route rules from configs, by service. Configs are scanned while any client subscribes to routes.
 //!
 //! Rules apply only to services in their config's namespace: write access to the configs of one
 //! namespace must not allow redirecting another's traffic.
@@ -73,8 +72,7 @@ impl RuleCache {
         self.inner.borrow().by_service.get(key).cloned()
     }
 
-    /// Resolves a service name in a rule. A bare name refers to the namespace of the service that
-    /// the rules apply to.
+    /// Resolves a service name in a rule. A bare name refers to `namespace`.
     pub fn service(&self, name: &str, namespace: &str) -> Option<ServiceKey> {
         let key = self.names.service(name)?;
         if name.contains('.') {

@@ -20,7 +20,7 @@ use std::rc::Rc;
 const HOST_BYTES_MAX: usize = 253;
 
 #[derive(Debug)]
-pub struct Entry {
+pub struct EncodedEntry {
     pub bare: Rc<Resource>,
     pub wrapped: Rc<Resource>,
 }
@@ -36,7 +36,7 @@ pub struct EntryParams {
 
 /// Converts `name` to a valid DNS name, as Istio requires, by replacing invalid characters with
 /// `-`. Returns `None` if a label is empty or the name is too long.
-pub fn host(name: &str) -> Option<String> {
+pub fn dns_host(name: &str) -> Option<String> {
     let name = name.replace("%2E", ".").replace("%2D", "-");
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
     let host: String = name.chars().map(|byte| if fits(byte) { byte } else { '-' }).collect();
@@ -48,11 +48,14 @@ pub fn host(name: &str) -> Option<String> {
 
 /// The services whose host collides with another's, ignoring case. Istio would merge their
 /// endpoints. The service whose name is closest to the host keeps it, on every node.
-pub fn displaced(names: &ResourceNames, services: &BTreeSet<ServiceKey>) -> BTreeSet<ServiceKey> {
+pub fn displaced_services(
+    names: &ResourceNames,
+    services: &BTreeSet<ServiceKey>,
+) -> BTreeSet<ServiceKey> {
     let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
     for key in services {
         let name = names.host(key);
-        let Some(host) = host(&name) else { continue };
+        let Some(host) = dns_host(&name) else { continue };
         let capitals = key.service().bytes().filter(u8::is_ascii_uppercase).count();
         let rank = ((host != name, capitals, key.group() != DEFAULT_GROUP), key);
         let holder = holders.entry(host.to_ascii_lowercase()).or_insert(rank);
@@ -73,15 +76,16 @@ pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
 }
 
-pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> Entry {
+pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> EncodedEntry {
     let port_name = params.protocol.name();
-    let endpoints = endpoints::usable(instances).into_iter().map(|usable| WorkloadEntry {
-        address: usable.ip.to_string(),
-        ports: [(port_name.to_owned(), u32::from(usable.port))].into(),
-        labels: labels(usable.instance),
-        locality: locality(usable.instance),
-        weight: usable.weight,
-    });
+    let endpoints =
+        endpoints::usable_instances(instances).into_iter().map(|usable| WorkloadEntry {
+            address: usable.ip.to_string(),
+            ports: [(port_name.to_owned(), u32::from(usable.port))].into(),
+            labels: labels(usable.instance),
+            locality: locality(usable.instance),
+            weight: usable.weight,
+        });
     let port = ServicePort {
         number: params.port.into(),
         protocol: port_name.to_ascii_uppercase(),
@@ -108,7 +112,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
     let wrapped = istio::Resource { metadata: Some(metadata), body: Some(body) };
     // The version excludes the creation time, so that it does not cause a resend.
     let wrapped = Resource { content: wrapped.encode_to_vec().into(), ..bare.clone() };
-    Entry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
+    EncodedEntry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
 }
 
 fn locality(instance: &Instance) -> String {
@@ -118,8 +122,8 @@ fn locality(instance: &Instance) -> String {
     present.collect::<Vec<_>>().join("/")
 }
 
-/// Builds an instance's labels: its cluster name, and the metadata entries that are valid
-/// Kubernetes labels, with keys in lower case.
+/// An instance's labels: its cluster, and metadata that are valid Kubernetes labels, keys
+/// lowercased.
 fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
@@ -136,7 +140,7 @@ fn is_label_key(key: &str) -> bool {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, key),
     };
-    let is_prefix = |prefix: &str| host(prefix).is_some_and(|host| host == prefix);
+    let is_prefix = |prefix: &str| dns_host(prefix).is_some_and(|host| host == prefix);
     !name.is_empty() && is_label_value(name) && prefix.is_none_or(is_prefix)
 }
 
@@ -154,7 +158,7 @@ mod tests {
 
     #[test]
     fn hosts_are_valid_dns_names() {
-        let to_host = |name: &str| host(name).unwrap_or_default();
+        let to_host = |name: &str| dns_host(name).unwrap_or_default();
         assert_eq!(
             to_host("orders.DEFAULT-GROUP.public.nacos"),
             "orders.DEFAULT-GROUP.public.nacos"

@@ -1,5 +1,4 @@
-//! The names of all services, for wildcard subscriptions. They are rescanned on change as long as
-//! such a subscription exists.
+//! The names of all services, rescanned on change while any wildcard subscription exists.
 
 use super::limits::{CHANGES_KEPT, RETRY_DELAY, SCAN_TIME_DIVISOR};
 use super::list_changes::ListChanges;
@@ -36,21 +35,20 @@ pub struct ServiceList {
     changes: VecDeque<(ServiceKey, bool)>,
     /// Number of the latest change.
     latest: u64,
-    /// See [`service_entry::displaced`]. Computed on demand; the previous result is kept so that
-    /// only new collisions are logged.
+    /// See [`service_entry::displaced_services`]. Computed on demand; the previous result is kept
+    /// so that only new collisions are logged.
     displaced: OnceCell<BTreeSet<ServiceKey>>,
     displaced_before: BTreeSet<ServiceKey>,
 }
 
 impl ServiceList {
-    /// Number of the latest change, for [`ServiceList::since`].
+    /// Number of the latest change, for [`ServiceList::changes_since`].
     pub fn latest(&self) -> u64 {
         self.latest
     }
 
-    /// The changes after number `seen`. `None` if they are no longer retained: read all names
-    /// instead.
-    pub fn since(&self, seen: u64) -> Option<impl Iterator<Item = &(ServiceKey, bool)>> {
+    /// The changes after number `seen`. `None` if no longer retained: read all names instead.
+    pub fn changes_since(&self, seen: u64) -> Option<impl Iterator<Item = &(ServiceKey, bool)>> {
         let missed = usize::try_from(self.latest - seen).unwrap_or(usize::MAX);
         let skip = self.changes.len().checked_sub(missed)?;
         Some(self.changes.iter().skip(skip))
@@ -59,9 +57,9 @@ impl ServiceList {
     /// Whether another service holds this service's host name in Istio.
     pub fn is_displaced(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
         let find = || {
-            let displaced = service_entry::displaced(names, &self.names);
+            let displaced = service_entry::displaced_services(names, &self.names);
             for key in displaced.difference(&self.displaced_before) {
-                let host = service_entry::host(&names.host(key)).unwrap_or_default();
+                let host = service_entry::dns_host(&names.host(key)).unwrap_or_default();
                 let host = service_entry::unique_host(&host, key);
                 tracing::warn!(target: "nacre::xds::service_names", service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
             }
@@ -184,12 +182,13 @@ mod tests {
         assert!(!list.update(BTreeSet::new()));
         let seen = list.latest();
         assert!(list.update(names(0..2)) && list.update(names(1..2)));
-        let changes =
-            |seen| list.since(seen).map(|all| all.map(|change| change.1).collect::<Vec<_>>());
+        let changes = |seen| {
+            list.changes_since(seen).map(|all| all.map(|change| change.1).collect::<Vec<_>>())
+        };
         assert_eq!(changes(seen), Some(vec![true, true, false]));
         assert_eq!(changes(list.latest()), Some(vec![]));
         assert!(list.update(names(0..2 * CHANGES_KEPT)));
-        assert!(list.since(seen).is_none(), "too many: all names are read");
+        assert!(list.changes_since(seen).is_none(), "too many: all names are read");
         assert!(list.changes.len() <= CHANGES_KEPT);
     }
 }

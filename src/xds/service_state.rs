@@ -58,11 +58,10 @@ pub struct ServiceState {
     pub cluster_name: Rc<str>,
     cluster: UnnamedResource,
     endpoints: UnnamedResource,
-    /// The endpoints grouped by weight, computed on demand. Holds `None` if they would equal
-    /// `endpoints`.
+    /// The endpoints grouped by weight, computed on demand; `None` if equal to `endpoints`.
     endpoints_by_weight: OnceCell<Option<UnnamedResource>>,
     /// The `ServiceEntry` with the plain host (index 0) and with the unique host (index 1).
-    entries: [OnceCell<Option<service_entry::Entry>>; 2],
+    entries: [OnceCell<Option<service_entry::EncodedEntry>>; 2],
 }
 
 impl ServiceState {
@@ -133,12 +132,12 @@ impl ServiceState {
         names: &ResourceNames,
         since: u64,
         is_displaced: bool,
-    ) -> Option<&service_entry::Entry> {
+    ) -> Option<&service_entry::EncodedEntry> {
         let make = || {
-            let host = service_entry::host(&names.host(&self.key)).filter(|_| self.port > 0)?;
+            let host = service_entry::dns_host(&names.host(&self.key)).filter(|_| self.port > 0)?;
             let host =
                 if is_displaced { service_entry::unique_host(&host, &self.key) } else { host };
-            let host = service_entry::host(&host)?;
+            let host = service_entry::dns_host(&host)?;
             let instances = instances(&self.view);
             let params = service_entry::EntryParams {
                 host,

@@ -1,5 +1,4 @@
-//! The services that this core's streams watch. Each is watched and encoded once, whatever the
-//! number of streams, and dropped with the last of them.
+//! The services watched on this core. Each is watched and encoded once for all its streams.
 
 use super::limits::{RETRY_DELAY, SERVICES_PER_CORE_MAX};
 use super::names::ResourceNames;
@@ -27,7 +26,7 @@ pub struct WatchedService {
     /// Identifies the service in change notifications. Never reused.
     pub id: u64,
     pub key: ServiceKey,
-    text: Rc<str>,
+    key_text: Rc<str>,
     /// `None` until the owner core has responded.
     state: RefCell<Option<Rc<ServiceState>>>,
     /// Set if the shard rejected the service name as invalid.
@@ -82,7 +81,7 @@ impl ServiceCache {
         let service = Rc::new(WatchedService {
             id: self.last_id.get(),
             key: key.clone(),
-            text: key.text().into(),
+            key_text: key.text().into(),
             state: RefCell::default(),
             is_invalid: Cell::new(false),
             first_seen_ms: Cell::new(0),
@@ -111,11 +110,11 @@ impl WatchedService {
         self.first_seen_ms.get()
     }
 
-    /// Interns a resource name of this service: the usual names share one allocation among all
-    /// streams.
+    /// Interns a resource name of this service, so that streams share the common names'
+    /// allocations.
     pub fn intern(&self, name: &str) -> Rc<str> {
         let state = self.state.borrow();
-        let names = [Some(&self.text), state.as_ref().map(|state| &state.cluster_name)];
+        let names = [Some(&self.key_text), state.as_ref().map(|state| &state.cluster_name)];
         let it = names.into_iter().flatten().find(|it| ***it == *name);
         it.map_or_else(|| name.into(), Rc::clone)
     }

@@ -30,20 +30,19 @@ pub struct Session {
     pub signal: Rc<ChangeSignal>,
     pub access: StreamAccess,
     pub watches: Vec<Watch>,
-    /// The client is a gRPC library, which honours only locality weights.
+    /// True if the client is a gRPC library, which honours only locality weights.
     pub is_grpc: bool,
     /// The entries that are derived from each service, by service id.
-    uses: HashMap<u64, Uses, ahash::RandomState>,
+    uses: HashMap<u64, ServiceUses, ahash::RandomState>,
     /// The route entries whose rules have a service as destination, by service id.
     route_uses: HashMap<u64, HashSet<EntryRef, ahash::RandomState>, ahash::RandomState>,
     /// The last processed change of the service list; `None` without a wildcard subscription.
     last_list_change: Option<u64>,
     has_routes: bool,
-    /// An update is being withheld, because this node has just started.
+    /// True while an update is withheld because this node has just started.
     pub is_withholding: Cell<bool>,
     pub cluster_names: ClusterNames,
-    /// End of the period in which a reconnecting proxy may still report its cluster names. See
-    /// [`RECONNECT_GRACE`].
+    /// End of the [`RECONNECT_GRACE`] in which a reconnecting proxy may report its cluster names.
     pub grace_end: Option<Instant>,
     responses: u64,
 }
@@ -51,16 +50,15 @@ pub struct Session {
 /// An index into `watches`, and the name of an entry in that watch.
 type EntryRef = (usize, Rc<str>);
 
-/// The entries derived from one service: nearly always one or two, for each of thousands of
-/// services.
+/// The entries derived from one service. Kept small: usually one or two, for thousands of services.
 #[derive(Default)]
-struct Uses {
+struct ServiceUses {
     live: usize,
     /// The entries that use the service. May include removed ones, which are pruned lazily.
     entries: Vec<EntryRef>,
 }
 
-impl Uses {
+impl ServiceUses {
     fn add(&mut self, entry: EntryRef) {
         if self.entries.len() < 2 {
             self.entries.reserve_exact(1);
@@ -114,8 +112,7 @@ impl Session {
         }
     }
 
-    /// Subscribes to a resource. `service` is set for wildcard entries; otherwise it is parsed from
-    /// the name.
+    /// Subscribes to a resource. `service` is given for wildcard entries, else parsed from `name`.
     pub fn add(
         &mut self,
         watch_index: usize,
@@ -130,7 +127,7 @@ impl Session {
         }
         let is_wildcard = service.is_some();
         let service = service.or_else(|| self.xds.names.service(name));
-        let service = service.map(|key| self.service(&key)).transpose()?;
+        let service = service.map(|key| self.watch_service(&key)).transpose()?;
         let shared = service.as_ref().map(|service| service.intern(name));
         let key = shared.unwrap_or_else(|| name.into());
         if let Some(service) = &service {
@@ -153,15 +150,15 @@ impl Session {
         self.uses.hasher()
     }
 
-    /// Watches the destination services of this entry's route rules, because the routes contain
-    /// their cluster names.
+    /// Watches the destinations of this entry's route rules, whose cluster names the routes
+    /// contain.
     fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> Outcome<()> {
         let xds = Rc::clone(&self.xds);
         let Some(service) = xds.names.service(key) else { return Ok(()) };
         let Some(rules) = xds.rules.get(&service) else { return Ok(()) };
         for host in rules.destinations() {
             let Some(destination) = xds.rules.service(host, service.namespace()) else { continue };
-            let destination = self.service(&destination)?;
+            let destination = self.watch_service(&destination)?;
             self.subscribe(&destination);
             if self.route_uses.entry(destination.id).or_default().insert((at, Rc::clone(key))) {
                 let destinations = &mut self.watches[at].destinations;
@@ -171,7 +168,7 @@ impl Session {
         Ok(())
     }
 
-    fn service(&self, key: &ServiceKey) -> Outcome<Rc<WatchedService>> {
+    fn watch_service(&self, key: &ServiceKey) -> Outcome<Rc<WatchedService>> {
         self.xds.services.watch(key).map_err(|_| {
             self.xds.metrics.inc(Counter::LimitXdsServices);
             let text = "the limit of watched services on this core is reached";
@@ -219,7 +216,7 @@ impl Session {
         }
     }
 
-    pub fn add_all(&mut self, at: usize) -> Outcome<()> {
+    pub fn add_wildcard(&mut self, at: usize) -> Outcome<()> {
         self.watches[at].is_wildcard = true;
         if self.last_list_change.is_none() {
             self.last_list_change = Some(self.xds.catalog.list().latest());
@@ -234,7 +231,7 @@ impl Session {
         Ok(())
     }
 
-    pub fn remove_all(&mut self, at: usize) {
+    pub fn remove_wildcard(&mut self, at: usize) {
         self.watches[at].is_wildcard = false;
         let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_wildcard);
         for key in entries.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
@@ -242,8 +239,7 @@ impl Session {
         }
     }
 
-    /// Remaining time to withhold a response that would remove resources from a reconnecting
-    /// client.
+    /// How much longer to withhold responses that would remove a reconnecting client's resources.
     pub fn withholding_left(&self) -> Duration {
         let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
         self.xds.redo.remaining().max(grace.unwrap_or_default())
@@ -275,7 +271,7 @@ impl Session {
         let xds = Rc::clone(&self.xds);
         let list = xds.catalog.list();
         self.last_list_change = Some(list.latest());
-        let changes: Option<Vec<_>> = list.since(seen).map(|all| all.cloned().collect());
+        let changes: Option<Vec<_>> = list.changes_since(seen).map(|all| all.cloned().collect());
         let is_wildcard = |watch: &Watch| {
             watch.is_wildcard && matches!(watch.kind, Kind::Cluster | Kind::ServiceEntry)
         };
@@ -318,8 +314,7 @@ impl Session {
             return Lookup::Absent;
         }
         if !self.access.may_read(&for_service(&service.key)) {
-            // Keep what was sent, so that replacing a role in two steps does not remove a proxy's
-            // clusters in between.
+            // Keep what was sent, so a two-step role change does not drop a proxy's clusters.
             return if entry.sent.is_some() { Lookup::Unknown } else { Lookup::Absent };
         }
         if watch.kind == Kind::Listener {
@@ -422,7 +417,7 @@ impl Session {
 
     /// Builds a response with all resources of a type, if any of them has changed.
     fn full_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
-        if watch.must_respond && !self.is_settled(watch) {
+        if watch.must_respond && !self.is_resolved(watch) {
             // The first response must not remove resources that the client already has.
             return None;
         }
@@ -454,9 +449,8 @@ impl Session {
         let may_name_clusters = watch.kind == Kind::Cluster && watch.is_wildcard;
         let must_wait =
             self.xds.is_warming_up() || (may_name_clusters && !self.withholding_left().is_zero());
-        if watch.initial_sum.is_some_and(|sum| sum != watch.sum) && must_wait {
-            // The client has a resource that this node does not have yet, or has under another
-            // name.
+        if watch.initial_sum.is_some_and(|sum| sum != watch.version_sum) && must_wait {
+            // The client has a resource that this node lacks so far, or names differently.
             self.is_withholding.set(true);
             return None;
         }
@@ -469,10 +463,9 @@ impl Session {
     /// Builds a response with the changed resources of a type, up to the size limit.
     fn partial_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
         let must_settle = watch.must_respond || !watch.initial_versions.is_empty();
-        let is_settled = !must_settle || self.is_settled(watch);
+        let is_settled = !must_settle || self.is_resolved(watch);
         if watch.must_respond && !is_settled {
-            // The first response is as complete as possible, because a proxy starts serving with
-            // it.
+            // Wait for a complete first response, because a proxy starts serving with it.
             return None;
         }
         let (mut resources, mut removed, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -521,11 +514,11 @@ impl Session {
 
     /// Whether the client has received all requested resources that exist.
     pub fn is_up_to_date(&self) -> bool {
-        self.watches.iter().all(|watch| !watch.must_respond && self.is_settled(watch))
+        self.watches.iter().all(|watch| !watch.must_respond && self.is_resolved(watch))
     }
 
     /// Whether every entry that has not been sent yet can be resolved.
-    fn is_settled(&self, watch: &Watch) -> bool {
+    fn is_resolved(&self, watch: &Watch) -> bool {
         let is_pending = |(key, entry): (&Rc<str>, &Entry)| {
             entry.sent.is_none() && matches!(self.resolve(watch, key, entry), Lookup::Unknown)
         };

@@ -56,8 +56,7 @@ impl Kind {
         }
     }
 
-    /// Whether a state-of-the-world response must contain all resources, so that a missing one is
-    /// deleted.
+    /// Whether a state-of-the-world response must list all resources, as omitted ones are deleted.
     pub fn needs_full_state(self) -> bool {
         !matches!(self, Self::Endpoints | Self::Routes)
     }
@@ -101,8 +100,7 @@ pub struct Watch {
     pub url: String,
     pub kind: Kind,
     pub is_wildcard: bool,
-    /// True once a request has listed names or `*`. From then on, an empty list is no longer a
-    /// wildcard.
+    /// True once a request has listed names or `*`; an empty list is then no longer a wildcard.
     pub has_named: bool,
     /// The subscribed resources, keyed by the requested name, or by the service key for a wildcard.
     /// Sorted, so that streams with the same resources send identical responses.
@@ -113,7 +111,7 @@ pub struct Watch {
     pub names_digest: Option<u64>,
     /// Entries to re-evaluate.
     pub dirty: BTreeSet<Rc<str>>,
-    /// The client expects a response, even an empty one.
+    /// True if the client expects a response, even an empty one.
     pub must_respond: bool,
     /// Names of resources that the client has but that are no longer watched.
     pub removed: Vec<Rc<str>>,
@@ -124,7 +122,7 @@ pub struct Watch {
     /// The nonce of the latest response.
     pub nonce: String,
     /// The sum of the versions of all resources that the client has.
-    pub sum: Version,
+    pub version_sum: Version,
 }
 
 impl Watch {
@@ -141,8 +139,9 @@ impl Watch {
     pub fn set_sent(&mut self, key: &str, sent: Option<Rc<Resource>>) -> Option<Rc<Resource>> {
         let entry = self.entries.get_mut(key)?;
         let version = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);
-        let sum = self.sum.0.wrapping_sub(version(&entry.sent)).wrapping_add(version(&sent));
-        self.sum = Version(sum);
+        let sum =
+            self.version_sum.0.wrapping_sub(version(&entry.sent)).wrapping_add(version(&sent));
+        self.version_sum = Version(sum);
         entry.must_send = false;
         std::mem::replace(&mut entry.sent, sent)
     }
@@ -182,12 +181,12 @@ mod tests {
             |text: &'static str| Rc::new(Resource::new("a".into(), text.as_bytes().into()));
         watch.entries.insert("a".into(), Entry::new(None, true));
         watch.set_sent("a", Some(resource("1")));
-        let first = watch.sum;
+        let first = watch.version_sum;
         watch.set_sent("a", Some(resource("2")));
-        assert_ne!(watch.sum, first);
+        assert_ne!(watch.version_sum, first);
         watch.set_sent("a", Some(resource("1")));
-        assert_eq!(watch.sum, first);
+        assert_eq!(watch.version_sum, first);
         watch.remove("a");
-        assert_eq!((watch.sum, watch.removed.len()), (Version(0), 1));
+        assert_eq!((watch.version_sum, watch.removed.len()), (Version(0), 1));
     }
 }

@@ -1,4 +1,4 @@
-//! Requests and responses of the three protocols.
+//! Requests and responses of state-of-the-world xDS, delta xDS and MCP.
 
 use super::fields::{digest_names, is_from_grpc, split_names};
 use super::limits::TYPES_PER_STREAM_MAX;
@@ -6,7 +6,7 @@ use super::resource::Version;
 use super::session::Session;
 use super::watch::{Kind, Protocol, Watch};
 use bytes::Bytes;
-use nacre_api::typed_api::{RpcError, read};
+use nacre_api::typed_api::{RpcError, decode};
 use nacre_node::reactor::task_calls::EncodedMessage;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
@@ -19,8 +19,7 @@ use nacre_transport::grpc::Status;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-/// Initial buffer capacity for a response's fields other than its resources. Enough unless it lists
-/// removed resources.
+/// Initial capacity for a response without its resources. Enough unless it lists removals.
 const HEAD_BYTES: usize = 160;
 
 /// The wildcard name: subscribes to all resources of a type, in addition to named ones.
@@ -35,14 +34,14 @@ impl Session {
                 // Only the first request of a stream identifies the client.
                 self.is_grpc |= is_from_grpc(message, 2);
                 let (others, names) = digest_names(message, self.hasher());
-                self.on_sotw_request(read(&others)?, names, message)
+                self.on_sotw_request(decode(&others)?, names, message)
             }
             Protocol::Delta => {
                 self.is_grpc |= is_from_grpc(message, 1);
-                self.on_delta_request(read(message)?)
+                self.on_delta_request(decode(message)?)
             }
             Protocol::Mcp => {
-                let request: RequestResources = read(message)?;
+                let request: RequestResources = decode(message)?;
                 let versions = request.initial_resource_versions;
                 let request = DiscoveryRequest {
                     version_info: if versions.is_empty() { "" } else { "known" }.to_owned(),
@@ -57,7 +56,7 @@ impl Session {
     }
 
     /// Returns the index of the watch for a type, and whether it was just created.
-    fn watch(&mut self, mut url: String) -> Outcome<(usize, bool)> {
+    fn watch_for_type(&mut self, mut url: String) -> Outcome<(usize, bool)> {
         if url.is_empty() {
             url = self.fixed_type.unwrap_or_default().to_owned();
         }
@@ -93,7 +92,7 @@ impl Session {
         digest: u64,
         message: &[u8],
     ) -> Outcome<()> {
-        let (at, is_new) = self.watch(request.type_url)?;
+        let (at, is_new) = self.watch_for_type(request.type_url)?;
         self.on_nack(at, request.error_detail);
         let watch = &mut self.watches[at];
         if is_new {
@@ -101,8 +100,7 @@ impl Session {
             let version = Some(request.version_info).filter(|version| !version.is_empty());
             watch.initial_sum = version.map(|text| Version::parse(&text).unwrap_or_default());
         } else if !request.response_nonce.is_empty() && request.response_nonce != watch.nonce {
-            // Stale nonce: the request was sent before the latest response arrived. The client will
-            // resend it.
+            // Stale nonce: the request predates the latest response, so the client will resend it.
             return Ok(());
         }
         if watch.names_digest.replace(digest) == Some(digest) {
@@ -117,11 +115,11 @@ impl Session {
         let is_wildcard = names.contains(WILDCARD) || !watch.has_named;
         let is_first_for_endpoints = is_new && watch.kind == Kind::Endpoints;
         match (is_wildcard, watch.is_wildcard) {
-            (true, false) if watch.kind.has_wildcard() => self.add_all(at)?,
+            (true, false) if watch.kind.has_wildcard() => self.add_wildcard(at)?,
             (false, true) => {
                 // The next response waits for the named resources, so that none is dropped.
                 watch.must_respond = true;
-                self.remove_all(at);
+                self.remove_wildcard(at);
             }
             _ => {}
         }
@@ -154,7 +152,7 @@ impl Session {
     }
 
     fn on_delta_request(&mut self, request: DeltaDiscoveryRequest) -> Outcome<()> {
-        let (at, is_new) = self.watch(request.type_url)?;
+        let (at, is_new) = self.watch_for_type(request.type_url)?;
         self.on_nack(at, request.error_detail);
         let mut subscribe = request.resource_names_subscribe;
         if is_new {
@@ -177,7 +175,7 @@ impl Session {
                 self.remove(at, &name);
                 continue;
             }
-            self.remove_all(at);
+            self.remove_wildcard(at);
             self.watches[at].removed.clear();
         }
         for name in subscribe {
@@ -185,7 +183,7 @@ impl Session {
             if name == WILDCARD {
                 if watch.kind.has_wildcard() && !watch.is_wildcard {
                     watch.must_respond = true;
-                    self.add_all(at)?;
+                    self.add_wildcard(at)?;
                 }
             } else if let Some(entry) = watch.entries.get_mut(&*name) {
                 // The client subscribed again, so resend the resource.
@@ -206,7 +204,8 @@ pub fn response(
     body: Bytes,
     removed: &[Rc<str>],
 ) -> EncodedMessage {
-    let (type_url, nonce, version) = (watch.url.clone(), watch.nonce.clone(), watch.sum.text());
+    let (type_url, nonce, version) =
+        (watch.url.clone(), watch.nonce.clone(), watch.version_sum.text());
     let mut bytes = Vec::with_capacity(HEAD_BYTES);
     let head = match protocol {
         Protocol::Sotw => {

@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::os::unix::fs::symlink;
 
-const IDLE: &str = "while :; do sleep 0.1; done";
+const IDLE_LOOP: &str = "while :; do sleep 0.1; done";
 
 #[test]
 fn documented_command_line_starts_child_once_its_config_exists() {
@@ -22,8 +22,7 @@ fn documented_command_line_starts_child_once_its_config_exists() {
     let ((server, mut home), port) = (start(), free_port());
     home.environment.retain(|(name, _)| *name != "NACRE_SERVER");
     home.write("app.py", APPLICATION);
-    // Use a symlink, because executing a file that this process has just written can fail with
-    // ETXTBSY.
+    // Use a symlink, because executing a freshly written file can fail with ETXTBSY.
     symlink("/bin/sh", home.path("orders")).unwrap();
     let agent = home.start(&format!(
         "--server {} --service orders --port {port} --check http://127.0.0.1:{port}/health \
@@ -41,7 +40,8 @@ fn documented_command_line_starts_child_once_its_config_exists() {
 fn child_exit_deregisters_instance_and_stops_agent() {
     let (server, home) = start();
     let line = "--service orders --port 1 --check none --timeout 30s --";
-    let mut agent = home.start(&format!("{line} sh -c 'trap \"exit 7\" USR1; touch up; {IDLE}'"));
+    let mut agent =
+        home.start(&format!("{line} sh -c 'trap \"exit 7\" USR1; touch up; {IDLE_LOOP}'"));
     wait_listed(&server, &[1]);
     until("the child has started", || home.path("up").exists());
     agent.signal(Signal::USR1);
@@ -54,7 +54,7 @@ fn child_exit_deregisters_instance_and_stops_agent() {
 #[test]
 fn a_forked_process_that_ignores_the_stop_signal_is_killed() {
     let (_server, home) = start();
-    home.write("stubborn", format!("trap '' TERM; echo $$ > pid; {IDLE}"));
+    home.write("stubborn", format!("trap '' TERM; echo $$ > pid; {IDLE_LOOP}"));
     let mut agent = home.start("--config a --stop-timeout 200ms -- sh -c 'sh stubborn & wait'");
     until("the process has started", || home.read("pid").ends_with('\n'));
     agent.signal(Signal::TERM);

@@ -1,7 +1,7 @@
 //! Failover, authentication and TLS.
 
 use crate::agent::support::{publish, start, wait_listed};
-use nacre_testkit::agent::{Home, send_signal};
+use nacre_testkit::agent::{AgentEnv, send_signal};
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::nodes::Nodes;
@@ -19,9 +19,8 @@ use std::time::Duration;
 pub const PASSWORD: &str = "correct-horse-battery";
 pub const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
-/// Runs a `nacre` subcommand with the file `input` as standard input. Returns its output if it
-/// succeeds.
-fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
+/// Runs a `nacre` subcommand with the file `input` as stdin. Returns its output if it succeeds.
+fn run_nacre(home: &AgentEnv, arguments: &[&str], input: &str) -> Option<String> {
     let mut command = Command::new(binary());
     command.args(arguments).env_clear().envs(home.environment.clone()).stderr(Stdio::inherit());
     let output = command.stdin(File::open(home.path(input)).unwrap()).output().unwrap();
@@ -29,25 +28,25 @@ fn nacre(home: &Home, arguments: &[&str], input: &str) -> Option<String> {
 }
 
 /// Creates the admin user, and returns a test directory whose commands log in as that user.
-pub fn create_admin(server: &Server) -> Home {
-    let mut home = Home::new(&server.address());
+pub fn create_admin(server: &Server) -> AgentEnv {
+    let mut home = AgentEnv::new(&server.address());
     home.write("password", PASSWORD);
     let data = server.home().join("data");
-    nacre(&home, &["user", "admin", "--data", data.to_str().unwrap()], "password").unwrap();
+    run_nacre(&home, &["user", "admin", "--data", data.to_str().unwrap()], "password").unwrap();
     home.environment.extend([("NACRE_USER", "nacos".into()), ("NACRE_PASSWORD", PASSWORD.into())]);
     home
 }
 
-fn put(home: &Home, content: &str) -> Option<String> {
+fn put_config(home: &AgentEnv, content: &str) -> Option<String> {
     home.write("input", content);
-    nacre(home, &["config", "put", "a", "-"], "input")
+    run_nacre(home, &["config", "put", "a", "-"], "input")
 }
 
 #[test]
 fn agent_fails_over_from_a_frozen_server() {
     let cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
-    let home = Home::new(&format!("127.0.0.1:{},{}", free_port(), addresses.join(",")));
+    let home = AgentEnv::new(&format!("127.0.0.1:{},{}", free_port(), addresses.join(",")));
     let mut agent = home.start(
         "--service orders --port 1 --check none --group g --file a=a --timeout 1s --drain 0",
     );
@@ -85,11 +84,11 @@ fn agent_logs_in_again_when_its_token_expires() {
     agent.wait_status("/services/0/registered", true);
     until("a second login", || agent.events("logged_in") > 1);
     for content in ["1", "2"] {
-        until("the config is published", || put(&home, content).is_some());
+        until("the config is published", || put_config(&home, content).is_some());
         home.wait_for("a", content);
     }
     assert!(!agent.log().contains(PASSWORD));
-    let anonymous = Home::new(&server.address());
+    let anonymous = AgentEnv::new(&server.address());
     anonymous.start("--config a").wait_problem("the server requires authentication");
 }
 
@@ -105,14 +104,14 @@ fn supports_tls_context_path_and_token_rotation() {
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
     home.environment.push(("NACRE_CA_FILE", certificates.path("authority")));
     home.environment.push(("NACRE_CONTEXT_PATH", "/registry".to_owned()));
-    until("the config is published", || put(&home, "1").is_some());
+    until("the config is published", || put_config(&home, "1").is_some());
     home.start("--file a=a --once 90s --timeout 30s").assert_exit(0);
     assert_eq!(home.read("a"), "1");
 
     home.write("token", "invalid");
     let agent = home.start("--file a=b --token-file token");
     agent.wait_problem("the server rejects the token");
-    home.write("token", nacre(&home, &["login"], "password").unwrap());
+    home.write("token", run_nacre(&home, &["login"], "password").unwrap());
     home.wait_for("b", "1");
 
     let other = Certificates::generate();
@@ -140,7 +139,7 @@ fn error_names_the_disabled_module() {
         ("config", "--service a --port 1 --check none --timeout 1s --drain 0", "naming"),
     ] {
         let server = Server::start_with(&["-D", &format!("nacos.functionMode={mode}")]);
-        let mut agent = Home::new(&server.address()).start(flags);
+        let mut agent = AgentEnv::new(&server.address()).start(flags);
         agent.wait_problem(&format!("the server's {disabled} module is disabled"));
         agent.kill();
     }
@@ -153,13 +152,13 @@ fn an_oversized_message_is_rejected() {
         true => Reply::Message(vec![8, 1]),
         false => Reply::Message(vec![0; (32 << 20) + 1]),
     });
-    let agent = Home::new(&format!("127.0.0.1:{port}")).start("--config a");
+    let agent = AgentEnv::new(&format!("127.0.0.1:{port}")).start("--config a");
     agent.wait_problem("the message exceeds");
     assert!(agent.limit_hits("message_bytes") > 0);
 }
 
 /// Proxies connections to `target` and limits its responses to 100 kB/s.
-fn throttle(listener: TcpListener, target: SocketAddr) {
+fn start_slow_proxy(listener: TcpListener, target: SocketAddr) {
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
             let Ok(mut server) = TcpStream::connect(target) else { return };
@@ -182,8 +181,8 @@ fn slow_config_download_may_exceed_the_timeout() {
     let (server, proxy) = (Server::start(), Port::open());
     let content = "x".repeat(800_000);
     publish(&server, "a", &content);
-    throttle(proxy.listener().unwrap(), server.grpc_address());
-    let home = Home::new(&format!("127.0.0.1:{}", proxy.number() - 1_000));
+    start_slow_proxy(proxy.listener().unwrap(), server.grpc_address());
+    let home = AgentEnv::new(&format!("127.0.0.1:{}", proxy.number() - 1_000));
     home.start("--file a=a --once 90s").assert_exit(0);
     assert!(home.read("a") == content);
 }

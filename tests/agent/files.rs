@@ -1,7 +1,7 @@
 //! Config files, templates, validation and reloads.
 
 use crate::agent::support::{
-    Load, assert_contains, delete, instance, is_root, publish, start, wait_listed,
+    Load, assert_contains, change_instance, delete, is_root, publish, start, wait_listed,
 };
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -15,7 +15,7 @@ use std::time::Instant;
 /// A shell command that blocks until the test removes the file `hold` or its directory.
 const HANG: &str = "touch began; while [ -e hold ]; do sleep 0.1; done";
 
-fn names(home: &nacre_testkit::agent::Home) -> Vec<String> {
+fn file_names(home: &nacre_testkit::agent::AgentEnv) -> Vec<String> {
     let entries = fs::read_dir(home.path("")).unwrap().map(Result::unwrap);
     let mut names: Vec<_> = entries.map(|it| it.file_name().into_string().unwrap()).collect();
     names.sort();
@@ -38,7 +38,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
         let mut agent = home.start(line);
         agent.wait_status("/live", true);
         publish(&server, "a", &content(round));
-        until("a write begins", || names(&home).len() > 1 || home.read("a") == content(round));
+        until("a write begins", || file_names(&home).len() > 1 || home.read("a") == content(round));
         agent.kill();
     }
     // Kill the agent while it is validating a complete candidate file.
@@ -51,7 +51,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
     home.start(&format!("{line} --once")).assert_exit(0);
     reader.finish();
     assert_eq!(home.read("a"), content(9));
-    assert_eq!(names(&home), ["a", "began", "hold"]);
+    assert_eq!(file_names(&home), ["a", "began", "hold"]);
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
     let copy = "echo $NACRE_FILE >path; cat $NACRE_FILE $(dirname $NACRE_FILE)/hold >seen";
     let mut agent = home.start(&format!("--file a=a.yaml --validate '{copy}; {HANG}'"));
     until("the validation begins", || home.path("began").exists());
-    assert_eq!(names(&home), ["a.yaml", "began", "hold", "path", "seen"]);
+    assert_eq!(file_names(&home), ["a.yaml", "began", "hold", "path", "seen"]);
     assert_eq!(home.read("seen"), "newincluded");
     let candidate = PathBuf::from(home.read("path").trim());
     let directory = candidate.parent().unwrap();
@@ -76,12 +76,12 @@ fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
     home.write(".nacre-reload.a.yaml", "");
     publish(&server, "a", "old");
     home.start("--file a=a.yaml --once --reload 'rm began path seen'").assert_exit(0);
-    assert_eq!(names(&home), ["a.yaml", "hold"]);
+    assert_eq!(file_names(&home), ["a.yaml", "hold"]);
     assert!(!directory.exists());
 
     publish(&server, "a", "new");
     home.start("--file a=a.yaml --reload false").wait_problem("exit status: 1");
-    assert_eq!(names(&home), [".nacre-reload.a.yaml.tmp", "a.yaml", "hold"]);
+    assert_eq!(file_names(&home), [".nacre-reload.a.yaml.tmp", "a.yaml", "hold"]);
 }
 
 #[test]
@@ -205,10 +205,10 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
 }
 
 #[test]
-fn the_last_good_file_survives_a_deletion_and_a_server_without_data() {
+fn file_is_kept_when_config_is_deleted_or_server_loses_data() {
     let (mut server, home) = start();
     publish(&server, "a", "\u{feff}secret: 1\r\n");
-    instance(&server, "POST", "127.0.0.1", 1);
+    change_instance(&server, "POST", "127.0.0.1", 1);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     let agent = home.start("--file a=a --watch orders --template t=b");
     home.wait_for("a", "\u{feff}secret: 1\r\n");
@@ -228,11 +228,11 @@ fn the_last_good_file_survives_a_deletion_and_a_server_without_data() {
 }
 
 #[test]
-fn once_writes_files_and_dry_run_only_prints() {
+fn once_flag_writes_files_and_dry_run_flag_only_prints() {
     let (server, home) = start();
     publish(&server, "p", "# comment\nmax\\ size : 1\\\n  0\r\nname=\\u00e4 $(touch x)\n");
     for (ip, port) in [("127.0.0.2", 1), ("::1", 2), ("127.0.0.1", 3)] {
-        instance(&server, "POST", ip, port);
+        change_instance(&server, "POST", ip, port);
     }
     wait_listed(&server, &[1, 2, 3]);
     let template = "{% set p = configs.p | from_properties %}{{ p['max size'] }} {{ p.name }}\
@@ -242,7 +242,7 @@ fn once_writes_files_and_dry_run_only_prints() {
     let line = "--config p --watch orders --template t.html=link";
     let mut dry = home.start(&format!("{line} --dry-run"));
     dry.assert_exit(0);
-    assert_eq!((&*dry.stdout(), names(&home)), (expected, vec!["t.html".to_owned()]));
+    assert_eq!((&*dry.stdout(), file_names(&home)), (expected, vec!["t.html".to_owned()]));
 
     home.write("real", "old");
     symlink("real", home.path("link")).unwrap();
@@ -250,7 +250,7 @@ fn once_writes_files_and_dry_run_only_prints() {
         .assert_exit(0);
     assert_eq!(home.read("real"), expected);
     assert_eq!(fs::metadata(home.path("real")).unwrap().mode() & 0o777, 0o604);
-    assert_eq!(names(&home), ["link", "real", "t.html"]);
+    assert_eq!(file_names(&home), ["link", "real", "t.html"]);
 
     let log = home.start(&format!("{line} --dry-run --min-instances 4")).assert_exit(1);
     assert_contains(&log, "has 3 healthy instances, fewer than the minimum of 4");
@@ -277,14 +277,14 @@ fn template_errors_and_limits_are_reported() {
         agent.wait_problem(text);
     }
     assert!(agent.limit_hits("template") >= 2);
-    assert_eq!(names(&home), ["large", "slow", "undefined"]);
+    assert_eq!(file_names(&home), ["large", "slow", "undefined"]);
 }
 
 #[test]
 fn empty_output_and_invalid_addresses_are_not_written() {
     let (server, home) = start();
-    instance(&server, "POST", "127.0.0.1", 0);
-    instance(&server, "POST", "127.0.0.1", 1);
+    change_instance(&server, "POST", "127.0.0.1", 0);
+    change_instance(&server, "POST", "127.0.0.1", 1);
     wait_listed(&server, &[0, 1]);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     symlink("missing/real", home.path("link")).unwrap();

@@ -1,7 +1,7 @@
 //! Tests of the agent's local DNS and HTTP servers and its disk cache.
 
-use crate::agent::support::{assert_contains, hosts, instance, publish, start};
-use nacre_testkit::agent::Home;
+use crate::agent::support::{assert_contains, change_instance, healthy_hosts, publish, start};
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::{self, get_text, send};
 use nacre_testkit::server::free_port;
 use nacre_testkit::skip::has_programs;
@@ -14,7 +14,7 @@ use std::net::{TcpStream, UdpSocket};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
 
-const CONFIG: &str = "/nacos/v1/cs/configs?group=DEFAULT_GROUP&dataId=";
+const CONFIG_PATH: &str = "/nacos/v1/cs/configs?group=DEFAULT_GROUP&dataId=";
 
 fn dig(port: u16, query: &str) -> String {
     let mut dig = Command::new("dig");
@@ -29,7 +29,7 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
     }
     let ((mut server, home), http, dns) = (start(), free_port(), free_port());
     publish(&server, "a", "1");
-    instance(&server, "POST", "127.0.0.2", 80);
+    change_instance(&server, "POST", "127.0.0.2", 80);
     let line = format!(
         "--cache cache --file a=a --config a --watch orders --http 127.0.0.1:{http} \
          --dns 127.0.0.1:{dns}"
@@ -48,17 +48,17 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
     let agent = home.start(&format!("{line} --config new -- sh -c 'cp a seen; exec sleep 600'"));
     home.wait_for("seen", "1");
     agent.wait_status("/files/0/state", "cached");
-    assert_eq!(get_text(http, &format!("{CONFIG}a")).unwrap(), "1");
-    assert!(send(http, "GET", &format!("{CONFIG}a")).header("age").is_some());
-    assert_eq!(send(http, "GET", &format!("{CONFIG}new")).status, 503);
-    assert_eq!(hosts(http)[0]["ip"], "127.0.0.2");
+    assert_eq!(get_text(http, &format!("{CONFIG_PATH}a")).unwrap(), "1");
+    assert!(send(http, "GET", &format!("{CONFIG_PATH}a")).header("age").is_some());
+    assert_eq!(send(http, "GET", &format!("{CONFIG_PATH}new")).status, 503);
+    assert_eq!(healthy_hosts(http)[0]["ip"], "127.0.0.2");
     assert_eq!(dig(dns, "+short orders.nacos"), "127.0.0.2\n");
     assert_eq!(agent.status()["live"], false);
 
     server.start_again();
     publish(&server, "a", "2");
-    instance(&server, "DELETE", "127.0.0.2", 80);
-    instance(&server, "POST", "127.0.0.3", 80);
+    change_instance(&server, "DELETE", "127.0.0.2", 80);
+    change_instance(&server, "POST", "127.0.0.3", 80);
     home.wait_for("a", "2");
     until("DNS catches up", || dig(dns, "+short orders.nacos") == "127.0.0.3\n");
     agent.wait_status("/live", true);
@@ -69,7 +69,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
     const FIXTURE: &str = include_str!("../../src/agent/cache-1.fixture");
     let (port, http) = (free_port(), free_port());
     // The cache is valid if it shares at least one server with the agent's server list.
-    let home = Home::new(&format!("127.0.0.1:{},127.0.0.1:{port}", free_port()));
+    let home = AgentEnv::new(&format!("127.0.0.1:{},127.0.0.1:{port}", free_port()));
     let relocate = |fixture: &str| {
         let body = fixture.split_once('\n').unwrap().1.replace(":8848", &format!(":{port}"));
         format!("nacre-agent-cache 1 {:08x}\n{body}", crc32c::crc32c(body.as_bytes()))
@@ -90,7 +90,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
     agent.wait_status("/ready", true);
     // The fixture's time is in the future, as after a correction of the clock.
     assert_eq!(agent.status()["age_seconds"], 0);
-    assert_eq!(hosts(http)[0]["metadata"]["zone"], "a");
+    assert_eq!(healthy_hosts(http)[0]["metadata"]["zone"], "a");
     agent.signal(Signal::TERM);
     agent.assert_exit(0);
     assert_eq!([home.read("a"), home.read("cache")], ["newer than the cache", &*cache]);
@@ -116,11 +116,11 @@ fn http_is_read_only_and_serves_only_listed_resources() {
     let ((server, home), http) = (start(), free_port());
     publish(&server, "a", "1");
     publish(&server, "private", "secret");
-    instance(&server, "POST", "127.0.0.2", 80);
+    change_instance(&server, "POST", "127.0.0.2", 80);
     let line = "--config a --config missing --watch orders --file private=p";
     let agent = home.start(&format!("{line} --http 127.0.0.1:{http}"));
     agent.wait_status("/ready", true);
-    until("the instance arrives", || hosts(http).len() == 1);
+    until("the instance arrives", || healthy_hosts(http).len() == 1);
     for (path, pointers) in [
         ("v3/client/cs/config?dataId=a&groupName=DEFAULT_GROUP", ["/data/content", "/data/md5"]),
         ("v3/client/ns/instance/list?serviceName=orders", ["/data/0/ip", "/data/0/serviceName"]),
@@ -141,10 +141,15 @@ fn http_is_read_only_and_serves_only_listed_resources() {
         (http, "", 400),
         (agent.status_port(), "a", 404),
     ] {
-        assert_eq!(send(port, "GET", &format!("{CONFIG}{data_id}")).status, status, "{data_id}");
+        assert_eq!(
+            send(port, "GET", &format!("{CONFIG_PATH}{data_id}")).status,
+            status,
+            "{data_id}"
+        );
     }
-    assert_eq!(send(http, "DELETE", &format!("{CONFIG}a")).status, 405);
-    let foreign = http::request(http, "GET", &format!("{CONFIG}a")).header("host", "example.com");
+    assert_eq!(send(http, "DELETE", &format!("{CONFIG_PATH}a")).status, 405);
+    let foreign =
+        http::request(http, "GET", &format!("{CONFIG_PATH}a")).header("host", "example.com");
     assert_eq!(foreign.send().status, 403);
 
     let connect = |_| TcpStream::connect(("127.0.0.1", agent.status_port())).unwrap();
@@ -161,14 +166,14 @@ fn dns_resolves_names_reports_errors_and_truncates() {
         return;
     }
     let ((server, home), http, dns) = (start(), free_port(), free_port());
-    instance(&server, "POST", "::1", 81);
+    change_instance(&server, "POST", "::1", 81);
     for last in 1..=40 {
-        instance(&server, "POST", &format!("127.0.0.{last}"), 80);
+        change_instance(&server, "POST", &format!("127.0.0.{last}"), 80);
     }
     let line = "--watch orders --watch shop@@com.Empty --watch a.b --watch a_b";
     let agent = home.start(&format!("{line} --http 127.0.0.1:{http} --dns 127.0.0.1:{dns}"));
     agent.wait_status("/ready", true);
-    until("all instances arrive", || hosts(http).len() == 41);
+    until("all instances arrive", || healthy_hosts(http).len() == 41);
     UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&[1; 13], ("127.0.0.1", dns)).unwrap();
     let ipv6 = "00000000.00000000.00000000.00000001.nacos";
     for (query, expected) in [

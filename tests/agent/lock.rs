@@ -7,7 +7,7 @@ use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
     AcquireLockResponse, GetLockRequest, GetLockResponse, Key, RenewLockResponse,
 };
-use nacre_testkit::agent::{Agent, Home, send_signal};
+use nacre_testkit::agent::{Agent, AgentEnv, send_signal};
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
@@ -21,22 +21,21 @@ use std::time::Duration;
 
 /// A script that runs until the file `done` exists. It also exits when `$0` is gone, so it does not
 /// outlive a failed test.
-const HOLD: &str = r#"
+const HOLD_SCRIPT: &str = r#"
 echo $NACRE_LOCK_NAME $NACRE_LOCK_TOKEN >> grants
 while [ ! -e done ] && [ -e $0 ]; do sleep 0.05; done
 "#;
 
 /// A script that records and ignores SIGTERM, as does its orphaned descendant in another session.
-const STUBBORN: &str = r#"
+const IGNORE_TERM_SCRIPT: &str = r#"
 trap 'echo term >> signals' TERM
 [ "$1" ] || (setsid sh $0 daemon &)
 echo $$ >> pids
 while [ -e $0 ]; do sleep 0.05; done
 "#;
 
-/// A Python script that runs a command on a pseudo-terminal, and types a line and Ctrl-C at its
-/// prompts.
-const TERMINAL: &str = r#"
+/// A Python script that runs a command on a pseudo-terminal, then types a line and Ctrl-C.
+const PTY_SCRIPT: &str = r#"
 import os, pty, sys
 pid, terminal = pty.fork()
 if pid == 0:
@@ -51,29 +50,29 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 
 /// Writes the test scripts, and makes commands run in their own session, because the test process
 /// may have a terminal or ignore signals.
-fn prepare(mut home: Home) -> Home {
+fn prepare(mut home: AgentEnv) -> AgentEnv {
     home.wrapper = vec!["setsid", "env", "--default-signal"];
-    home.write("hold", HOLD);
-    home.write("stubborn", STUBBORN);
+    home.write("hold", HOLD_SCRIPT);
+    home.write("stubborn", IGNORE_TERM_SCRIPT);
     home
 }
 
 /// Waits until the cluster version allows locks.
-fn wait_for_locks(home: &Home) {
+fn wait_for_locks(home: &AgentEnv) {
     until("a lock is granted", || {
         home.lock("probe --timeout 30s -- touch probe").wait();
         home.path("probe").exists()
     });
 }
 
-fn start() -> (Server, Home) {
+fn start() -> (Server, AgentEnv) {
     let server = Server::start();
-    let home = prepare(Home::new(&server.address()));
+    let home = prepare(AgentEnv::new(&server.address()));
     wait_for_locks(&home);
     (server, home)
 }
 
-fn state(server: &Server, name: &str) -> GetLockResponse {
+fn lock_state(server: &Server, name: &str) -> GetLockResponse {
     let path = "/nacre.lock.v1.LockService/GetLock";
     let mut call = GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
     call.send(&GetLockRequest { key: Some(Key { name: name.into(), ..Key::default() }) }).unwrap();
@@ -81,27 +80,27 @@ fn state(server: &Server, name: &str) -> GetLockResponse {
     call.next(WAIT).unwrap()
 }
 
-fn wait_lines(home: &Home, name: &str, count: usize) {
+fn wait_lines(home: &AgentEnv, name: &str, count: usize) {
     until(&format!("{name} has {count} lines"), || home.read(name).lines().count() == count);
 }
 
-fn renewals(lock: &Agent) -> usize {
+fn renewal_count(lock: &Agent) -> usize {
     lock.log().matches("lease renewed").count()
 }
 
-/// Whether any process of [`STUBBORN`] exists.
-fn is_running(home: &Home) -> bool {
+/// Whether any process of [`IGNORE_TERM_SCRIPT`] exists.
+fn is_running(home: &AgentEnv) -> bool {
     home.read("pids").lines().any(|pid| Path::new("/proc").join(pid).exists())
 }
 
 /// A server that grants the lock and renews it until the test sets another gRPC status.
-struct Mock {
+struct MockLockServer {
     status: Arc<AtomicU8>,
-    home: Home,
+    home: AgentEnv,
     _server: GrpcServer,
 }
 
-impl Mock {
+impl MockLockServer {
     fn start(lease_ms: u32, delay: Duration) -> Self {
         let (port, status) = (free_port(), Arc::new(AtomicU8::new(0)));
         let shared = status.clone();
@@ -119,11 +118,11 @@ impl Mock {
                 (Some("ReleaseLock"), _) => Reply::Message(Vec::new()),
                 (_, status) => Reply::Status(status),
             };
-        let home = prepare(Home::new(&format!("127.0.0.1:{port}")));
+        let home = prepare(AgentEnv::new(&format!("127.0.0.1:{port}")));
         Self { status, home, _server: GrpcServer::on_port(port + 1_000, respond) }
     }
 
-    fn run_stubborn(&self, flags: &str) -> Agent {
+    fn run_ignoring_sigterm(&self, flags: &str) -> Agent {
         let lock = self.home.lock(&format!("job {flags} -- sh stubborn"));
         wait_lines(&self.home, "pids", 2);
         lock
@@ -142,13 +141,13 @@ fn commands_run_one_at_a_time_in_order() {
     for waiter in 1..=3 {
         let command = format!("sh -c 'echo {waiter} >> order; sh hold'");
         locks.push(home.lock(&format!("job --lease 5m -- {command}")));
-        until("the waiter is queued", || state(&server, "job").waiters.len() == waiter);
+        until("the waiter is queued", || lock_state(&server, "job").waiters.len() == waiter);
     }
     let mut cancelled = locks.remove(2);
     cancelled.signal(Signal::TERM);
     cancelled.assert_exit(128 + 15);
     assert_eq!(home.read("order"), "");
-    let first = state(&server, "job").holder.unwrap().fencing_token;
+    let first = lock_state(&server, "job").holder.unwrap().fencing_token;
 
     home.write("done", "");
     locks.iter_mut().for_each(|lock| drop(lock.assert_exit(0)));
@@ -156,7 +155,7 @@ fn commands_run_one_at_a_time_in_order() {
     let token = |line: &str| line.strip_prefix("job ").unwrap().parse().unwrap();
     let tokens: Vec<u64> = home.read("grants").lines().map(token).collect();
     assert!(matches!(tokens[..], [a, b, c] if a == first && a < b && b < c), "{tokens:?}");
-    assert_eq!(state(&server, "job"), GetLockResponse::default());
+    assert_eq!(lock_state(&server, "job"), GetLockResponse::default());
     assert!(!home.path("ran").exists());
 }
 
@@ -175,7 +174,7 @@ fn reports_exit_codes_and_forwards_signals() {
         (&long_name, 3, "expected 1 to 512 bytes"),
     ] {
         assert_contains(&home.lock(line).assert_exit(code), message);
-        assert_eq!(state(&server, "job").holder, None, "{line}");
+        assert_eq!(lock_state(&server, "job").holder, None, "{line}");
     }
     let line = format!("job -s 127.0.0.1:{} -w 0 --timeout 100ms -- true", free_port());
     assert_contains(&home.lock(&line).assert_exit(69), "was not acquired");
@@ -190,7 +189,7 @@ fn reports_exit_codes_and_forwards_signals() {
         wait_lines(&home, "signals", index + 1);
     }
     assert_eq!(home.read("signals"), "HUP\nINT\nQUIT\nUSR1\nUSR2\nTERM\n");
-    assert!(state(&server, "job").holder.is_some());
+    assert!(lock_state(&server, "job").holder.is_some());
     home.write("done", "");
     lock.assert_exit(5);
 
@@ -201,11 +200,11 @@ fn reports_exit_codes_and_forwards_signals() {
 #[test]
 fn the_command_can_use_the_terminal() {
     let (server, mut home) = start();
-    home.write("terminal.py", TERMINAL);
+    home.write("terminal.py", PTY_SCRIPT);
     home.write("ask", "trap 'exit 9' INT; echo 'name?'; read name; echo hello $name; . ./hold");
     home.wrapper.extend(["python3", "terminal.py"]);
     home.lock("job -- sh ask").assert_exit(9);
-    assert_eq!(state(&server, "job").holder, None);
+    assert_eq!(lock_state(&server, "job").holder, None);
 }
 
 #[test]
@@ -214,13 +213,13 @@ fn leftover_descendants_are_killed_before_lock_release() {
     home.write("leave", "sh stubborn daemon & until [ -s pids ]; do sleep 0.05; done");
     home.lock("job --stop-timeout 100ms -- sh leave").assert_exit(0);
     assert!(!is_running(&home));
-    assert_eq!(state(&server, "job").holder, None);
+    assert_eq!(lock_state(&server, "job").holder, None);
 }
 
 #[test]
 fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
-    let mock = Mock::start(8_000, Duration::ZERO);
-    let mut lock = mock.run_stubborn("--lease 8s --stop-timeout 3s");
+    let mock = MockLockServer::start(8_000, Duration::ZERO);
+    let mut lock = mock.run_ignoring_sigterm("--lease 8s --stop-timeout 3s");
     mock.status.store(14, SeqCst);
     assert_contains(
         &lock.assert_exit(76),
@@ -250,13 +249,13 @@ fn suspended_holders_command_is_killed_before_next_holder_starts() {
 #[test]
 fn killing_lock_process_or_watchdog_kills_all_descendants() {
     // The lease outlasts the test, so its expiry cannot be the cause.
-    let start = || Mock::start(600_000, Duration::ZERO);
+    let start = || MockLockServer::start(600_000, Duration::ZERO);
     let (mock, flags) = (start(), "--lease 10m --stop-timeout 100ms");
-    mock.run_stubborn(flags).kill();
+    mock.run_ignoring_sigterm(flags).kill();
     until("the command has been killed", || !is_running(&mock.home));
 
     let mock = start();
-    let mut lock = mock.run_stubborn(flags);
+    let mut lock = mock.run_ignoring_sigterm(flags);
     send_signal(children(lock.pid())[0], Signal::KILL);
     assert_contains(&lock.assert_exit(76), "the watchdog process was killed");
     assert!(!is_running(&mock.home));
@@ -264,11 +263,11 @@ fn killing_lock_process_or_watchdog_kills_all_descendants() {
 
 #[test]
 fn a_revoked_grant_kills_the_command_immediately() {
-    let mut mock = Mock::start(600_000, Duration::ZERO);
+    let mut mock = MockLockServer::start(600_000, Duration::ZERO);
     // A child that `nacre lock` inherits through `exec` does not belong to the command.
     mock.home.write("wrapper", "(sh hold; echo survived > inherited) & exec \"$@\"");
     mock.home.wrapper.extend(["sh", "wrapper"]);
-    let mut lock = mock.run_stubborn("--lease 6s");
+    let mut lock = mock.run_ignoring_sigterm("--lease 6s");
     mock.status.store(5, SeqCst);
     assert_contains(&lock.assert_exit(76), "the server no longer has this grant");
     assert!(!is_running(&mock.home));
@@ -279,7 +278,7 @@ fn a_revoked_grant_kills_the_command_immediately() {
 
 #[test]
 fn lease_starts_when_the_request_is_sent() {
-    let mock = Mock::start(1_000, Duration::from_millis(700));
+    let mock = MockLockServer::start(1_000, Duration::from_millis(700));
     mock.home.lock("job --lease 1s -w 0 --timeout 1s -- touch ran").assert_exit(69);
     assert!(!mock.home.path("ran").exists());
 }
@@ -288,13 +287,13 @@ fn lease_starts_when_the_request_is_sent() {
 fn the_holder_keeps_the_lock_when_its_server_is_killed() {
     let mut cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
-    let mut home = prepare(Home::new(&addresses.join(",")));
+    let mut home = prepare(AgentEnv::new(&addresses.join(",")));
     wait_for_locks(&home);
     home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
     let mut holder = home.lock("job --lease 30s --stop-timeout 0 -- sh hold");
     wait_lines(&home, "grants", 1);
     let mut waiter = home.lock("job -- sh hold");
-    until("the waiter is queued", || state(&cluster.nodes[0], "job").waiters.len() == 1);
+    until("the waiter is queued", || lock_state(&cluster.nodes[0], "job").waiters.len() == 1);
     let mut last_server = None;
     until("the log names the server", || {
         let log = holder.log();
@@ -303,8 +302,8 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
         last_server.is_some()
     });
     cluster.nodes[last_server.unwrap()].kill();
-    let before = renewals(&holder);
-    until("the lease is renewed", || renewals(&holder) > before);
+    let before = renewal_count(&holder);
+    until("the lease is renewed", || renewal_count(&holder) > before);
     assert_eq!(home.read("grants").lines().count(), 1);
     home.write("done", "");
     holder.assert_exit(0);
@@ -321,7 +320,7 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     home.write("password", "wrong");
     let log = home.lock("job --password-file password -- true").assert_exit(77);
     assert_contains(&log, "check the user, the password");
-    let log = Home::new(&server.address()).lock("job -- true").assert_exit(77);
+    let log = AgentEnv::new(&server.address()).lock("job -- true").assert_exit(77);
     assert_contains(&log, "the server requires authentication");
 
     home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
@@ -335,7 +334,7 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let form = [("username", "nacos"), ("password", PASSWORD)];
     let login = http::request(&server, "POST", "/nacos/v1/auth/login").form(&form).send_ok();
     let token = login.json()["accessToken"].take();
-    let mut waiter = Home::new(&server.address());
+    let mut waiter = AgentEnv::new(&server.address());
     waiter.environment.push(("NACRE_TOKEN", token.as_str().unwrap().into()));
     // The waiter fails when its token expires, while the lock is still held.
     waiter.lock("job -- true").assert_exit(77);

@@ -1,8 +1,7 @@
-//! End-to-end test: one agent runs and configures a real nginx, and other agents run its upstream
-//! applications.
+//! End-to-end test: one agent runs and configures a real nginx; others run its upstreams.
 
 use crate::agent::support::{Load, children, publish};
-use nacre_testkit::agent::{Agent, Home};
+use nacre_testkit::agent::{Agent, AgentEnv};
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, free_port};
@@ -40,7 +39,7 @@ struct Nginx {
 }
 
 impl Nginx {
-    fn start(home: &Home) -> Self {
+    fn start(home: &AgentEnv) -> Self {
         let port = free_port();
         home.write("nginx.j2", TEMPLATE.replace("PORT", &port.to_string()));
         let nginx = "nginx -e stderr -p .";
@@ -62,7 +61,7 @@ impl Nginx {
     }
 
     /// Replaces the only upstream. The second signal ends the drain, so no timing is involved.
-    fn redeploy(&self, home: &Home, (mut old, old_port): (Agent, u16)) -> (Agent, u16) {
+    fn redeploy(&self, home: &AgentEnv, (mut old, old_port): (Agent, u16)) -> (Agent, u16) {
         let (new, port) = home.start_application("--drain 1h");
         self.wait_for(&[old_port.min(port), old_port.max(port)]);
         old.signal(Signal::TERM);
@@ -81,7 +80,8 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     let mut cluster = Nodes::start(3);
     until("the cluster has a leader", || cluster.publish(0, "probe", "1"));
     publish(&cluster.nodes[0], "extra", "# nothing");
-    let home = Home::new(&cluster.nodes.iter().map(Server::address).collect::<Vec<_>>().join(","));
+    let home =
+        AgentEnv::new(&cluster.nodes.iter().map(Server::address).collect::<Vec<_>>().join(","));
     let (nginx, mut upstream) = (Nginx::start(&home), home.start_application("--drain 1h"));
     nginx.wait_for(&[upstream.1]);
     let port = nginx.port;

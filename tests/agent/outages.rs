@@ -1,7 +1,9 @@
 //! Tests of the agent against a node without a quorum and a server that has lost its data.
 
-use crate::agent::support::{hosts, instance, instance_of, publish, start, wait_listed};
-use nacre_testkit::agent::Home;
+use crate::agent::support::{
+    change_instance, change_instance_of, healthy_hosts, publish, start, wait_listed,
+};
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::send;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, free_port};
@@ -9,18 +11,17 @@ use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use serde_json::json;
 
-const PORTS: &str = "{% for _, list in services | items %}{{ list[0].port }}{% endfor %}";
+const PORTS_TEMPLATE: &str = "{% for _, list in services | items %}{{ list[0].port }}{% endfor %}";
 
 #[test]
 fn without_quorum_agent_creates_missing_files_but_replaces_none() {
     let mut cluster = Nodes::start(3);
     until("the cluster accepts the write", || cluster.publish(0, "a", "v1"));
-    let (home, http) = (Home::new(&cluster.nodes[0].address()), free_port());
+    let (home, http) = (AgentEnv::new(&cluster.nodes[0].address()), free_port());
     home.write("t", "<{{ configs.a }}>");
     let files = "--group g --config a --file a=plain --template t=rendered --timeout 1s";
     home.start(&format!("{files} --cache cache --once")).assert_exit(0);
-    // Make the cache record `b` as absent, as if the quorum had deleted a config that this node
-    // still has.
+    // Cache `b` as absent, as if the quorum had deleted a config that this node still has.
     let local = format!("--group g --config b --cache local --http 127.0.0.1:{http}");
     let agent = home.start(&local);
     agent.wait_status("/live", true);
@@ -52,17 +53,17 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
 #[test]
 fn a_lost_service_does_not_block_the_updates_of_its_group() {
     let (mut server, home) = start();
-    instance_of(&server, "lost", "POST", "127.0.0.1", 1);
-    instance(&server, "POST", "127.0.0.1", 2);
+    change_instance_of(&server, "lost", "POST", "127.0.0.1", 1);
+    change_instance(&server, "POST", "127.0.0.1", 2);
     wait_listed(&server, &[2]);
-    home.write("t", PORTS);
+    home.write("t", PORTS_TEMPLATE);
     let line = "--cache cache --watch * --template t=ports";
     home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!(home.read("ports"), "12");
     server.kill();
     let mut empty = Server::spawn_on(server.http_port(), &[]);
     empty.wait();
-    instance(&empty, "POST", "127.0.0.1", 3);
+    change_instance(&empty, "POST", "127.0.0.1", 3);
     let agent = home.start(line);
     home.wait_for("ports", "13");
     // The agent logs the loss when the server stops withholding the empty list.
@@ -75,9 +76,9 @@ fn a_lost_service_does_not_block_the_updates_of_its_group() {
 fn cache_is_kept_when_the_server_has_lost_its_data() {
     let ((mut server, home), http) = (start(), free_port());
     publish(&server, "a", "mode=1\n");
-    instance(&server, "POST", "127.0.0.1", 7);
+    change_instance(&server, "POST", "127.0.0.1", 7);
     wait_listed(&server, &[7]);
-    home.write("t", PORTS);
+    home.write("t", PORTS_TEMPLATE);
     let files = "--cache cache --file a=a --watch * --watch orders --template t=ports";
     let child = "--env a -- sh -c 'echo $APP_MODE $(cat a ports) >seen; exec sleep 600'";
     let line = format!("{files} --http 127.0.0.1:{http} {child}");
@@ -93,7 +94,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     let agent = home.start(&line);
     home.wait_for("seen", "1 mode=1 7\n");
     agent.wait_problem("may have lost its data");
-    assert_eq!(hosts(http)[0]["port"], 7);
+    assert_eq!(healthy_hosts(http)[0]["port"], 7);
     drop(agent);
     home.start(&format!("{files} --once")).assert_exit(0);
 
@@ -102,14 +103,14 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     std::fs::copy(home.path("cache"), home.path("copy")).unwrap();
     let agent = home.start(&format!("--cache copy {list} --retain-instances 100ms"));
     agent.wait_status("/live", true);
-    assert!(hosts(http).is_empty());
+    assert!(healthy_hosts(http).is_empty());
     drop(agent);
 
     // If the server knows the service, its empty list is trusted.
-    instance(&empty, "POST", "127.0.0.1", 8);
-    instance(&empty, "DELETE", "127.0.0.1", 8);
+    change_instance(&empty, "POST", "127.0.0.1", 8);
+    change_instance(&empty, "DELETE", "127.0.0.1", 8);
     wait_listed(&empty, &[]);
     let agent = home.start(&format!("--cache cache {list} --retain-instances 1h"));
     agent.wait_status("/live", true);
-    assert!(hosts(http).is_empty());
+    assert!(healthy_hosts(http).is_empty());
 }

@@ -1,7 +1,7 @@
 //! Byte-level tests of the Redis protocol subset that the agent serves.
 
 use crate::agent::support::{delete, publish, start};
-use nacre_testkit::agent::Home;
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::server::free_port;
 use nacre_testkit::wait::{WAIT, until};
 use std::io::{Read, Write};
@@ -11,8 +11,7 @@ const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
 struct Client(TcpStream);
 
-/// Encodes the words as a RESP array.
-fn array(words: &str) -> String {
+fn resp_array(words: &str) -> String {
     let items = words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
     format!("*{}\r\n{}", words.split(' ').count(), items.collect::<String>())
 }
@@ -30,7 +29,7 @@ impl Client {
     }
 
     fn call(&mut self, command: &str) -> &mut Self {
-        self.send(&array(command))
+        self.send(&resp_array(command))
     }
 
     #[track_caller]
@@ -64,14 +63,14 @@ fn get_returns_configs_and_subscribers_are_notified() {
     agent.wait_status("/ready", true);
     let mut client = Client::connect(port);
     client.call("INFO server").skip_to("redis_version:6").skip_to("connected_slaves:0\r\n\r\n");
-    client.send(&[array("ping"), array("SELECT 0")].concat()).expect("+PONG\r\n+OK\r\n");
+    client.send(&[resp_array("ping"), resp_array("SELECT 0")].concat()).expect("+PONG\r\n+OK\r\n");
     client.call("CONFIG SET notify-keyspace-events Kg$xe").expect("+OK\r\n");
     client.call("GET a").expect(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
     client.call("GET bar").expect("$2\r\na|\r\n");
     client.call("GET cut").expect("-ERR the config contains ||").skip_to("\r\n");
     agent.wait_problem("the config contains ||");
     client.call("GET missing").call("GET private").expect("$-1\r\n$-1\r\n");
-    client.call("KEYS *").expect(&array("a bar cut"));
+    client.call("KEYS *").expect(&resp_array("a bar cut"));
     for command in ["SET a 2", "HELLO 3", "CONFIG SET dir /", "GET", "SELECT 1"] {
         client.call(command).expect("-ERR ").skip_to("\r\n");
     }
@@ -82,17 +81,17 @@ fn get_returns_configs_and_subscribers_are_notified() {
     all.call(&format!("PSUBSCRIBE {pattern}")).skip_to(":1\r\n");
     publish(&server, "private", "2");
     publish(&server, "a", "2");
-    one.expect(&array(&format!("message {channel} set")));
-    all.expect(&array(&format!("pmessage {pattern} {channel} set")));
+    one.expect(&resp_array(&format!("message {channel} set")));
+    all.expect(&resp_array(&format!("pmessage {pattern} {channel} set")));
     delete(&server, "a");
-    one.expect(&array(&format!("message {channel} del")));
-    one.call("PING").expect(&array("pong "));
+    one.expect(&resp_array(&format!("message {channel} del")));
+    one.call("PING").expect(&resp_array("pong "));
     one.call("UNSUBSCRIBE").skip_to(":0\r\n").call("PING").expect("+PONG\r\n");
 
     // No client has read the change, so a subscriber that reconnects is notified.
     let mut late = Client::connect(port);
     late.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
-    late.expect(&array(&format!("message {channel} del")));
+    late.expect(&resp_array(&format!("message {channel} del")));
 }
 
 #[test]
@@ -103,12 +102,12 @@ fn a_subscriber_is_notified_after_a_restart_of_the_agent() {
     agent.wait_status("/ready", true);
     let mut client = Client::connect(port);
     client.call("SUBSCRIBE __keyspace@0__:a").skip_to(":1\r\n");
-    client.expect(&array("message __keyspace@0__:a set"));
+    client.expect(&resp_array("message __keyspace@0__:a set"));
 }
 
 #[test]
 fn missing_data_bad_input_and_limits_return_errors() {
-    let (home, port) = (Home::new(&format!("127.0.0.1:{}", free_port())), free_port());
+    let (home, port) = (AgentEnv::new(&format!("127.0.0.1:{}", free_port())), free_port());
     let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
     agent.wait_status("/ready", false);
     let mut client = Client::connect(port);

@@ -1,7 +1,7 @@
 //! Health checks, leases and draining.
 
-use crate::agent::support::{Load, hosts, listed_ports, request, start, wait_listed};
-use nacre_testkit::agent::Home;
+use crate::agent::support::{Load, healthy_hosts, listed_ports, request, start, wait_listed};
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::get_text;
 use nacre_testkit::http::mock::MockRequest;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
-const FAST: &str = "--service orders --check-interval 20ms --check-timeout 90s --drain 0";
+const FAST_CHECKS: &str = "--service orders --check-interval 20ms --check-timeout 90s --drain 0";
 
 #[test]
 fn registration_changes_only_at_the_check_thresholds() {
@@ -22,7 +22,7 @@ fn registration_changes_only_at_the_check_thresholds() {
     let (listener, port) = (application.listener().unwrap(), application.number());
 
     let check = format!("--check http://127.0.0.1:{port}/ --check-failures 3 --check-successes 2");
-    let agent = home.start(&format!("{FAST} --port {port} {check}"));
+    let agent = home.start(&format!("{FAST_CHECKS} --port {port} {check}"));
     let (up, down, huge) =
         (r#"{"status":"UP"}"#, r#"{"status":"DOWN"}"#, "x".repeat((1 << 20) + 1));
     let mut pending = MockRequest::accept(&listener);
@@ -49,10 +49,10 @@ fn registration_changes_only_at_the_check_thresholds() {
 
 #[test]
 fn response_body_fails_a_check_only_if_it_reports_a_failure() {
-    let (home, application) = (Home::new(&format!("127.0.0.1:{}", free_port())), Port::open());
+    let (home, application) = (AgentEnv::new(&format!("127.0.0.1:{}", free_port())), Port::open());
     let (listener, port) = (application.listener().unwrap(), application.number());
     let check = format!("--check http://127.0.0.1:{port}/ --check-failures 1 --timeout 100ms");
-    let agent = home.start(&format!("{FAST} --port {port} {check}"));
+    let agent = home.start(&format!("{FAST_CHECKS} --port {port} {check}"));
     let mut pending = MockRequest::accept(&listener);
     for (body, is_healthy) in [
         (r#"{"status":"ok"}"#, true),
@@ -92,7 +92,7 @@ fn tcp_grpc_and_command_checks_control_registration() {
     home.write("agent.yaml", settings);
     let agent = home.start("--settings agent.yaml");
     wait_listed(&server, &[1]);
-    assert_eq!(hosts(server.http_port())[0]["metadata"]["v"], "2");
+    assert_eq!(healthy_hosts(server.http_port())[0]["metadata"]["v"], "2");
     assert_eq!(get_text(agent.status_port(), "/ready"), None);
     tcp.set_open(true);
     home.write("up", "");
@@ -105,7 +105,7 @@ fn tcp_grpc_and_command_checks_control_registration() {
 }
 
 #[test]
-fn a_stop_under_load_loses_no_request() {
+fn graceful_stop_under_load_loses_no_request() {
     if !has_programs(&["python3"]) {
         return;
     }
@@ -134,13 +134,13 @@ fn a_stop_under_load_loses_no_request() {
 #[test]
 fn instance_and_operator_changes_survive_agent_restarts() {
     let (server, home) = start();
-    let line = format!("{FAST} --port 1 --check none --lease 10m --maintenance-file out");
+    let line = format!("{FAST_CHECKS} --port 1 --check none --lease 10m --maintenance-file out");
     let mut agent = home.start(&format!("{line} --keep-registered --weight 2"));
     wait_listed(&server, &[1]);
-    assert_eq!(hosts(server.http_port())[0]["weight"], 2.0);
+    assert_eq!(healthy_hosts(server.http_port())[0]["weight"], 2.0);
     let instance = "ns/instance?serviceName=orders&ip=127.0.0.1&port=1";
     request(&server, "PUT", &format!("{instance}&weight=7"));
-    until("the weight changes", || hosts(server.http_port())[0]["weight"] == 7.0);
+    until("the weight changes", || healthy_hosts(server.http_port())[0]["weight"] == 7.0);
     agent.signal(Signal::TERM);
     agent.assert_exit(0);
     assert_eq!(listed_ports(&server), [1]);
@@ -151,7 +151,7 @@ fn instance_and_operator_changes_survive_agent_restarts() {
     wait_listed(&server, &[]);
     home.remove("out");
     wait_listed(&server, &[1]);
-    assert_eq!(hosts(server.http_port())[0]["weight"], 7.0);
+    assert_eq!(healthy_hosts(server.http_port())[0]["weight"], 7.0);
     agent.kill();
     assert_eq!(listed_ports(&server), [1]);
 
@@ -159,14 +159,14 @@ fn instance_and_operator_changes_survive_agent_restarts() {
     wait_listed(&server, &[]);
     let agent = home.start(&line);
     agent.wait_status("/services/0/registered", true);
-    let _marker = home.start(&format!("{FAST} --port 2 --check none"));
+    let _marker = home.start(&format!("{FAST_CHECKS} --port 2 --check none"));
     wait_listed(&server, &[2]);
 }
 
 #[test]
 fn agent_reregisters_lost_instance_and_lease_expires_after_kill() {
     let (server, home) = start();
-    let mut agent = home.start(&format!("{FAST} --port 1 --check none --lease 1s"));
+    let mut agent = home.start(&format!("{FAST_CHECKS} --port 1 --check none --lease 1s"));
     agent.wait_status("/services/0/registered", true);
     request(&server, "DELETE", "ns/instance?serviceName=orders&ip=127.0.0.1&port=1");
     until("a second registration", || agent.events("registered") > 1);

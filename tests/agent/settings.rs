@@ -1,19 +1,19 @@
 //! Tests of invalid settings and of the example files.
 
-use crate::agent::support::{assert_contains, instance, publish, start};
-use nacre_testkit::agent::Home;
+use crate::agent::support::{assert_contains, change_instance, publish, start};
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::port::Port;
 use nacre_testkit::server::{binary, free_port};
 use nacre_testkit::skip::has_programs;
 use std::process::Command;
 
-fn offline() -> Home {
-    Home::new(&format!("127.0.0.1:{}", free_port()))
+fn home_without_server() -> AgentEnv {
+    AgentEnv::new(&format!("127.0.0.1:{}", free_port()))
 }
 
 #[test]
 fn settings_file_errors_report_the_line_and_a_fix() {
-    let home = offline();
+    let home = home_without_server();
     home.write("bad.j2", "\n{% for %}");
     for (settings, line, remedy) in [
         ("drain: 1s\ndrian: 1s", 2, "drain"),
@@ -57,7 +57,7 @@ fn settings_file_errors_report_the_line_and_a_fix() {
 
 #[test]
 fn invalid_flags_are_rejected() {
-    let (home, occupied) = (offline(), Port::open());
+    let (home, occupied) = (home_without_server(), Port::open());
     let watches: String = (0..=200).map(|number| format!("--config {number} ")).collect();
     let services = (1..=51).map(|port| format!("{{name: a, port: {port}}},"));
     home.write("many.yaml", format!("services: [{}]", services.collect::<String>()));
@@ -114,7 +114,7 @@ fn the_example_unit_restarts_after_any_failure() {
 fn the_example_settings_render_their_files() {
     let (server, home) = start();
     publish(&server, "orders.yaml", "size: 1\n");
-    instance(&server, "POST", "127.0.0.1", 80);
+    change_instance(&server, "POST", "127.0.0.1", 80);
     crate::agent::support::wait_listed(&server, &[80]);
     home.write("upstreams.j2", include_str!("../../tuning/agent/upstreams.j2"));
     let settings = include_str!("../../tuning/agent/agent.yaml").replace("/etc/nacre/", "");
@@ -131,7 +131,7 @@ fn systemd_accepts_the_example_unit() {
     if !has_programs(&["systemd-analyze"]) {
         return;
     }
-    let (home, unit) = (offline(), include_str!("../../tuning/agent/orders.service"));
+    let (home, unit) = (home_without_server(), include_str!("../../tuning/agent/orders.service"));
     home.write("orders.service", unit.replace("/usr/bin/nacre", binary().to_str().unwrap()));
     let mut verify = Command::new("systemd-analyze");
     let output = verify.arg("verify").arg(home.path("orders.service")).output().unwrap();

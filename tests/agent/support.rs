@@ -1,6 +1,6 @@
 //! Test helpers: calls to the server's HTTP API, process inspection, and a background request loop.
 
-use nacre_testkit::agent::Home;
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::{self, get_text, send_ok};
 use nacre_testkit::server::Server;
 use nacre_testkit::skip::skipped;
@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
 
-pub fn start() -> (Server, Home) {
+pub fn start() -> (Server, AgentEnv) {
     let server = Server::start();
-    let home = Home::new(&server.address());
+    let home = AgentEnv::new(&server.address());
     (server, home)
 }
 
@@ -27,11 +27,11 @@ pub fn delete(server: &Server, data_id: &str) {
 }
 
 /// Registers or deregisters an instance of `orders` that outlives the test.
-pub fn instance(server: &Server, method: &str, ip: &str, port: u16) {
-    instance_of(server, "orders", method, ip, port);
+pub fn change_instance(server: &Server, method: &str, ip: &str, port: u16) {
+    change_instance_of(server, "orders", method, ip, port);
 }
 
-pub fn instance_of(server: &Server, service: &str, method: &str, ip: &str, port: u16) {
+pub fn change_instance_of(server: &Server, service: &str, method: &str, ip: &str, port: u16) {
     let metadata = "preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
     let target =
         format!("ns/instance?serviceName={service}&ip={ip}&port={port}&metadata={metadata}");
@@ -44,7 +44,7 @@ pub fn request(server: &Server, method: &str, target: &str) {
 }
 
 /// The healthy instances of `orders`, from a server or an agent.
-pub fn hosts(port: u16) -> Vec<Value> {
+pub fn healthy_hosts(port: u16) -> Vec<Value> {
     let list = get_text(port, "/nacos/v1/ns/instance/list?serviceName=orders&healthyOnly=true");
     let list: Value = serde_json::from_str(&list.expect("a list")).expect("JSON");
     list["hosts"].as_array().expect("hosts").clone()
@@ -52,7 +52,7 @@ pub fn hosts(port: u16) -> Vec<Value> {
 
 pub fn listed_ports(server: &Server) -> Vec<u16> {
     let port = |host: &Value| host["port"].as_u64().expect("a port") as u16;
-    let mut ports: Vec<_> = hosts(server.http_port()).iter().map(port).collect();
+    let mut ports: Vec<_> = healthy_hosts(server.http_port()).iter().map(port).collect();
     ports.sort_unstable();
     ports
 }

@@ -34,7 +34,7 @@ fn query(grpc: &Grpc, name: &str, version: &str) -> Value {
     expect_success(try_query(grpc, name, version, ""))["agentCardDetailInfo"].take()
 }
 
-fn urls(grpc: &Grpc, name: &str, version: &str) -> Value {
+fn interface_urls(grpc: &Grpc, name: &str, version: &str) -> Value {
     column(&query(grpc, name, version)["supportedInterfaces"], "url")
 }
 
@@ -122,7 +122,7 @@ fn service_card_tracks_the_endpoints_of_its_version() {
         expect_success(try_release(&reader, &card(name, version), false));
     }
     assert_eq!(query(&reader, name, "1")["url"], "http://127.0.0.1:81/a2a");
-    assert_eq!(urls(&reader, name, "2"), json!(["http://127.0.0.1:82/a2a"]));
+    assert_eq!(interface_urls(&reader, name, "2"), json!(["http://127.0.0.1:82/a2a"]));
     assert_eq!(try_query(&reader, name, "1", "URL")["agentCardDetailInfo"]["url"], published[0]);
     let listed = instances(&http, "agent-endpoints", "____:a_050a_032live::1");
     assert_eq!(listed[0]["metadata"]["__nacos.agent.endpoint.transport__"], "JSONRPC");
@@ -139,10 +139,10 @@ fn service_card_tracks_the_endpoints_of_its_version() {
     assert_eq!(served["url"], expected[0]);
 
     expect_success(endpoint_request(&provider, "deregisterEndpoint", name, &endpoint("1", 83)));
-    assert_eq!(urls(&reader, name, "1"), published);
-    assert_eq!(urls(&reader, name, "2"), json!(["http://127.0.0.1:82/a2a"]));
+    assert_eq!(interface_urls(&reader, name, "1"), published);
+    assert_eq!(interface_urls(&reader, name, "2"), json!(["http://127.0.0.1:82/a2a"]));
     provider.client.kill();
-    until("the card falls back", || urls(&reader, name, "2") == published);
+    until("the card falls back", || interface_urls(&reader, name, "2") == published);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn nacos_written_cards_are_served_and_unrelated_configs_are_kept() {
     let index =
         json!({"name": "foreign", "latestPublishedVersion": "1.0", "versionDetails": details});
     publish_config(&http, "agent", "foreign", &index);
-    assert_eq!(urls(&grpc, "foreign", ""), json!(["http://agent.invalid/a2a"]));
+    assert_eq!(interface_urls(&grpc, "foreign", ""), json!(["http://agent.invalid/a2a"]));
 
     publish_config(&http, "agent", "settings", &json!({"port": 1}));
     assert_eq!(try_release(&grpc, &card("settings", "1"), false)["errorCode"], 409);

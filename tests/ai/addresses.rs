@@ -1,6 +1,6 @@
 //! Fixed addresses of MCP servers, alongside instances and references that others created.
 
-use crate::ai::mcp::{column, config, direct, instances, put_direct, server};
+use crate::ai::mcp::{column, config, direct_spec, instances, put_direct, server};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ pub fn listed_versions(http: &Http, id: &str) -> Value {
     file.map_or(json!([]), |file| column(&file["versionDetails"], "version"))
 }
 
-fn instance(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
+fn change_instance(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
     let fields = [
         ("groupName", "mcp-endpoints"),
         ("serviceName", service),
@@ -50,18 +50,18 @@ fn await_ports(http: &Http, service: &str, expected: &[u16]) {
 fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
     let (http, name) = (shared().admin(0), "fixed-ephemeral");
     let id = release(&http, name, "1", "null");
-    instance(&http, "POST", "fixed-ephemeral::1", "80", "true");
-    instance(&http, "DELETE", "fixed-ephemeral::1", "80", "true");
+    change_instance(&http, "POST", "fixed-ephemeral::1", "80", "true");
+    change_instance(&http, "DELETE", "fixed-ephemeral::1", "80", "true");
     put_direct(&http, &server(name, "1", "mcp-sse"), 81);
     await_ports(&http, "fixed-ephemeral::1", &[81]);
 
-    try_release(&http, name, "2", &direct(82), true).data();
-    instance(&http, "POST", "fixed-ephemeral::2", "80", "true");
+    try_release(&http, name, "2", &direct_spec(82), true).data();
+    change_instance(&http, "POST", "fixed-ephemeral::2", "80", "true");
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name)]);
     assert_eq!(submit().status, 409);
-    release(&http, name, "3", &direct(83));
+    release(&http, name, "3", &direct_spec(83));
     assert_eq!(listed_versions(&http, &id), json!(["1", "3"]));
-    instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
+    change_instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
     submit().data();
     await_ports(&http, "fixed-ephemeral::2", &[82]);
 }
@@ -70,19 +70,19 @@ fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
 fn an_address_that_cannot_be_registered_blocks_no_other_version() {
     let (http, name) = (shared().admin(0), "fixed-blocked");
     // Simulates an ephemeral registration that arrives after a submit has passed its check.
-    let id = try_release(&http, name, "1", &direct(81), true).data();
-    instance(&http, "POST", "fixed-blocked::1", "80", "true");
+    let id = try_release(&http, name, "1", &direct_spec(81), true).data();
+    change_instance(&http, "POST", "fixed-blocked::1", "80", "true");
     let mut record = config(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();
     record["versions"][0]["status"] = "online".into();
     record["pending"] = json!({"versions": ["1"]});
     http.set_config("nacre-ai-record", "mcp.fixed-blocked.json", &record.to_string());
 
-    release(&http, name, "2", &direct(82));
+    release(&http, name, "2", &direct_spec(82));
     await_ports(&http, "fixed-blocked::2", &[82]);
     assert_eq!(listed_versions(&http, id.as_str().unwrap()), json!(["1", "2"]));
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name), ("version", "1")]);
     assert!(submit().text().contains("has ephemeral instances"));
-    instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
+    change_instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
     submit().data();
     await_ports(&http, "fixed-blocked::1", &[81]);
 }
@@ -90,9 +90,9 @@ fn an_address_that_cannot_be_registered_blocks_no_other_version() {
 #[test]
 fn registry_removes_only_the_address_that_it_registered() {
     let (http, name) = (shared().admin(0), "fixed-shared");
-    release(&http, name, "1", &direct(81));
-    instance(&http, "POST", "fixed-shared::1", "90", "false");
-    release(&http, name, "2", &direct(82));
+    release(&http, name, "1", &direct_spec(81));
+    change_instance(&http, "POST", "fixed-shared::1", "90", "false");
+    release(&http, name, "2", &direct_spec(82));
     put_direct(&http, &server(name, "1", "mcp-sse"), 83);
     await_ports(&http, "fixed-shared::1", &[83, 90]);
     http.delete(MCP, &[("mcpName", name)]).data();
@@ -106,9 +106,9 @@ fn a_referenced_service_keeps_its_address() {
         let data = json!({"groupName": "mcp-endpoints", "serviceName": service});
         json!({"type": "REF", "data": data}).to_string()
     };
-    release(&http, name, "1", &direct(81));
-    release(&http, name, "2", &direct(82));
-    release(&http, name, "3", &direct(83));
+    release(&http, name, "1", &direct_spec(81));
+    release(&http, name, "2", &direct_spec(82));
+    release(&http, name, "3", &direct_spec(83));
     release(&http, name, "4", &reference("fixed-target::1"));
     try_release(&http, "fixed-referrer", "1", &reference("fixed-target::2"), true).data();
     for version in ["1", "2", "3"] {
@@ -119,9 +119,8 @@ fn a_referenced_service_keeps_its_address() {
     await_ports(&http, "fixed-target::2", &[82]);
 }
 
-/// Checks that a deletion racing with releases converges. Called by the cluster test, to reuse its
-/// nodes.
-pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
+/// Checks that a deletion racing with releases converges. Runs on the cluster test's nodes.
+pub fn check_delete_release_race(nodes: &[Http]) {
     let retry = |request: &dyn Fn() -> Response| {
         until("the request has an outcome", || {
             let reply = request();
@@ -131,14 +130,14 @@ pub fn a_deletion_that_races_releases_converges(nodes: &[Http]) {
     };
     for round in 0..3 {
         let name = &format!("fixed-race-{round}");
-        retry(&|| try_release(&nodes[0], name, "1", &direct(80), false));
+        retry(&|| try_release(&nodes[0], name, "1", &direct_spec(80), false));
         std::thread::scope(|scope| {
             scope.spawn(|| retry(&|| nodes[0].delete(MCP, &[("mcpName", name)])));
-            scope.spawn(|| retry(&|| try_release(&nodes[1], name, "1", &direct(81), false)));
-            scope.spawn(|| retry(&|| try_release(&nodes[2], name, "2", &direct(82), false)));
+            scope.spawn(|| retry(&|| try_release(&nodes[1], name, "1", &direct_spec(81), false)));
+            scope.spawn(|| retry(&|| try_release(&nodes[2], name, "2", &direct_spec(82), false)));
         });
         // Version 1 exists afterwards, whichever request came first.
-        retry(&|| try_release(&nodes[1], name, "1", &direct(81), false));
+        retry(&|| try_release(&nodes[1], name, "1", &direct_spec(81), false));
         let detail = nodes[1].get(MCP, &[("mcpName", name)]).data();
         for http in nodes {
             await_ports(http, &format!("{name}::1"), &[81]);

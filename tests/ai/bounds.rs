@@ -1,5 +1,4 @@
-//! Tests that memory and work are bounded for every request, and that reads share encoded
-//! responses.
+//! Tests that each request's memory and work are bounded, and that reads share encoded responses.
 
 use crate::ai::mcp::{expect_success, server};
 use crate::ai::skill::pack;
@@ -10,14 +9,14 @@ use serde_json::{Value, json};
 const MCP: &str = "/v3/admin/ai/mcp";
 const CLIENT_MCP: &str = "/v3/client/ai/mcp";
 const SKILLS: &str = "/v3/admin/ai/skills";
-const MISSES: &str = "nacre_ai_cache_misses_total";
+const CACHE_MISSES: &str = "nacre_ai_cache_misses_total";
 
 /// Builds a JSON array that takes about 800 bytes per element when parsed.
-fn elements(count: usize) -> String {
+fn object_array(count: usize) -> String {
     format!("[{}]", vec![r#"{"a":0}"#; count].join(","))
 }
 
-fn limit(http: &Http, name: &str) -> u64 {
+fn limit_hits(http: &Http, name: &str) -> u64 {
     http.metric(&format!("nacre_ai_limits_total{{limit=\"{name}\"}}"))
 }
 
@@ -27,7 +26,7 @@ fn call(grpc: &Grpc, kind: &str, body: &str) -> Value {
 
 #[test]
 fn documents_of_many_small_elements_stay_within_the_memory_limit() {
-    let large = format!(r#"{{"name":"a","versionDetails":{}}}"#, elements(500_000));
+    let large = format!(r#"{{"name":"a","versionDetails":{}}}"#, object_array(500_000));
     let body = large.clone();
     let source = MockServer::start(move |request| request.respond_with(200, &[CLOSE], &body));
     let node = Fixture::node(&[
@@ -39,7 +38,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     ]);
     let (admin, reader) = (node.admin(0), node.user(0, "reader", &[("other:*:config/*", "r")]));
     let release = |http: &Http, name: &str, count| {
-        let (server, tools) = (server(name, "1", "stdio"), elements(count));
+        let (server, tools) = (server(name, "1", "stdio"), object_array(count));
         let body = format!(
             r#"{{"serverSpecification":{server},"toolSpecification":{{"tools":{tools}}},
                 "mcpName":"{name}"}}"#
@@ -47,9 +46,9 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
         call(&http.grpc(), "ReleaseMcpServerRequest", &body)["errorCode"].take()
     };
     assert_eq!(release(&reader, "denied", 500_000), 403);
-    assert_eq!(limit(&admin, "parsed_bytes"), 0, "it was denied before it was parsed");
+    assert_eq!(limit_hits(&admin, "parsed_bytes"), 0, "it was denied before it was parsed");
     assert_eq!(release(&admin, "large", 500_000), 413);
-    assert_eq!(limit(&admin, "parsed_bytes"), 1);
+    assert_eq!(limit_hits(&admin, "parsed_bytes"), 1);
 
     assert_eq!(release(&admin, "fits", 10_000), 0);
     let detail = admin.get(MCP, &[("mcpName", "fits")]).data();
@@ -60,7 +59,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     // The config API accepts any content in Nacos' layout.
     admin.set_config("agent", "a", &large);
     assert_eq!(admin.get("/v3/admin/ai/a2a", &[("agentName", "a")]).status, 503);
-    assert_eq!(limit(&admin, "memory"), 2);
+    assert_eq!(limit_hits(&admin, "memory"), 2);
     assert!(node.servers[0].peak_bytes() < 256 << 20);
 }
 
@@ -71,7 +70,7 @@ fn too_many_json_members_or_resource_tags_are_rejected() {
     assert_eq!(admin.grpc().call("QueryMcpServerRequest", members)["errorCode"], 400);
     let tags = [("mcpName", "none"), ("bizTags", &"a,".repeat(1_024))];
     assert_eq!(admin.put(&format!("{MCP}/biz-tags"), &tags).status, 400);
-    assert!(limit(&admin, "members") > 0 && limit(&admin, "tags") > 0);
+    assert!(limit_hits(&admin, "members") > 0 && limit_hits(&admin, "tags") > 0);
 }
 
 #[test]
@@ -98,11 +97,11 @@ fn readers_share_one_cached_encoding_until_the_content_changes() {
             });
         }
     });
-    assert_eq!(admin.metric(MISSES), 2);
+    assert_eq!(admin.metric(CACHE_MISSES), 2);
     let query =
         || expect_success(admin.grpc().call("QueryMcpServerRequest", json!({"mcpName": "read"})));
     assert_eq!(query(), query());
-    assert_eq!(admin.metric(MISSES), 3);
+    assert_eq!(admin.metric(CACHE_MISSES), 3);
     put("PUT", "changed");
     assert_eq!(query()["mcpServerDetailInfo"]["toolSpec"]["tools"][0]["description"], "changed");
 }

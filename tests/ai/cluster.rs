@@ -26,7 +26,7 @@ fn release(http: &Http, key: &str, version: &str, template: &str) -> u16 {
 }
 
 /// Runs `work` with the index and a client of each node, concurrently.
-fn on_each<T: Send>(nodes: &[Http], work: impl Fn(usize, &Http) -> T + Sync) -> Vec<T> {
+fn on_each_node<T: Send>(nodes: &[Http], work: impl Fn(usize, &Http) -> T + Sync) -> Vec<T> {
     let work = &work;
     thread::scope(|scope| {
         let spawn = |(index, http)| scope.spawn(move || work(index, http));
@@ -40,14 +40,13 @@ fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
     for http in nodes {
         let prompt = Prompt(http, key);
         assert_eq!(served_template(http, key, version), template);
-        assert_eq!(prompt.projected(version).as_deref(), Some(template), "{key} {version}");
-        assert_eq!(prompt.mirrored(), prompt.latest());
+        assert_eq!(prompt.version_in_config(version).as_deref(), Some(template), "{key} {version}");
+        assert_eq!(prompt.latest_in_config(), prompt.latest());
         assert_eq!(prompt.record()["pending"], Value::Null);
     }
 }
 
-/// Returns the template of a published version. A preceding write ensures that the node is up to
-/// date.
+/// The template of a published version. Writes first, so that the node is up to date.
 fn served_template(http: &Http, key: &str, version: &str) -> String {
     assert_eq!(
         send_with_retry(http, "POST", "/publish", &[("promptKey", key), ("version", version)]),
@@ -57,10 +56,11 @@ fn served_template(http: &Http, key: &str, version: &str) -> String {
     prompt["template"].as_str().expect("a template").to_owned()
 }
 
-fn one_writer_of_a_version_wins(nodes: &[Http]) {
+fn check_concurrent_releases_have_one_winner(nodes: &[Http]) {
     for version in ["1", "2", "3"] {
-        let statuses =
-            on_each(nodes, |index, http| release(http, "race", version, &format!("node {index}")));
+        let statuses = on_each_node(nodes, |index, http| {
+            release(http, "race", version, &format!("node {index}"))
+        });
         let template = served_template(&nodes[0], "race", version);
         for (index, status) in statuses.into_iter().enumerate() {
             // The winner also gets 409 if it retried a request that had already succeeded.
@@ -71,11 +71,11 @@ fn one_writer_of_a_version_wins(nodes: &[Http]) {
     }
 }
 
-fn a_draft_update_never_changes_a_published_version(nodes: &[Http]) {
+fn check_draft_update_keeps_published_version(nodes: &[Http]) {
     for version in ["1", "2", "3"] {
         let draft = [("promptKey", "edit"), ("targetVersion", version), ("template", "initial")];
         assert!(matches!(send_with_retry(&nodes[0], "POST", "/draft", &draft), 200 | 409));
-        let outcomes = on_each(&nodes[..2], |index, http| {
+        let outcomes = on_each_node(&nodes[..2], |index, http| {
             if index == 0 {
                 let fields = [("promptKey", "edit"), ("version", version)];
                 assert_eq!(send_with_retry(http, "POST", "/submit", &fields), 200);
@@ -92,11 +92,11 @@ fn a_draft_update_never_changes_a_published_version(nodes: &[Http]) {
     }
 }
 
-fn a_deletion_never_removes_a_later_version(nodes: &[Http]) {
+fn check_deletion_keeps_later_version(nodes: &[Http]) {
     assert!(matches!(release(&nodes[0], "reused", "1", "first"), 200 | 409));
     for round in 0..3 {
         let (template, is_deleted) = (format!("round {round}"), AtomicBool::new(false));
-        let was_repeated = on_each(&nodes[..2], |index, http| {
+        let was_repeated = on_each_node(&nodes[..2], |index, http| {
             if index == 1 {
                 until("the version is released again", || {
                     let is_free = is_deleted.load(SeqCst);
@@ -119,12 +119,12 @@ fn a_deletion_never_removes_a_later_version(nodes: &[Http]) {
     }
 }
 
-fn versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
+fn check_versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
     const VERSIONS: usize = 4;
     let done = AtomicUsize::new(0);
     thread::scope(|scope| {
         scope.spawn(|| {
-            on_each(nodes, |index, http| {
+            on_each_node(nodes, |index, http| {
                 for number in 0..VERSIONS {
                     let version = format!("{index}.{number}.0");
                     // 409 means that the first attempt succeeded and only its response was lost.
@@ -148,9 +148,9 @@ fn versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
 fn concurrent_writes_and_kills_lose_nothing() {
     let mut cluster = Fixture::cluster(&[]);
     let nodes: Vec<Http> = (0..3).map(|node| cluster.admin(node)).collect();
-    one_writer_of_a_version_wins(&nodes);
-    a_draft_update_never_changes_a_published_version(&nodes);
-    a_deletion_never_removes_a_later_version(&nodes);
-    crate::ai::addresses::a_deletion_that_races_releases_converges(&nodes);
-    versions_survive_kills(&mut cluster, &nodes);
+    check_concurrent_releases_have_one_winner(&nodes);
+    check_draft_update_keeps_published_version(&nodes);
+    check_deletion_keeps_later_version(&nodes);
+    crate::ai::addresses::check_delete_release_race(&nodes);
+    check_versions_survive_kills(&mut cluster, &nodes);
 }

@@ -1,5 +1,4 @@
-//! Tests that responses match the published specifications and the expectations of third-party
-//! clients.
+//! Tests that responses match the published specifications and what third-party clients expect.
 
 use crate::ai::mcp::{column, expect_success, put_direct, server};
 use crate::ai::skill::pack;
@@ -9,7 +8,7 @@ use serde_json::{Value, json};
 
 const MCP: &str = "/v3/admin/ai/mcp";
 const A2A: &str = "/v3/admin/ai/a2a";
-const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+const OFFICIAL_META_KEY: &str = "io.modelcontextprotocol.registry/official";
 
 fn served_card(card: &Value) -> Value {
     let admin = shared().admin(0);
@@ -155,7 +154,7 @@ fn an_import_keeps_the_status_of_the_source() {
         let status = request.target.split('/').nth(3).unwrap_or_default();
         let packages = json!([{"registryType": "npm", "identifier": "a"}]);
         let server = json!({"name": status, "version": "1", "packages": packages});
-        let entry = json!({"server": server, "_meta": {OFFICIAL: {"status": status}}});
+        let entry = json!({"server": server, "_meta": {OFFICIAL_META_KEY: {"status": status}}});
         request.respond_with(200, &[CLOSE], &entry.to_string());
     });
     let node = Fixture::node(&[&format!(

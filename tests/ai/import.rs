@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::net::TcpStream;
 
-const ALLOWED: &str = "nacos.console.ai.mcp.import.allowed-private-addresses=127.0.0.1";
-const EVENTS: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n";
+const ALLOW_LOOPBACK: &str = "nacos.console.ai.mcp.import.allowed-private-addresses=127.0.0.1";
+const SSE_HEAD: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n";
 
 /// An MCP server whose behaviour depends on the path.
-struct Mock(MockServer);
+struct MockMcpServer(MockServer);
 
-impl Mock {
+impl MockMcpServer {
     fn start() -> Self {
         let mut open_streams = Vec::new();
         // Ignore write errors: the client closes early when it rejects a response.
@@ -33,8 +33,7 @@ impl Mock {
     }
 }
 
-/// Responds to one request. `open_streams` holds the connections that stay open; the last one is
-/// the SSE stream.
+/// Responds to one request. `open_streams` holds the open connections; the last is the SSE stream.
 fn respond(http: &MockRequest, open_streams: &mut Vec<TcpStream>) -> std::io::Result<()> {
     let (mut stream, path) = (&http.stream, &*http.target);
     let request: Value = serde_json::from_slice(&http.body).unwrap_or_default();
@@ -54,7 +53,7 @@ fn respond(http: &MockRequest, open_streams: &mut Vec<TcpStream>) -> std::io::Re
         "/sse" | "/elsewhere" | "/stall" => {
             let target = if path == "/sse" { "/messages?id=7" } else { "http://127.0.0.1:0/" };
             if path != "/stall" {
-                write!(stream, "{EVENTS}event: endpoint\r\ndata: {target}\r\n\r\n")?;
+                write!(stream, "{SSE_HEAD}event: endpoint\r\ndata: {target}\r\n\r\n")?;
             }
             open_streams.push(stream.try_clone()?);
         }
@@ -68,7 +67,7 @@ fn respond(http: &MockRequest, open_streams: &mut Vec<TcpStream>) -> std::io::Re
             write!(open_streams.last().unwrap(), "event: message\r\ndata: {message}\r\n\r\n")?;
         }
         _ if !has_session => status(400),
-        "/large" => write!(stream, "{EVENTS}{}", ":".repeat(11 << 20))?,
+        "/large" => write!(stream, "{SSE_HEAD}{}", ":".repeat(11 << 20))?,
         "/html" => write!(stream, "HTTP/1.1 200 OK\r\n\r\n<p>internal</p>")?,
         "/stream" => write!(
             stream,
@@ -88,7 +87,7 @@ fn assert_fails(reply: &Response, expected: &str) {
 
 #[test]
 fn private_address_is_rejected_by_default() {
-    let (mock, console) = (Mock::start(), shared().console(0));
+    let (mock, console) = (MockMcpServer::start(), shared().console(0));
     for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"] {
         for transport in ["mcp-sse", "mcp-streamable"] {
             assert_fails(&mock.import(&console, host, transport, "/json"), "private or local");
@@ -105,7 +104,7 @@ fn private_address_is_rejected_by_default() {
 
 #[test]
 fn tools_are_imported_from_an_allowed_address_within_limits() {
-    let (mock, node) = (Mock::start(), Fixture::node(&[ALLOWED]));
+    let (mock, node) = (MockMcpServer::start(), Fixture::node(&[ALLOW_LOOPBACK]));
     let console = node.console(0);
     let import = |transport, path| mock.import(&console, "127.0.0.1", transport, path);
     for (transport, path) in
@@ -138,7 +137,7 @@ fn tools_are_imported_from_an_allowed_address_within_limits() {
 }
 
 #[test]
-fn no_source_is_enabled_by_default() {
+fn no_import_source_is_enabled_by_default() {
     let admin = shared().admin(0);
     assert_eq!(admin.get("/v3/admin/ai/import/sources", &[]).data(), json!([]));
     for source in ["mcp-registry-protocol", "other"] {

@@ -1,5 +1,4 @@
-//! Tests that the config APIs and bulk tools respect the isolation and ownership of the AI
-//! registry's configs.
+//! Tests that the config APIs and bulk tools respect the isolation and ownership of AI configs.
 
 use crate::ai::lifecycle::Prompt;
 use crate::ai::support::*;
@@ -134,8 +133,7 @@ fn history_of_a_deleted_private_resource_stays_private() {
     let prompt = Prompt(&admin, name);
     prompt.release("1", "isolated-past").data();
     prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
-    // Delete through the config API, because at the current cluster version only that API writes a
-    // history row.
+    // Delete through the config API: at this cluster version only that API writes history.
     let key = [("groupName", "nacos-ai-prompt"), ("dataId", "isolated-history.json")];
     admin.delete(CONFIG, &key).data();
     prompt.send("DELETE", "", &[]).data();

@@ -39,12 +39,12 @@ impl Prompt<'_> {
     }
 
     /// The template of the latest version in Nacos' layout.
-    pub fn mirrored(&self) -> Option<String> {
+    pub fn latest_in_config(&self) -> Option<String> {
         self.template_in("nacos-ai-prompt", &format!("{}.json", self.1))
     }
 
     /// The template of a version in Nacos' layout.
-    pub fn projected(&self, version: &str) -> Option<String> {
+    pub fn version_in_config(&self, version: &str) -> Option<String> {
         self.template_in(&self.group(version), "content.json")
     }
 
@@ -63,7 +63,7 @@ impl Prompt<'_> {
     }
 
     /// Counts the configs that store the prompt's contents.
-    pub fn blob_parts(&self) -> u64 {
+    pub fn content_config_count(&self) -> u64 {
         let (prefix, mut count) = (format!("prompt.{}.", self.1), 0);
         for number in 1.. {
             let fields = [("groupName", "nacre-ai-content"), ("pageNo", &number.to_string())];
@@ -96,13 +96,13 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     assert_eq!(prompt.draft("1.0.1", "another").status, 409);
     prompt.send("PUT", "/draft", &[("template", "second")]).data();
     assert_eq!(prompt.query(&[("version", "1.0.0")]), None);
-    assert_eq!((prompt.mirrored(), prompt.projected("1.0.0")), (None, None));
-    assert_eq!(prompt.blob_parts(), 1, "the replaced content is removed");
+    assert_eq!((prompt.latest_in_config(), prompt.version_in_config("1.0.0")), (None, None));
+    assert_eq!(prompt.content_config_count(), 1, "the replaced content is removed");
     for transition in ["publish", "online", "offline"] {
         assert_eq!(prompt.apply(transition, "1.0.0").status, 400, "{transition}");
     }
     assert_eq!(prompt.send("POST", "/submit", &[]).data(), "1.0.0");
-    for found in [prompt.latest(), prompt.mirrored(), prompt.projected("1.0.0")] {
+    for found in [prompt.latest(), prompt.latest_in_config(), prompt.version_in_config("1.0.0")] {
         assert_eq!(found.as_deref(), Some("second"));
     }
     // nacos-cli publishes after it has submitted.
@@ -131,12 +131,16 @@ fn latest_tracks_publications_and_falls_back_to_highest_version() {
     ] {
         prompt.apply(transition, version).data();
         assert_eq!(prompt.latest().as_deref(), latest, "{transition} {version}");
-        assert_eq!(prompt.mirrored().as_deref(), latest, "{transition} {version}");
+        assert_eq!(prompt.latest_in_config().as_deref(), latest, "{transition} {version}");
     }
     assert_eq!(prompt.query(&[("version", "1.9.0")]), None);
-    assert_eq!(prompt.projected("1.9.0").as_deref(), Some("1.9.0"), "offline content is kept");
+    assert_eq!(
+        prompt.version_in_config("1.9.0").as_deref(),
+        Some("1.9.0"),
+        "offline content is kept"
+    );
     prompt.send("PUT", "/status", &[("enabled", "false")]).data();
-    assert_eq!((prompt.latest(), prompt.mirrored()), (None, None));
+    assert_eq!((prompt.latest(), prompt.latest_in_config()), (None, None));
     prompt.send("POST", "/online", &[]).data();
     assert_eq!(prompt.latest().as_deref(), Some("1.2.0"));
 }
@@ -181,12 +185,15 @@ fn a_deleted_resource_leaves_only_a_tombstone_and_its_name_is_free() {
     prompt.release("1.0.0", "one").data();
     prompt.draft("2.0.0", "two").data();
     prompt.send("DELETE", "/draft", &[]).data();
-    assert_eq!((prompt.blob_parts(), prompt.latest().as_deref()), (1, Some("one")));
+    assert_eq!((prompt.content_config_count(), prompt.latest().as_deref()), (1, Some("one")));
     prompt.send("DELETE", "", &[]).data();
-    assert_eq!((prompt.latest(), prompt.mirrored(), prompt.projected("1.0.0")), (None, None, None));
-    assert_eq!((prompt.blob_parts(), &prompt.record()["versions"]), (0, &json!([])));
+    assert_eq!(
+        (prompt.latest(), prompt.latest_in_config(), prompt.version_in_config("1.0.0")),
+        (None, None, None)
+    );
+    assert_eq!((prompt.content_config_count(), &prompt.record()["versions"]), (0, &json!([])));
     assert_eq!(prompt.send("GET", "/list", &[]).data()["totalCount"], 0);
     assert_eq!(prompt.send("DELETE", "", &[]).status, 404);
     prompt.release("1.0.0", "again").data();
-    assert_eq!(prompt.projected("1.0.0").as_deref(), Some("again"));
+    assert_eq!(prompt.version_in_config("1.0.0").as_deref(), Some("again"));
 }

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 const MCP: &str = "/v3/admin/ai/mcp";
 const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
 const CLIENT_ID: &str = "X-Nacos-Client-Id";
-const UUID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
+const SERVER_ID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
 
 pub fn server(name: &str, version: &str, protocol: &str) -> Value {
     json!({
@@ -25,7 +25,7 @@ fn tools() -> Value {
     json!({"tools": [{"name": "forecast", "inputSchema": schema, "x-cost": 3}], "x-team": "a"})
 }
 
-pub fn direct(port: u16) -> String {
+pub fn direct_spec(port: u16) -> String {
     let data =
         json!({"address": "127.0.0.1", "port": port.to_string(), "transportProtocol": "http"});
     json!({"type": "DIRECT", "data": data}).to_string()
@@ -84,7 +84,7 @@ fn without_nulls(value: Value) -> Value {
     }
 }
 
-fn ports(grpc: &Grpc, name: &str, version: &str) -> Value {
+fn backend_ports(grpc: &Grpc, name: &str, version: &str) -> Value {
     column(&query(grpc, name, version)["backendEndpoints"], "port")
 }
 
@@ -109,7 +109,7 @@ pub fn instances(http: &Http, group: &str, service: &str) -> Value {
 #[track_caller]
 pub fn put_direct(http: &Http, server: &Value, port: u16) {
     let name = server["name"].as_str().unwrap();
-    let (server, endpoint) = (server.to_string(), direct(port));
+    let (server, endpoint) = (server.to_string(), direct_spec(port));
     let fields = [("serverSpecification", &*server), ("endpointSpecification", &endpoint)];
     match http.get(MCP, &[("mcpName", name)]).status {
         404 => http.post(MCP, &fields).data(),
@@ -201,16 +201,19 @@ fn endpoint_is_removed_when_its_connection_closes() {
     let listed = instances(&http, "mcp-endpoints", "mcp-endpoint::1");
     assert_eq!(listed[0]["metadata"], json!({"_mcp_server_version": "1"}));
     provider.client.kill();
-    until("the endpoint is removed", || ports(&reader, name, "") == json!([]));
+    until("the endpoint is removed", || backend_ports(&reader, name, "") == json!([]));
 
     // The SDKs deregister without a version, even after the latest version has changed.
     let provider = http.grpc();
     expect_success(endpoint(&provider, "registerEndpoint", name, None, 82));
     release(&reader, name, "2");
     expect_success(endpoint(&provider, "registerEndpoint", name, None, 83));
-    assert_eq!(ports(&reader, name, "1"), json!([82]));
+    assert_eq!(backend_ports(&reader, name, "1"), json!([82]));
     expect_success(endpoint(&provider, "deregisterEndpoint", name, None, 82));
-    assert_eq!((ports(&reader, name, "1"), ports(&reader, name, "2")), (json!([]), json!([83])));
+    assert_eq!(
+        (backend_ports(&reader, name, "1"), backend_ports(&reader, name, "2")),
+        (json!([]), json!([83]))
+    );
 
     assert_eq!(endpoint(&provider, "other", name, None, 82)["errorCode"], 400);
     assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
@@ -219,7 +222,7 @@ fn endpoint_is_removed_when_its_connection_closes() {
     assert_eq!(endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"], 404);
 }
 
-fn publish(http: &Http, name: &str, port: &str) -> Response {
+fn register_http(http: &Http, name: &str, port: &str) -> Response {
     http.post(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
@@ -232,12 +235,12 @@ fn http_client_re_registers_after_its_endpoint_is_removed() {
     let (admin, name) = (shared().admin(0), "mcp-http");
     let (grpc, http) = (admin.grpc(), shared().admin(0).with_header(CLIENT_ID, "client-1"));
     release(&grpc, name, "1");
-    assert_eq!(publish(&admin, name, "81").status, 400);
+    assert_eq!(register_http(&admin, name, "81").status, 400);
     assert_eq!((heartbeat(&http).status, heartbeat(&http).code()), (404, 50404));
-    assert_eq!(publish(&http, name, "81").data()["heartbeatIntervalMillis"], 5000);
-    publish(&http, name, "82").data();
+    assert_eq!(register_http(&http, name, "81").data()["heartbeatIntervalMillis"], 5000);
+    register_http(&http, name, "82").data();
     heartbeat(&http).data();
-    assert_eq!(ports(&grpc, name, ""), json!([82]));
+    assert_eq!(backend_ports(&grpc, name, ""), json!([82]));
     let other = shared().user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
     assert_eq!(heartbeat(&other.with_header(CLIENT_ID, "client-1")).code(), 50404);
 
@@ -245,10 +248,10 @@ fn http_client_re_registers_after_its_endpoint_is_removed() {
     let instance = [service, [("ip", "127.0.0.1"), ("port", "82")]].concat();
     admin.delete("/v3/admin/ns/instance", &instance).data();
     assert_eq!(heartbeat(&http).code(), 50404);
-    publish(&http, name, "82").data();
+    register_http(&http, name, "82").data();
     heartbeat(&http).data();
     http.delete(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", "82")]).data();
-    assert_eq!(ports(&grpc, name, ""), json!([]));
+    assert_eq!(backend_ports(&grpc, name, ""), json!([]));
     assert_eq!(heartbeat(&http).code(), 50404);
 }
 
@@ -267,7 +270,7 @@ fn the_endpoints_of_an_http_client_are_limited() {
         "instances": entries,
     });
     expect_success(grpc.call("BatchInstanceRequest", request));
-    assert!(publish(&http, name, "81").text().contains("100 endpoints"));
+    assert!(register_http(&http, name, "81").text().contains("100 endpoints"));
     assert_eq!(http.metric(r#"nacre_ai_limits_total{limit="mcp_client_endpoints"}"#), 1);
 }
 
@@ -289,14 +292,14 @@ fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
 
     http.delete(MCP, &[("mcpName", name), ("version", "2")]).data();
     until("version 2 has no address", || listed("mcp-fixed::2") == json!([]));
-    assert_eq!(ports(&grpc, name, ""), json!([81]));
+    assert_eq!(backend_ports(&grpc, name, ""), json!([81]));
     assert_eq!(versions_file(&http, &id).unwrap()["latestPublishedVersion"], "1");
     http.delete(MCP, &[("mcpId", &id)]).data();
     until("version 1 has no address", || listed("mcp-fixed::1") == json!([]));
     assert_eq!(versions_file(&http, &id), None);
     assert_eq!(config(&http, "mcp-server", &format!("{id}-1-mcp-server.json")), None);
     assert_eq!(http.delete(MCP, &[("mcpName", name)]).status, 404);
-    assert_eq!(ports(&grpc, neighbour, ""), json!([83]));
+    assert_eq!(backend_ports(&grpc, neighbour, ""), json!([83]));
 }
 
 #[test]
@@ -307,9 +310,9 @@ fn live_endpoints_survive_deletion_and_conflict_with_fixed_address() {
     expect_success(endpoint(&grpc, "registerEndpoint", name, None, 81));
     http.delete(MCP, &[("mcpName", name)]).data();
     release(&grpc, name, "1");
-    assert_eq!(ports(&grpc, name, ""), json!([81]));
+    assert_eq!(backend_ports(&grpc, name, ""), json!([81]));
 
-    let (server, address) = (server(name, "1", "mcp-streamable").to_string(), direct(82));
+    let (server, address) = (server(name, "1", "mcp-streamable").to_string(), direct_spec(82));
     let fields = [("serverSpecification", &*server), ("endpointSpecification", &address)];
     assert_eq!(http.put(MCP, &fields).status, 409);
     assert_eq!(query(&grpc, name, "")["protocol"], "mcp-sse");
@@ -323,7 +326,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
         expect_success(try_release(&grpc, &draft, json!({"createDraft": true})))["mcpId"].take();
     let id = id.as_str().unwrap();
     draft["description"] = "edited".into();
-    let (draft, address) = (draft.to_string(), direct(81));
+    let (draft, address) = (draft.to_string(), direct_spec(81));
     let fields = [("serverSpecification", &*draft), ("endpointSpecification", &address)];
     let detail = http.put(&format!("{MCP}/draft"), &fields).data();
     assert_eq!((&detail["status"], &detail["editingVersion"]), (&json!("draft"), &json!("1.0.0")));
@@ -339,7 +342,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 
     assert_eq!(transition(&http, "submit", name, "1.0.0")["status"], "online");
     assert_eq!(query(&grpc, name, "")["description"], "edited");
-    until("the address is listed", || ports(&grpc, name, "") == json!([81]));
+    until("the address is listed", || backend_ports(&grpc, name, "") == json!([81]));
     assert_eq!(http.put(&format!("{MCP}/draft"), &fields).status, 404);
 
     let second = server(name, "2.0.0", "stdio").to_string();
@@ -460,19 +463,22 @@ fn an_invalid_specification_is_rejected_and_stores_nothing() {
         (front(json!([{"endpointType": "REF", "endpointData": elsewhere}])), "namespace"),
         (front(vec![json!({}); 33].into()), "32"),
     ] {
-        let reply = create(&change, &direct(81));
+        let reply = create(&change, &direct_spec(81));
         assert!(reply.status == 400 && reply.text().contains(expected), "{}", reply.text());
     }
-    for endpoint in ["", "{", "[]", r#"{"type":"REF"}"#, r#"{"type":"X"}"#, &direct(0)] {
+    for endpoint in ["", "{", "[]", r#"{"type":"REF"}"#, r#"{"type":"X"}"#, &direct_spec(0)] {
         assert_eq!(create(&json!({}), endpoint).status, 400, "{endpoint}");
     }
     assert_eq!(http.get(MCP, &[("mcpName", name)]).status, 404);
 
-    assert_eq!(create(&json!({"id": UUID}), &direct(81)).data(), UUID);
-    let again = create(&json!({"versionDetail": {"version": "2"}}), &direct(82));
+    assert_eq!(create(&json!({"id": SERVER_ID}), &direct_spec(81)).data(), SERVER_ID);
+    let again = create(&json!({"versionDetail": {"version": "2"}}), &direct_spec(82));
     assert_eq!((again.status, again.code()), (409, 20005));
-    assert_eq!(create(&json!({"id": UUID, "name": "mcp-same-id"}), &direct(82)).status, 400);
-    assert_eq!(versions_file(&http, UUID).unwrap()["name"], name);
+    assert_eq!(
+        create(&json!({"id": SERVER_ID, "name": "mcp-same-id"}), &direct_spec(82)).status,
+        400
+    );
+    assert_eq!(versions_file(&http, SERVER_ID).unwrap()["name"], name);
 }
 
 #[test]
@@ -501,7 +507,7 @@ fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
     });
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
     expect_success(endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
-    publish(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
+    register_http(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
     for (node, grpc) in clients.iter().enumerate() {
         let http = cluster.admin(node).with_header(CLIENT_ID, "a");
         until("the node accepts the heartbeat", || heartbeat(&http).status == 200);
@@ -509,7 +515,7 @@ fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
             versions_file(&http, &ids[0]).is_some_and(|file| file["versionDetails"][2].is_object())
         });
         until("the node lists the endpoint", || {
-            ports(grpc, name, "1").as_array().unwrap().contains(&json!(81))
+            backend_ports(grpc, name, "1").as_array().unwrap().contains(&json!(81))
         });
     }
 }

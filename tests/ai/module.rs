@@ -1,5 +1,4 @@
-//! Tests of the AI registry's announced capabilities, and of its responses when it is disabled or
-//! lacks a feature.
+//! The AI registry's announced capabilities, and its responses when disabled or lacking a feature.
 
 use crate::ai::support::*;
 use nacre_api::http_api::operation::{Requirement, Target};
@@ -14,7 +13,7 @@ fn abilities(grpc: &Grpc) -> Vec<&str> {
 }
 
 /// The type and the `errorCode` of a response. An `ErrorResponse` makes the Java SDK reconnect.
-fn outcome(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
+fn type_and_code(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
     let response = grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response");
     let code = response.json().expect("JSON")["errorCode"].as_i64().expect("a code");
     (response.kind, code)
@@ -29,7 +28,10 @@ fn only_supported_features_are_announced() {
     let expected =
         json!({ "radV1": false, "mcp": true, "skill": true, "prompt": true, "agentSpec": true });
     assert_eq!(capabilities, json!({ "schemaVersion": 1, "capabilities": expected }));
-    assert_eq!(outcome(&grpc, "AgentSearchRpcRequest", "{}"), ("AgentSearchResponse".into(), 501));
+    assert_eq!(
+        type_and_code(&grpc, "AgentSearchRpcRequest", "{}"),
+        ("AgentSearchResponse".into(), 501)
+    );
     let reply = http.post("/v3/client/ai/agents/watch", &[]);
     assert!(reply.status == 501 && reply.text().contains("not supported"), "{reply:?}");
     let admin = shared().admin(0);
@@ -46,10 +48,13 @@ fn invalid_grpc_request_gets_an_error_in_its_matching_response_type() {
         ["", "null", "[]", "{", r#"{"promptKey":7}"#, r#"{"promptKey":"p","namespaceId":"a b"}"#]
     {
         let expected = ("QueryPromptResponse".into(), 400);
-        assert_eq!(outcome(&grpc, "QueryPromptRequest", body), expected, "{body}");
+        assert_eq!(type_and_code(&grpc, "QueryPromptRequest", body), expected, "{body}");
     }
     let without_setup = http.grpc_with(Profile { setup: false, ..Profile::module("ai") });
-    assert_eq!(outcome(&without_setup, "QueryPromptRequest", "{}"), ("ErrorResponse".into(), 301));
+    assert_eq!(
+        type_and_code(&without_setup, "QueryPromptRequest", "{}"),
+        ("ErrorResponse".into(), 301)
+    );
 }
 
 #[test]
@@ -73,7 +78,10 @@ fn disabled_registry_announces_no_abilities_and_returns_501() {
         let node = Fixture::node(&[setting, "nacos.ai.mcp.registry.enabled=true"]);
         let (http, grpc) = (node.admin(0), node.admin(0).grpc());
         assert_eq!(abilities(&grpc), [""; 0]);
-        assert_eq!(outcome(&grpc, "QueryPromptRequest", "{}"), ("QueryPromptResponse".into(), 501));
+        assert_eq!(
+            type_and_code(&grpc, "QueryPromptRequest", "{}"),
+            ("QueryPromptResponse".into(), 501)
+        );
         let reply = http.get("/v3/admin/ai/mcp/list", &[]);
         assert!(reply.status == 501 && reply.text().contains("disabled"), "{reply:?}");
         assert!(node.registry(0).try_send("GET", "/v0/servers", &[]).is_err());

@@ -12,7 +12,7 @@ fn release(http: &Http, name: &str) {
     http.post("/v3/client/ai/mcp", &fields).data();
 }
 
-fn client(http: &Http, id: &str) -> Http {
+fn with_client_id(http: &Http, id: &str) -> Http {
     http.with_header("X-Nacos-Client-Id", id)
 }
 
@@ -33,8 +33,9 @@ fn ports(http: &Http, name: &str) -> Vec<Value> {
 #[test]
 fn a_client_removes_only_its_own_registration() {
     let (admin, name) = (shared().admin(0), "publishers-shared");
-    let other_user = client(&shared().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
-    let (x, y) = (client(&admin, "publishers-x"), client(&admin, "publishers-y"));
+    let other_user =
+        with_client_id(&shared().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
+    let (x, y) = (with_client_id(&admin, "publishers-x"), with_client_id(&admin, "publishers-y"));
     release(&admin, name);
     let requests = [
         (&x, "POST", "81"),
@@ -59,7 +60,7 @@ fn a_client_removes_only_its_own_registration() {
 
 #[test]
 fn servers_of_one_client_may_share_an_address() {
-    let http = client(&shared().admin(0), "publishers-two");
+    let http = with_client_id(&shared().admin(0), "publishers-two");
     let names = ["publishers-first", "publishers-second"];
     for name in names {
         release(&http, name);
@@ -84,7 +85,8 @@ fn endpoints_count_against_the_quota_of_their_own_namespace() {
             .data();
         for (index, port) in ports.into_iter().enumerate() {
             let fields = [name, [("address", "127.0.0.1"), ("port", port)]].concat();
-            let reply = client(&admin, &format!("{namespace}{index}")).post(ENDPOINTS, &fields);
+            let reply =
+                with_client_id(&admin, &format!("{namespace}{index}")).post(ENDPOINTS, &fields);
             assert_eq!(reply.status == 200, index < 3, "{namespace} {index}: {reply:?}");
             assert_eq!(reply.text().contains("instance quota"), index == 3, "{reply:?}");
         }
@@ -94,7 +96,7 @@ fn endpoints_count_against_the_quota_of_their_own_namespace() {
 #[test]
 fn endpoints_can_be_registered_without_a_quorum() {
     let (mut cluster, name) = (Fixture::cluster(&[]), "alone");
-    let http = client(&cluster.admin(0), "x");
+    let http = with_client_id(&cluster.admin(0), "x");
     release(&http, name);
     cluster.servers.truncate(1);
     until("the endpoint is registered", || endpoint(&http, "POST", name, "81").status == 200);

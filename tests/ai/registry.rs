@@ -5,7 +5,7 @@ use crate::ai::support::*;
 use serde_json::{Value, json};
 
 const MCP: &str = "/v3/admin/ai/mcp";
-const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+const OFFICIAL_META: &str = "io.modelcontextprotocol.registry/official";
 
 #[test]
 fn pagination_lists_every_public_server_once() {
@@ -78,7 +78,7 @@ fn served_version_lists_its_remotes_and_omits_secrets() {
     assert_eq!(latest["server"]["remotes"], json!([remote]));
     let all = get("versions");
     assert!(!all.text().contains("hidden"));
-    let official = column(&column(&all.json()["servers"], "_meta"), OFFICIAL);
+    let official = column(&column(&all.json()["servers"], "_meta"), OFFICIAL_META);
     assert_eq!(column(&official, "isLatest"), json!([true, false]));
     assert_eq!(get("versions/3").status, 404);
 }

@@ -18,7 +18,7 @@ fn path(suffix: &str) -> String {
     format!("{ADMIN}/{suffix}")
 }
 
-/// An uncompressed archive. Files that end with `.sh` are executable.
+/// Builds an uncompressed zip archive. Files that end with `.sh` are executable.
 pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, bytes) in files {
@@ -127,7 +127,7 @@ fn published_versions_have_nacos_layout() {
 }
 
 #[test]
-fn an_upload_takes_the_first_available_version() {
+fn upload_uses_first_unused_version_candidate() {
     let (http, name) = (shared().admin(0), ("skillName", "versions"));
     let archive = |front: &str, meta: &str| {
         pack(&[("SKILL.md", &markdown("versions", front)), ("_meta.json", meta.as_bytes())])
@@ -154,7 +154,7 @@ fn an_upload_takes_the_first_available_version() {
 }
 
 #[test]
-fn a_card_can_be_edited_without_changing_its_files() {
+fn editing_skill_card_keeps_resource_files() {
     let (http, name) = (shared().admin(0), ("skillName", "cards"));
     publish(&http, "cards", &[("a/b.sh", b"1"), ("a_b.sh", b"2"), ("logo", b"\0\xff"), ("e", b"")]);
     let before = unpack(&http.get(CLIENT, &[("name", "cards")]));

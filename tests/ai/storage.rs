@@ -2,7 +2,7 @@
 
 use crate::ai::addresses::{listed_versions, release};
 use crate::ai::lifecycle::Prompt;
-use crate::ai::mcp::direct;
+use crate::ai::mcp::direct_spec;
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -39,10 +39,13 @@ fn retried_request_completes_an_interrupted_write() {
         assert_eq!(prompt.query(&[("version", "0.9.0")]), None);
         assert_eq!(prompt.release("1.0.0", "Other content").status, 409);
         repeat(&prompt).data();
-        assert_eq!(prompt.projected("1.0.0").as_deref(), Some("Hello"));
-        assert_eq!(prompt.mirrored().as_deref(), Some("Hello"));
-        assert_eq!((prompt.projected("0.9.0"), prompt.projected("1.1.0")), (None, None));
-        assert_eq!((prompt.blob_parts(), &prompt.record()["pending"]), (2, &Value::Null));
+        assert_eq!(prompt.version_in_config("1.0.0").as_deref(), Some("Hello"));
+        assert_eq!(prompt.latest_in_config().as_deref(), Some("Hello"));
+        assert_eq!(
+            (prompt.version_in_config("0.9.0"), prompt.version_in_config("1.1.0")),
+            (None, None)
+        );
+        assert_eq!((prompt.content_config_count(), &prompt.record()["pending"]), (2, &Value::Null));
         assert_eq!(prompt.release("1.0.0", "Hello").status, 409, "nothing is interrupted now");
     }
 }
@@ -83,16 +86,16 @@ fn altered_content_is_not_served_and_can_be_deleted() {
     let reply = http.get("/v3/client/ai/prompt", &[("promptKey", prompt.1)]);
     assert!(reply.status == 500 && reply.text().contains("checksum mismatch"), "{reply:?}");
     prompt.send("DELETE", "", &[]).data();
-    assert_eq!((prompt.latest(), prompt.blob_parts()), (None, 0));
+    assert_eq!((prompt.latest(), prompt.content_config_count()), (None, 0));
 }
 
 #[test]
-fn content_is_split_into_parts_that_may_be_blank() {
+fn large_whitespace_content_round_trips_in_parts() {
     let http = shared().admin(0);
     let prompt = Prompt(&http, "store-large");
     let template = format!("é{}é", " ".repeat((2 << 20) + 100));
     prompt.draft("1.0.0", &template).data();
-    assert_eq!(prompt.blob_parts(), 3);
+    assert_eq!(prompt.content_config_count(), 3);
     assert!(prompt.send("GET", "/version", &[("version", "1.0.0")]).data()["template"] == template);
 }
 
@@ -101,13 +104,12 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
     let node = Fixture::node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
     let http = node.admin(0);
     let prompt = Prompt(&http, "quota");
-    // A release uses four of the five allowed configs: the record, the content, the version and the
-    // mirror.
+    // A release uses four of the five allowed configs: record, content, version and mirror.
     prompt.release("1.0.0", "one").data();
     assert_eq!(prompt.release("2.0.0", &"x".repeat(200_000)).status, 413);
     let reply = prompt.release("2.0.0", "two");
     assert!(reply.status == 400 && reply.text().contains("repeat the request"), "{reply:?}");
-    assert_eq!(prompt.mirrored().as_deref(), Some("one"), "the index is written last");
+    assert_eq!(prompt.latest_in_config().as_deref(), Some("one"), "the index is written last");
     let other = Prompt(&http, "other").draft("1.0.0", "rejected");
     assert!(other.text().contains("limit exceeded"), "{other:?}");
     prompt.send("DELETE", "", &[]).data();
@@ -118,7 +120,7 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
 fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
     let mut node = Fixture::node(&[]);
     let (http, name) = (node.admin(0), ("mcpName", "full"));
-    let [id, ..] = ["1", "2", "3"].map(|version| release(&http, "full", version, &direct(81)));
+    let [id, ..] = ["1", "2", "3"].map(|version| release(&http, "full", version, &direct_spec(81)));
     node.servers[0].kill();
     node.servers[0].add_arguments(&["-D", "nacre.quota.stored-bytes=*=1"]);
     node.servers[0].start_again();

@@ -113,8 +113,7 @@ impl Fixture {
         Http { port: self.ports[node][1], context_path: "", ..self.anonymous(node) }
     }
 
-    /// Creates a user with the given (resource, action) permissions and returns a client logged in
-    /// as that user.
+    /// Creates a user with the given (resource, action) permissions and returns a logged-in client.
     pub fn user(&self, node: usize, name: &str, permissions: Fields<'_>) -> Http {
         let (admin, role) = (self.admin(node), format!("role-{name}"));
         admin.post("/v3/auth/user", &[("username", name), ("password", PASSWORD)]).data();

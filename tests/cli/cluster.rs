@@ -7,7 +7,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
-/// A listener that reads the config only when the test calls [`read`].
+/// A listener that reads the config only when the test calls [`wait_for_content`].
 fn listen(node: &Server, ip: &str, md5: &Value) -> Client {
     let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
     let client = Client::connect(node.grpc_address(), profile).expect("connect");
@@ -17,7 +17,7 @@ fn listen(node: &Server, ip: &str, md5: &Value) -> Client {
     client
 }
 
-fn read(client: &Client, content: &str) {
+fn wait_for_content(client: &Client, content: &str) {
     until("the listener reads the new content", || {
         let response = client.call_raw("ConfigQueryRequest", br#"{"dataId":"a","group":"g"}"#, &[]);
         response.expect("query").json().expect("JSON")["content"] == content
@@ -39,13 +39,13 @@ fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
     cli.write("d/g/a", "2");
     let output = cli.exits(6, "config apply d --wait --wait-timeout 1 --json");
     assert_contains(&output.stdout, "192.0.2.1");
-    read(&prompt, "2");
+    wait_for_content(&prompt, "2");
     // The rerun publishes nothing, but still waits.
     let output = cli.exits(6, "config apply d --wait --wait-timeout 1");
     assert_contains(&output.stderr, "g/a: listener 192.0.2.2");
     assert!(!output.stderr.contains("192.0.2.1"), "{}", output.stderr);
     let waiting = cli.start("config apply d --wait", "");
-    read(&slow, "2");
+    wait_for_content(&slow, "2");
     waiting.exits(0);
 
     cluster.nodes[0].kill();

@@ -69,7 +69,7 @@ fn comments_are_shown_in_the_history() {
 }
 
 #[test]
-fn changes_warn_about_gray_releases() {
+fn config_changes_warn_about_active_gray_releases() {
     let (server, cli) = start();
     cli.put("g", "1");
     let gray = "dataId=g&groupName=DEFAULT_GROUP&content=x&tag=canary";

@@ -11,7 +11,7 @@ const PASSWORD: &str = "correct-horse-battery";
 const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
 /// Runs a local command on the server's data directory, with the password as its input.
-fn administer(server: &Server, command: &str) {
+fn run_admin_command(server: &Server, command: &str) {
     let cli = Cli::new(&server.address());
     let cli = cli.with("NACRE_DATA", server.home().join("data").to_str().unwrap());
     cli.start(command, PASSWORD).exits(0);
@@ -21,8 +21,8 @@ fn administer(server: &Server, command: &str) {
 fn login_works_over_tls_with_a_context_path() {
     let certificates = Certificates::generate();
     let mut server = Server::start_with(&AUTHENTICATION);
-    administer(&server, "user admin");
-    administer(&server, "user add guest");
+    run_admin_command(&server, "user admin");
+    run_admin_command(&server, "user add guest");
     server.kill();
     server.add_arguments(&borrowed(&certificates.http()));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
@@ -83,7 +83,7 @@ fn errors_explain_proxy_error_pages_and_non_tls_ports() {
 fn a_watch_logs_in_again_when_its_token_expires() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=5"];
     let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
-    administer(&server, "user admin");
+    run_admin_command(&server, "user admin");
     let anonymous = Cli::new(&server.address());
     let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
     let watch = admin.start("config watch a --count 2", "");

@@ -4,7 +4,7 @@ use crate::cli::support::{Cli, assert_contains, request, start};
 use std::fs;
 use std::os::unix::fs::symlink;
 
-fn count(cli: &Cli) -> usize {
+fn config_count(cli: &Cli) -> usize {
     cli.json("config list").as_array().unwrap().len()
 }
 
@@ -23,7 +23,7 @@ fn files_round_trip_byte_for_byte() {
     cli.write("in/LICENSE", "ignored");
     cli.write("in/.git/config", "ignored");
     assert_contains(&cli.ok("config apply in --dry-run"), "5 created");
-    assert_eq!((count(&cli), cli.path("in/.nacre").exists()), (0, false));
+    assert_eq!((config_count(&cli), cli.path("in/.nacre").exists()), (0, false));
     cli.ok("config apply in");
     cli.ok("config pull out --dry-run");
     assert!(!cli.path("out").exists());
@@ -116,7 +116,7 @@ fn prune_does_not_wipe_a_namespace() {
     fs::remove_file(cli.path("d/G/a")).unwrap();
     cli.ok("config apply d");
     cli.ok("config apply d --prune --dry-run");
-    assert_eq!(count(&cli), 4);
+    assert_eq!(config_count(&cli), 4);
     cli.put("new -g H", "1");
     cli.ok("config diff d");
     assert_contains(&cli.ok("config apply d --prune"), "delete G/a");
@@ -124,7 +124,7 @@ fn prune_does_not_wipe_a_namespace() {
     fs::remove_file(cli.path("d/G/c")).unwrap();
     cli.fails(2, "config apply d --prune -g G", "would delete 2 of 3");
     cli.ok("config apply d --prune -g G --max-deletions 2");
-    assert_eq!(count(&cli), 2);
+    assert_eq!(config_count(&cli), 2);
 }
 
 #[test]
@@ -153,11 +153,11 @@ fn one_invalid_file_prevents_all_writes() {
     lock.unlock().unwrap();
     cli.write("d/.nacre/state.json", "{");
     cli.fails(2, "config apply d", "state.json");
-    assert_eq!(count(&cli), 0);
+    assert_eq!(config_count(&cli), 0);
 }
 
 #[test]
-fn nothing_outside_the_directory_is_read_or_written() {
+fn pull_and_apply_never_escape_the_directory() {
     let (_server, cli) = start();
     for name in [".. -g ..", "config -g .git", "state.json -g .nacre", "a -g G"] {
         cli.put(name, "1");

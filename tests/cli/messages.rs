@@ -9,7 +9,7 @@ use nacre_testkit::wait::until;
 const PASSWORD: &str = "correct-horse-battery";
 
 /// Returns a CLI that runs local commands on the server's data directory.
-fn local(server: &Server) -> Cli {
+fn local_cli(server: &Server) -> Cli {
     Cli::new(&server.address()).with("NACRE_DATA", server.home().join("data").to_str().unwrap())
 }
 
@@ -28,8 +28,8 @@ fn auth_failures_have_actionable_messages() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let anonymous = Cli::new(&server.address());
     anonymous.fails(4, "config list", "no administrator yet: run `nacre user admin`");
-    local(&server).start("user admin", PASSWORD).exits(0);
-    local(&server).start("user add guest", PASSWORD).exits(0);
+    local_cli(&server).start("user admin", PASSWORD).exits(0);
+    local_cli(&server).start("user add guest", PASSWORD).exits(0);
     anonymous.fails(4, "namespace list", "authentication is required; use --user");
 
     let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
@@ -51,7 +51,7 @@ fn auth_failures_have_actionable_messages() {
     guest.fails(4, "namespace create x", "user guest does not have the required permission");
 
     let token = anonymous.with("NACRE_TOKEN", guest.ok("login").trim());
-    local(&server).start("user password guest", "another-password").exits(0);
+    local_cli(&server).start("user password guest", "another-password").exits(0);
     token.fails(4, "config list -n id-1", "has a new password; get a new one with nacre login");
 }
 
@@ -59,7 +59,7 @@ fn auth_failures_have_actionable_messages() {
 fn counts_use_correct_plural_forms() {
     let (server, cli) = start();
     cli.put("a", "1");
-    let local = local(&server);
+    let local = local_cli(&server);
     assert_contains(&local.ok("status"), "1 config, 0 listeners");
     assert_contains(&local.ok("backup copy"), "1 config, 1 history entry, ");
 }
@@ -67,7 +67,7 @@ fn counts_use_correct_plural_forms() {
 #[test]
 fn members_are_shown_with_their_state_and_role() {
     let mut nodes = Nodes::start(3);
-    let cli = local(&nodes.nodes[0]);
+    let cli = local_cli(&nodes.nodes[0]);
     until("a leader is shown", || cli.ok("cluster status").contains("up, leader"));
     assert_contains(&cli.ok("cluster status"), " (this node)");
     nodes.nodes[2].kill();

@@ -23,7 +23,7 @@ fn commit(cli: &Cli, branch: &str, files: &[(&str, &str)]) {
     git(cli, &format!("-C repo commit --allow-empty -m {branch}"));
 }
 
-fn clone(cli: &Cli, branch: &str, depth: u32) {
+fn clone_branch(cli: &Cli, branch: &str, depth: u32) {
     if cli.path("ci").exists() {
         fs::remove_dir_all(cli.path("ci")).unwrap();
     }
@@ -31,7 +31,7 @@ fn clone(cli: &Cli, branch: &str, depth: u32) {
     git(cli, &format!("clone --depth={depth} --branch {branch} {url} ci"));
 }
 
-fn repository(cli: &Cli) {
+fn create_repository(cli: &Cli) {
     git(cli, "init repo");
     commit(cli, "first", &[("a", "1"), ("same", "1")]);
     commit(cli, "second", &[("a", "2"), ("b", "2")]);
@@ -40,16 +40,16 @@ fn repository(cli: &Cli) {
 }
 
 #[test]
-fn an_older_commit_is_a_conflict_and_a_revert_is_not() {
+fn apply_rejects_older_commit_but_accepts_revert() {
     let (_server, cli) = start();
-    repository(&cli);
+    create_repository(&cli);
     let without_git = cli.with("PATH", "/nonexistent");
     for (name, cli_of_job, depth) in
         [("full", &cli, 9), ("shallow", &cli, 1), ("bare", &without_git, 1)]
     {
         cli.ok(&format!("namespace create {name}"));
         let pipeline = |code, branch, flags: &str| {
-            clone(&cli, branch, depth);
+            clone_branch(&cli, branch, depth);
             cli_of_job.exits(code, &format!("{APPLY} -n {name}{flags}"))
         };
         pipeline(0, "first", "");
@@ -66,10 +66,10 @@ fn an_older_commit_is_a_conflict_and_a_revert_is_not() {
 }
 
 #[test]
-fn a_commit_that_was_skipped_or_is_on_another_branch_is_a_conflict() {
+fn apply_rejects_skipped_or_diverged_commit() {
     let (_server, cli) = start();
-    repository(&cli);
-    clone(&cli, "second", 1);
+    create_repository(&cli);
+    clone_branch(&cli, "second", 1);
     cli.ok(APPLY);
     // The workspace and its state file are reused.
     git(&cli, "-C ci fetch --depth=1 origin first");
@@ -79,13 +79,13 @@ fn a_commit_that_was_skipped_or_is_on_another_branch_is_a_conflict() {
 
     git(&cli, "-C repo checkout first");
     commit(&cli, "other", &[("a", "3")]);
-    clone(&cli, "other", 9);
+    clone_branch(&cli, "other", 9);
     cli.fails(5, APPLY, "a commit that the checkout lacks");
     // A squash merge has the applied files, and continues the history.
     commit(&cli, "squashed", &[("a", "2"), ("b", "2")]);
     commit(&cli, "next", &[("a", "4")]);
     for branch in ["squashed", "next"] {
-        clone(&cli, branch, 9);
+        clone_branch(&cli, branch, 9);
         cli.ok(APPLY);
     }
     assert_eq!(cli.get("a -g G"), "4");
@@ -99,8 +99,7 @@ fn without_git_reapplying_superseded_files_is_a_conflict() {
         if cli.path("ci").exists() {
             fs::remove_dir_all(cli.path("ci")).unwrap();
         }
-        // Create an empty repository, so that git does not find one that encloses the test
-        // directory.
+        // An empty repository keeps git from finding one that encloses the test directory.
         git(&cli, "init ci");
         names.split(' ').for_each(|name| cli.write(&format!("ci/d/G/{name}"), "1"));
         cli.exits(code, &format!("{APPLY}{flags}"))

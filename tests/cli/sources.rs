@@ -15,18 +15,18 @@ fn checkout(cli: &Cli, directory: &str, files: &[(&str, &str)]) {
     files.iter().for_each(|(name, content)| cli.write(&format!("{directory}/G/{name}"), content));
 }
 
-fn names(cli: &Cli) -> Value {
+fn data_ids(cli: &Cli) -> Value {
     cli.json("config list").as_array().unwrap().iter().map(|it| it["dataId"].clone()).collect()
 }
 
 /// The arguments of the command that a conflict message suggests.
-fn suggested(message: &str, command: &str) -> String {
+fn suggested_args(message: &str, command: &str) -> String {
     let line = message.lines().find(|line| line.contains(command)).expect(message);
     line.trim().strip_prefix("nacre ").expect(line).to_owned()
 }
 
 #[test]
-fn a_fresh_checkout_does_not_revert_a_hot_fix() {
+fn apply_from_fresh_checkout_conflicts_with_server_edit() {
     let (mut server, cli) = start();
     checkout(&cli, "d", &[("a", "20"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply d");
@@ -51,13 +51,16 @@ fn a_fresh_checkout_does_not_revert_a_hot_fix() {
         assert_contains(&message, "G/a: changed on the server");
         assert_contains(&message, "G/c: deleted on the server");
         assert_eq!([cli.get("a -g G"), cli.get("b -g G")], ["200", "1"]);
-        cli.ok(&suggested(&message, &format!("nacre {resolution}")));
+        cli.ok(&suggested_args(&message, &format!("nacre {resolution}")));
         fs::remove_dir_all(cli.path("d/.nacre")).unwrap();
         cli.ok("config apply d");
     }
     let [adopted, overwritten] = &pipelines;
     assert_eq!([adopted.get("a -g G"), adopted.get("b -g G")], ["200", "2"]);
-    assert_eq!((names(adopted), names(overwritten)), (json!(["a", "b"]), json!(["a", "b", "c"])));
+    assert_eq!(
+        (data_ids(adopted), data_ids(overwritten)),
+        (json!(["a", "b"]), json!(["a", "b", "c"]))
+    );
     assert_eq!(overwritten.get("a -g G"), "20");
     checkout(&cli, "d", &[("a", "300"), ("b", "2")]);
     assert_contains(&adopted.ok("config apply d"), "1 updated");
@@ -82,7 +85,7 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     checkout(&cli, "d", &[("a", "2")]);
     cli.fails(5, "config apply d --prune", "G/a: changed on the server");
     cli.ok("config apply d --prune --force");
-    assert_eq!(names(&cli), json!(["a", "foreign"]));
+    assert_eq!(data_ids(&cli), json!(["a", "foreign"]));
 
     // Pulling another group, or into a missing directory, records no baseline either.
     cli.put("x -g H", "1");
@@ -175,26 +178,26 @@ fn prune_deletes_only_the_configs_of_its_source() {
 }
 
 #[test]
-fn a_source_is_recognized_by_its_name_and_not_by_its_files() {
+fn apply_identifies_source_by_name_not_by_files() {
     let (_server, cli) = start();
     checkout(&cli, "first", &[("a", "1"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply first");
     checkout(&cli, "second", &[("a", "1"), ("b", "2")]);
     let message = cli.exits(5, "config apply second --prune").stderr;
-    assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b", "c"]), "1".into()));
+    assert_eq!((data_ids(&cli), cli.get("b -g G")), (json!(["a", "b", "c"]), "1".into()));
     cli.ok(&format!("config apply second --prune {}", message.lines().last().unwrap().trim()));
-    assert_eq!((names(&cli), cli.get("b -g G")), (json!(["a", "b"]), "2".into()));
+    assert_eq!((data_ids(&cli), cli.get("b -g G")), (json!(["a", "b"]), "2".into()));
     // The first checkout has not seen the second one's change to `b`.
     cli.fails(5, "config apply first", "G/b: changed on the server by another checkout");
     for (directory, content) in [("third", "1"), ("fourth", "2")] {
         checkout(&cli, directory, &[("x", content)]);
         cli.ok(&format!("config apply {directory} --source named --prune"));
     }
-    assert_eq!(names(&cli), json!(["a", "b", "x"]));
+    assert_eq!(data_ids(&cli), json!(["a", "b", "x"]));
 }
 
 #[test]
-fn a_denied_group_publishes_nothing() {
+fn apply_writes_nothing_if_one_group_is_denied() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     request(&server, "POST", "/v3/auth/user/admin?password=made-up-123");
     let cli = Cli::new(&server.address()).with("NACRE_PASSWORD", "made-up-123");
@@ -213,11 +216,11 @@ fn a_denied_group_publishes_nothing() {
     for line in ["config apply d --dry-run", "config apply d"] {
         ci.fails(4, line, "failed to write B/b: user ci does not have the required permission");
     }
-    assert_eq!(names(&ci), json!([]));
+    assert_eq!(data_ids(&ci), json!([]));
     // An unchanged file needs no write permission.
     admin.put("b -g B", "1");
     ci.fails(0, "config apply d", "no baseline was recorded for 1 config:");
-    assert_eq!(names(&ci), json!(["a", "b"]));
+    assert_eq!(data_ids(&ci), json!(["a", "b"]));
 }
 
 #[test]
@@ -227,7 +230,7 @@ fn directory_larger_than_one_batch_is_validated_before_any_write() {
     (0..BATCH_ITEMS_MAX).for_each(|number| cli.write(&format!("d/G/{number}"), "1"));
     cli.write("d/G/last", "rejected by the server");
     cli.fails(2, "config apply d", "G/last: invalid content");
-    assert_eq!(names(&cli), json!([]));
+    assert_eq!(data_ids(&cli), json!([]));
     cli.write("d/G/last", "1");
     cli.fails(0, "config apply d", "too large for one atomic batch");
     assert_eq!(cli.ok("config diff d"), "");

@@ -1,6 +1,6 @@
 //! The startup summary, the actuator routes, and nodes that compete for a port.
 
-use crate::cli::support::{Cli, Running, assert_contains};
+use crate::cli::support::{Cli, RunningCommand, assert_contains};
 use nacre_client::{Client, Profile};
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::http::{request, send};
@@ -16,14 +16,14 @@ use std::time::Duration;
 const NO_CONSOLE_PORT: &str = "-D nacos.deployment.type=server";
 
 /// Starts a node in a new working directory.
-fn node(flags: &str) -> (Cli, Running) {
+fn start_node(flags: &str) -> (Cli, RunningCommand) {
     let cli = Cli::new("unused");
     let running = cli.start(&format!("-D nacre.shards=1 {flags}"), "");
     (cli, running)
 }
 
-fn summary(flags: &str) -> String {
-    let (_cli, node) = node(flags);
+fn startup_summary(flags: &str) -> String {
+    let (_cli, node) = start_node(flags);
     node.wait_for("Authentication:");
     node.output().stdout
 }
@@ -31,7 +31,7 @@ fn summary(flags: &str) -> String {
 #[test]
 fn startup_summary_shows_addresses_data_directory_and_auth_status() {
     let (port, console) = (free_port(), free_port());
-    let (cli, node) = node(&format!("--port {port} -D nacos.console.port={console}"));
+    let (cli, node) = start_node(&format!("--port {port} -D nacos.console.port={console}"));
     node.wait_for("Authentication:  off");
     let output = node.output();
     for part in [
@@ -68,7 +68,7 @@ fn a_blocked_standard_output_does_not_delay_the_shutdown() {
 fn summary_reflects_the_settings() {
     let (port, certificates) = (free_port(), Certificates::generate());
     let tls = borrowed(&certificates.http()).join(" ");
-    let text = summary(&format!(
+    let text = startup_summary(&format!(
         "--host ::1 --port {port} {NO_CONSOLE_PORT} {tls} -D nacos.server.contextPath=/registry \
          -D nacos.core.auth.enabled=true"
     ));
@@ -78,7 +78,7 @@ fn summary_reflects_the_settings() {
 
     let flags =
         format!("--port {} {NO_CONSOLE_PORT} -D nacos.console.ui.enabled=false", free_port());
-    assert_contains(&summary(&flags), "Console:         disabled");
+    assert_contains(&startup_summary(&flags), "Console:         disabled");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn assert_response(port: u16, path: &str, status: u16, body: &str) {
 fn the_actuator_needs_no_login_in_any_function_mode() {
     for mode in ["naming", "config"] {
         let (port, console) = (free_port(), free_port());
-        let (_cli, node) = node(&format!(
+        let (_cli, node) = start_node(&format!(
             "--port {port} -D nacos.console.port={console} -D nacos.functionMode={mode} \
              -D nacos.core.auth.enabled=true -D nacos.server.contextPath=/registry"
         ));
@@ -127,7 +127,7 @@ fn the_actuator_needs_no_login_in_any_function_mode() {
 }
 
 /// The flags of a node that never becomes ready, because its peers do not exist.
-fn waiting_member(port: u16, secret: &Directory) -> String {
+fn lone_member_flags(port: u16, secret: &Directory) -> String {
     let file = secret.path().join("secret");
     std::fs::write(&file, "a secret of at least 16 characters").unwrap();
     let members = [port, free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
@@ -141,7 +141,7 @@ fn waiting_member(port: u16, secret: &Directory) -> String {
 #[test]
 fn starting_node_reports_down_and_reserves_its_ports() {
     let (port, secret) = (free_port(), Directory::new("secret"));
-    let flags = waiting_member(port, &secret);
+    let flags = lone_member_flags(port, &secret);
     let _starting = Server::spawn_on(port, &flags.split(' ').collect::<Vec<_>>());
     until("the HTTP port", || request(port, "GET", "/nacos/actuator/health").try_send().is_ok());
     assert_response(port, "/nacos/actuator/health", 503, r#"{"status":"DOWN"}"#);
@@ -149,7 +149,8 @@ fn starting_node_reports_down_and_reserves_its_ports() {
 
     // The starting node has reserved its gRPC port but does not listen on it yet.
     let grpc = port + 1000;
-    let (_cli, second) = node(&format!("--port {} -D nacos.console.port={grpc}", free_port()));
+    let (_cli, second) =
+        start_node(&format!("--port {} -D nacos.console.port={grpc}", free_port()));
     let expected = format!("cannot listen on 127.0.0.1:{grpc} (console port)");
     assert_contains(&second.exits(6).stderr, &expected);
 }
@@ -184,6 +185,6 @@ fn only_one_of_two_nodes_that_need_each_others_ports_starts() {
 fn nodes_share_a_port_on_different_addresses() {
     let port = free_port();
     let nodes = ["127.0.0.2", "127.0.0.3,127.0.0.3"]
-        .map(|host| node(&format!("--host {host} --port {port} {NO_CONSOLE_PORT}")));
+        .map(|host| start_node(&format!("--host {host} --port {port} {NO_CONSOLE_PORT}")));
     nodes.iter().for_each(|(_, node)| node.wait_for("is ready"));
 }

@@ -20,7 +20,7 @@ pub struct Output {
 }
 
 /// A running command; killed when dropped.
-pub struct Running {
+pub struct RunningCommand {
     child: Child,
     logs: Directory,
     line: String,
@@ -53,7 +53,7 @@ impl Cli {
     }
 
     /// Starts a command whose arguments are separated by spaces.
-    pub fn start(&self, line: &str, input: &str) -> Running {
+    pub fn start(&self, line: &str, input: &str) -> RunningCommand {
         let logs = Directory::new("output");
         let path = |name| logs.path().join(name);
         fs::write(path("stdin"), input).unwrap();
@@ -67,7 +67,7 @@ impl Cli {
             .stderr(File::create(path("stderr")).unwrap())
             .spawn()
             .expect("start the command");
-        Running { child, logs, line: line.to_owned() }
+        RunningCommand { child, logs, line: line.to_owned() }
     }
 
     #[track_caller]
@@ -103,7 +103,7 @@ impl Cli {
     }
 }
 
-impl Running {
+impl RunningCommand {
     pub fn output(&self) -> Output {
         let read = |name| fs::read_to_string(self.logs.path().join(name)).unwrap();
         Output { stdout: read("stdout"), stderr: read("stderr") }
@@ -127,7 +127,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningCommand {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -3,7 +3,7 @@
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::testbed::network::Link;
-use nacre_testkit::testbed::{DEADLINE, Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::testbed::{DEADLINE, Testbed, assert_throughout, wait_for, wait_until};
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -32,13 +32,17 @@ pub fn register_provider(bed: &Testbed, node: usize, service: &str) -> Client {
 pub fn wait_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
     for &node in nodes {
         let description = format!("node {node} to list {count} instances of {service}");
-        wait_until(&description, || bed[node].endpoint().instances(service) == Ok(count));
+        wait_until(&description, || bed[node].endpoint().instance_count(service) == Ok(count));
     }
 }
 
 pub fn assert_listed(bed: &Testbed, nodes: &[usize], service: &str, count: usize) {
     for &node in nodes {
-        assert_eq!(bed[node].endpoint().instances(service), Ok(count), "{service} on node {node}");
+        assert_eq!(
+            bed[node].endpoint().instance_count(service),
+            Ok(count),
+            "{service} on node {node}"
+        );
     }
 }
 
@@ -56,12 +60,12 @@ fn redirected_provider_stays_listed_until_its_new_connection_closes() {
     let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
-    throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 1));
+    assert_throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 1));
     let provider = register_provider(&bed, 1, "orders");
     assert_listed(&bed, &ALL, "orders", 1);
     provider.kill();
     wait_listed(&bed, &ALL, "orders", 0);
-    throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 0));
+    assert_throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 0));
 }
 
 #[test]
@@ -87,7 +91,7 @@ fn a_redirected_provider_that_does_not_return_expires() {
 /// Uses the quorum side as a timer: once it has dropped the partitioned node's instance, the
 /// retention time has passed on both sides.
 #[test]
-fn minority_keeps_instances_while_quorum_expires_the_minoritys() {
+fn only_quorum_side_of_partition_expires_remote_instances() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
     let _providers =
         [register_provider(&bed, 0, "majority"), register_provider(&bed, 2, "minority")];
@@ -95,11 +99,11 @@ fn minority_keeps_instances_while_quorum_expires_the_minoritys() {
     wait_listed(&bed, &ALL, "minority", 1);
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
     wait_listed(&bed, &[0, 1], "minority", 0);
-    throughout(DIGEST_CYCLE, || assert_listed(&bed, &[2], "majority", 1));
+    assert_throughout(DIGEST_CYCLE, || assert_listed(&bed, &[2], "majority", 1));
     bed.network.heal();
     wait_until("the partition to heal", || {
         assert_listed(&bed, &ALL, "majority", 1);
-        ALL.iter().all(|&node| bed[node].endpoint().instances("minority") == Ok(1))
+        ALL.iter().all(|&node| bed[node].endpoint().instance_count("minority") == Ok(1))
     });
 }
 
@@ -119,7 +123,10 @@ fn restarted_node_gets_unreachable_members_instances_from_a_peer() {
     });
     assert!(first.contains("\"192.0.2.1\""), "{first}");
     bed.network.heal();
-    assert_eq!(wait_for("a client's list", || bed[restarted].endpoint().instances("orders")), 1);
+    assert_eq!(
+        wait_for("a client's list", || bed[restarted].endpoint().instance_count("orders")),
+        1
+    );
 }
 
 #[test]
@@ -129,10 +136,9 @@ fn node_restarted_in_a_partition_serves_no_incomplete_list() {
     let _provider = register_provider(&bed, 0, "orders");
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
     bed[2].start();
-    let list = || bed[2].endpoint().instances("orders");
-    // Wait longer than the timeouts for the Raft catch-up and for taking over instances from
-    // connected members.
-    throughout(Duration::from_secs(25), || assert_ne!(list(), Ok(0)));
+    let list = || bed[2].endpoint().instance_count("orders");
+    // Outlast the timeouts for Raft catch-up and for the initial instance sync.
+    assert_throughout(Duration::from_secs(25), || assert_ne!(list(), Ok(0)));
     bed.network.heal();
     assert_eq!(wait_for("node 2 to serve", list), 1);
 }
@@ -144,10 +150,10 @@ fn provider_that_left_a_frozen_node_stays_listed_when_node_resumes() {
     wait_listed(&bed, &ALL, "orders", 1);
     let others: Vec<usize> = ALL.into_iter().filter(|node| *node != frozen).collect();
     bed[frozen].signal(Signal::STOP);
-    throughout(DIGEST_CYCLE, || assert_listed(&bed, &others, "orders", 1));
+    assert_throughout(DIGEST_CYCLE, || assert_listed(&bed, &others, "orders", 1));
     provider.kill();
     bed[frozen].signal(Signal::CONT);
-    throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 1));
+    assert_throughout(DIGEST_CYCLE, || assert_listed(&bed, &ALL, "orders", 1));
 }
 
 #[test]
@@ -163,7 +169,7 @@ fn wiped_node_is_unready_after_full_restart_until_clients_return() {
     bed[2].wipe();
     ALL.into_iter().for_each(|node| bed[node].start());
     wait_until("a node with data", || bed[0].endpoint().is_ready());
-    throughout(DIGEST_CYCLE, || assert!(!bed[2].endpoint().is_ready()));
+    assert_throughout(DIGEST_CYCLE, || assert!(!bed[2].endpoint().is_ready()));
     let _provider = register_provider(&bed, 0, "orders");
     wait_until("the empty node", || bed[2].endpoint().is_ready());
     assert_listed(&bed, &[2], "orders", 1);

@@ -5,7 +5,7 @@ use nacre_testkit::testbed::network::Link;
 use nacre_testkit::testbed::{Testbed, wait_for, wait_until};
 use serde_json::Value;
 
-const STALE: i32 = 7;
+const EXIT_STALE: i32 = 7;
 
 /// Runs `nacre backup`. Returns its exit code and whether the manifest is marked stale.
 fn back_up(bed: &Testbed, node: usize, name: &str) -> (Option<i32>, bool) {
@@ -30,7 +30,7 @@ fn a_partitioned_or_stopped_member_marks_its_backups_as_stale() {
 
     bed.network.set_links(&[isolated], &[leader, other], Link::CUT);
     // The node has not noticed the partition yet.
-    assert_eq!(back_up(&bed, isolated, "partitioned"), (Some(STALE), true));
+    assert_eq!(back_up(&bed, isolated, "partitioned"), (Some(EXIT_STALE), true));
     wait_metric("nacre_backup_stale", |stale| stale == 1.0);
     assert_eq!(endpoint.metric("nacre_backup_retained"), Some(2.0), "the current one is kept");
     wait_for("the alert", || {

@@ -1,18 +1,18 @@
 //! A member list bootstraps one cluster, however its nodes start, restart or lose their disks.
 
-use nacre_testkit::testbed::{Testbed, throughout, wait_until};
+use nacre_testkit::testbed::{Testbed, assert_throughout, wait_until};
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
 const BOOTSTRAP_ALL: &[&str] = &["nacre.cluster.bootstrap=all"];
 /// Twice the time that a majority waits for the remaining nodes before it bootstraps.
-const OBSERVATION: Duration = Duration::from_secs(6);
+const OBSERVATION_TIME: Duration = Duration::from_secs(6);
 
 fn assert_stay_unready(bed: &mut Testbed, nodes: &[usize]) {
     for &node in nodes {
         wait_until("the HTTP port", || bed[node].endpoint().get("/metrics").is_ok());
     }
-    throughout(OBSERVATION, || {
+    assert_throughout(OBSERVATION_TIME, || {
         for &node in nodes {
             assert_eq!(bed[node].try_wait(), None, "node {node} exited");
             assert!(!bed[node].endpoint().is_ready(), "node {node} is ready");

@@ -1,7 +1,7 @@
 //! Clients that run while nodes fail: compare-and-swap writers, providers and watchers. No
 //! acknowledged write may be lost, and no watcher may receive an empty list.
 
-use crate::cluster::swaps::{Outcome, Swap, check_chain};
+use crate::cluster::swaps::{CasAttempt, Outcome, check_chain};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{self, get_text, send};
 use nacre_testkit::random::Random;
@@ -16,10 +16,9 @@ use std::time::Duration;
 const PROVIDERS: usize = 3;
 const WRITERS: u64 = 3;
 const WATCHERS: u64 = 4;
-/// The delay between a client's requests.
-const PAUSE: Duration = Duration::from_millis(10);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 
-const TARGET: &str = "/nacos/v1/cs/configs?dataId=swapped&group=g";
+const CONFIG_PATH: &str = "/nacos/v1/cs/configs?dataId=swapped&group=g";
 
 #[derive(Debug, Clone, Copy)]
 pub struct NodeAddresses {
@@ -42,7 +41,7 @@ struct Workload {
 pub struct Clients {
     work: Arc<Workload>,
     providers: Vec<JoinHandle<()>>,
-    writers: Vec<JoinHandle<Vec<Swap>>>,
+    writers: Vec<JoinHandle<Vec<CasAttempt>>>,
     watchers: Vec<JoinHandle<u64>>,
 }
 
@@ -65,18 +64,21 @@ impl Clients {
     /// Starts the providers, and writes the first value.
     pub fn start_providers(nodes: Vec<NodeAddresses>) -> Self {
         let work = Arc::new(Workload { nodes, is_stopped: AtomicBool::new(false) });
-        let written = send(work.nodes[0].http, "POST", &format!("{TARGET}&content=first"));
+        let written = send(work.nodes[0].http, "POST", &format!("{CONFIG_PATH}&content=first"));
         assert_eq!(written.text(), "true", "the first value");
-        let providers = (1..=PROVIDERS).map(|number| run(&work, move |work| provide(work, number)));
+        let providers = (1..=PROVIDERS)
+            .map(|number| spawn_client(&work, move |work| run_provider(work, number)));
         Self { providers: providers.collect(), writers: Vec::new(), watchers: Vec::new(), work }
     }
 
     /// Starts the writers and watchers. Call it once every node lists all instances.
     pub fn start_load(&mut self) {
-        self.writers =
-            (0..WRITERS).map(|number| run(&self.work, move |w| write(w, number))).collect();
-        self.watchers =
-            (0..WATCHERS).map(|number| run(&self.work, move |w| watch(w, number))).collect();
+        self.writers = (0..WRITERS)
+            .map(|number| spawn_client(&self.work, move |w| run_writer(w, number)))
+            .collect();
+        self.watchers = (0..WATCHERS)
+            .map(|number| spawn_client(&self.work, move |w| run_watcher(w, number)))
+            .collect();
     }
 
     /// Fails if a watcher has exited, which it does by panicking on an empty list.
@@ -85,22 +87,21 @@ impl Clients {
         assert!(!failed, "a watcher has ended: see its panic");
     }
 
-    /// Stops all clients, and checks that the acknowledged writes form one chain that ends with the
-    /// value on all nodes.
+    /// Stops all clients, and checks that acknowledged writes form one chain to the final value.
     pub fn finish(self) {
         self.work.is_stopped.store(true, Ordering::Relaxed);
         let lists: u64 =
             self.watchers.into_iter().map(|handle| handle.join().expect("full lists")).sum();
         self.providers.into_iter().for_each(|handle| handle.join().expect("a provider"));
         let writers = self.writers.into_iter();
-        let swaps: Vec<Swap> =
+        let swaps: Vec<CasAttempt> =
             writers.flat_map(|handle| handle.join().expect("a writer")).collect();
         let value = |node: &NodeAddresses| read(node.http).map(|(value, _)| value);
         let last = || value(&self.work.nodes[0]);
         until("all nodes have the same value", || {
             self.work.nodes.iter().all(|node| value(node) == last())
         });
-        let done = swaps.iter().filter(|swap| swap.outcome == Outcome::Done).count();
+        let done = swaps.iter().filter(|swap| swap.outcome == Outcome::Applied).count();
         println!("{done} of {} swaps; {lists} lists", swaps.len());
         assert!(done > 0 && lists > 0);
         assert_eq!(check_chain("first", &last().expect("a value"), &swaps), Ok(()));
@@ -127,60 +128,60 @@ fn service() -> ServiceName {
 }
 
 /// Repeatedly replaces a shared value by compare-and-swap, each time through a random node.
-fn write(work: &Workload, writer: u64) -> Vec<Swap> {
+fn run_writer(work: &Workload, writer: u64) -> Vec<CasAttempt> {
     let mut random = Random::new(writer);
     let mut swaps = Vec::new();
     while work.is_running() {
-        thread::sleep(PAUSE);
+        thread::sleep(REQUEST_INTERVAL);
         let node = work.random_node(&mut random).http;
         let Some((replaced, md5)) = read(node) else { continue };
         let written = format!("{writer}-{}", swaps.len());
-        let target = format!("{TARGET}&content={written}");
+        let target = format!("{CONFIG_PATH}&content={written}");
         let outcome = match http::request(node, "POST", &target).header("casMd5", &md5).try_send() {
-            Ok(response) if response.body == b"true" => Outcome::Done,
-            Ok(response) if response.body == b"false" => Outcome::Lost,
+            Ok(response) if response.body == b"true" => Outcome::Applied,
+            Ok(response) if response.body == b"false" => Outcome::Conflict,
             _ => Outcome::Unknown,
         };
-        swaps.push(Swap { replaced, written, outcome });
+        swaps.push(CasAttempt { replaced, written, outcome });
     }
     swaps
 }
 
 /// The value on a node, and its MD5.
 fn read(node: SocketAddr) -> Option<(String, String)> {
-    let response = http::request(node, "GET", TARGET).try_send().ok()?;
+    let response = http::request(node, "GET", CONFIG_PATH).try_send().ok()?;
     let md5 = response.header("content-md5")?.to_owned();
     Some((response.ok_text()?, md5))
 }
 
 /// Keeps an instance registered, reconnecting to a random node when the connection closes.
-fn provide(work: &Workload, number: usize) {
+fn run_provider(work: &Workload, number: usize) {
     let mut random = Random::new(number as u64);
     let own = instance(&format!("10.0.0.{number}"), 80, &[]);
     while work.is_running() {
-        thread::sleep(PAUSE);
+        thread::sleep(REQUEST_INTERVAL);
         let Some(client) = work.connect(&mut random) else { continue };
         if client.register(&service(), &own).is_err() {
             continue;
         }
         while work.is_running() && !client.is_closed() {
-            thread::sleep(PAUSE);
+            thread::sleep(REQUEST_INTERVAL);
         }
     }
 }
 
 /// Subscribes, reconnecting when the connection closes. Returns the number of lists received.
-fn watch(work: &Workload, watcher: u64) -> u64 {
+fn run_watcher(work: &Workload, watcher: u64) -> u64 {
     let mut random = Random::new(watcher);
     let mut lists = 0;
     while work.is_running() {
-        thread::sleep(PAUSE);
+        thread::sleep(REQUEST_INTERVAL);
         let Some(client) = work.connect(&mut random) else { continue };
         let Ok(first) = client.subscribe(&service(), "") else { continue };
         assert!(!first.hosts.is_empty(), "an empty answer after {lists} lists: {first:?}");
         lists += 1;
         while work.is_running() && !client.is_closed() {
-            let Ok(push) = client.next_push(PAUSE) else { continue };
+            let Ok(push) = client.next_push(REQUEST_INTERVAL) else { continue };
             let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
             let Some(hosts) = body["serviceInfo"]["hosts"].as_array() else { continue };
             assert!(!hosts.is_empty(), "an empty push after {lists} lists: {body}");
@@ -190,7 +191,7 @@ fn watch(work: &Workload, watcher: u64) -> u64 {
     lists
 }
 
-fn run<T: Send + 'static>(
+fn spawn_client<T: Send + 'static>(
     work: &Arc<Workload>,
     client: impl FnOnce(&Workload) -> T + Send + 'static,
 ) -> JoinHandle<T> {

@@ -6,8 +6,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use std::fs;
 
-/// Kills each node in turn, including the leader. The others keep serving, and the killed node
-/// catches up after its restart.
+/// Kills each node in turn. The others keep serving, and it catches up after its restart.
 #[test]
 fn acknowledged_writes_reach_every_node_despite_kills() {
     let mut nodes = Nodes::start(3);

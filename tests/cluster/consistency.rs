@@ -21,8 +21,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 const FREQUENT_CHECKS: &str = "nacre.cluster.state-check-interval-ms=200";
-const CHECKS: &str = "nacre_cluster_state_checks_total";
-const MISMATCH: &str = "nacre_cluster_state_mismatch";
+const CHECKS_METRIC: &str = "nacre_cluster_state_checks_total";
+const MISMATCH_METRIC: &str = "nacre_cluster_state_mismatch";
 
 /// A placeholder identity. It is ignored because the files already exist and have their own.
 const UNUSED_IDENTITY: Identity = Identity { node: 0, cluster: 0 };
@@ -48,14 +48,14 @@ fn status(node: &Server) -> (String, bool) {
 }
 
 /// The Raft files of a stopped node.
-fn files(node: &Server) -> StoreContext {
+fn raft_files(node: &Server) -> StoreContext {
     let directory = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
     StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }
 }
 
 fn await_checks(node: &Server, count: u64) {
-    let target = metric(node, CHECKS).expect("the counter") + count as f64;
-    until("the node compares its state", || metric(node, CHECKS) >= Some(target));
+    let target = metric(node, CHECKS_METRIC).expect("the counter") + count as f64;
+    until("the node compares its state", || metric(node, CHECKS_METRIC) >= Some(target));
 }
 
 #[test]
@@ -114,8 +114,7 @@ fn downgrade_is_possible_only_until_the_version_rises() {
         until("the previous release accepts writes", || nodes.publish(0, "kept", "returned"));
         return;
     }
-    // The previous release must fail to start in both rounds: after a crash, and after a clean
-    // shutdown.
+    // The previous release must fail to start, both after a crash and after a clean shutdown.
     for _ in 0..2 {
         restart(node, old.clone().into());
         assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
@@ -130,10 +129,9 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
     let mut nodes = Nodes::start(3);
     until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
     nodes.nodes.iter_mut().for_each(Server::kill);
-    // Append an unknown command to each log in a later term, so that it is committed whichever node
-    // is elected.
+    // Append an unknown command to each log in a later term, so that any leader commits it.
     for (term, node) in (1_000..).zip(&nodes.nodes) {
-        let mut file = LogFile::new(&files(node));
+        let mut file = LogFile::new(&raft_files(node));
         let last = file
             .open(UNUSED_IDENTITY, true)
             .expect("open the log")
@@ -162,7 +160,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
 
 /// Changes a config in the checkpoint of a stopped node, with valid checksums.
 fn alter_config(node: &Server, from: &str, to: &str) {
-    let mut file = StateFile::new(&files(node));
+    let mut file = StateFile::new(&raft_files(node));
     let (_, head) = file.open(UNUSED_IDENTITY, false, None).expect("open the state");
     let (mut records, ..) = file.load(None, Default::default()).expect("read the state");
     records.retain(|record| record.table == Table::Config);
@@ -184,7 +182,7 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     nodes.nodes[2].respawn();
     let has_diverged = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
     until("it finds that it has diverged", || has_diverged(&nodes.nodes[2]));
-    assert_eq!(metric(&nodes.nodes[2], MISMATCH), Some(2.0));
+    assert_eq!(metric(&nodes.nodes[2], MISMATCH_METRIC), Some(2.0));
     assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
     assert_eq!(nodes.content(2, "kept"), None, "it does not serve its copy");
     let mut backup = Command::new(binary());
@@ -192,7 +190,7 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     let report = String::from_utf8(backup.expect("run nacre").stdout).expect("text");
     assert!(report.contains("may be stale") && report.contains("diverged"), "{report}");
     for node in &nodes.nodes[..2] {
-        until("the others alert", || metric(node, MISMATCH) == Some(1.0));
+        until("the others alert", || metric(node, MISMATCH_METRIC) == Some(1.0));
         let (text, is_healthy) = status(node);
         assert!(!is_healthy && text.contains("differs from this node's"), "{text}");
         assert!(!has_diverged(node));
@@ -210,7 +208,7 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     await_checks(&nodes.nodes[2], 1);
     assert_eq!(nodes.content(2, "kept").as_deref(), Some("right"));
     until("the alerts clear", || {
-        nodes.nodes.iter().all(|node| metric(node, MISMATCH) == Some(0.0))
+        nodes.nodes.iter().all(|node| metric(node, MISMATCH_METRIC) == Some(0.0))
     });
 }
 

@@ -52,7 +52,7 @@ fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
 #[test]
 fn full_or_failed_disk_is_reported_as_cause_of_rejected_writes() {
     let mut bed = Testbed::new(1, &[]);
-    bed[0].list.clear();
+    bed[0].member_list.clear();
     bed[0].start();
     bed.publish(0, "app", "v1");
     let endpoint = bed[0].endpoint().clone();
@@ -70,8 +70,7 @@ fn full_or_failed_disk_is_reported_as_cause_of_rejected_writes() {
     }
 }
 
-/// Tests the subscriber and listener lists of Nacos' console. With `aggregation=false` they include
-/// only the queried node.
+/// With `aggregation=false`, the lists of Nacos' console include only the queried node.
 #[test]
 fn subscriber_and_listener_lists_cover_all_nodes() {
     let nodes = Nodes::start(2);
@@ -112,8 +111,7 @@ fn subscriber_and_listener_lists_cover_all_nodes() {
     drop(listeners);
 }
 
-/// Each node has its own rule files. A node that was down is reported, and keeps its old rule until
-/// the next update.
+/// Rule files are per node. One that was down is reported, and keeps its old rule.
 #[test]
 fn rule_update_reaches_every_reachable_node() {
     let mut nodes = Nodes::start_with(3, &["nacos.plugin.control.manager.type=nacos"]);

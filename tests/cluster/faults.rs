@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The number of faults if `NACRE_FAULTS` is unset.
-const FAULTS: u64 = 6;
+const DEFAULT_FAULTS: u64 = 6;
 /// The longest time that a node is down or frozen.
 const DOWN_MS_MAX: u64 = 2_000;
 
@@ -21,7 +21,7 @@ fn signal(node: &Server, name: &str) {
     assert!(sent.expect("run kill").success());
 }
 
-fn kill(node: &mut Server, downtime: Duration) -> &'static str {
+fn kill_and_restart(node: &mut Server, downtime: Duration) -> &'static str {
     node.kill();
     thread::sleep(downtime);
     node.start_again();
@@ -35,7 +35,7 @@ fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
     let length = Duration::from_millis(random.below(DOWN_MS_MAX));
     let node = &mut nodes.nodes[victim];
     match random.below(6) {
-        0 | 1 => kill(node, length),
+        0 | 1 => kill_and_restart(node, length),
         2 => {
             node.terminate();
             node.start_again();
@@ -71,7 +71,7 @@ fn from_environment(name: &str) -> Option<u64> {
 fn random_faults_cause_no_lost_write_or_empty_list() {
     // With `NACRE_KILLS`, the only fault is killing the nodes in turn.
     let kills = from_environment("NACRE_KILLS");
-    let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(FAULTS);
+    let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(DEFAULT_FAULTS);
     let seed_from_clock =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
     let seed = from_environment("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
@@ -100,7 +100,7 @@ fn random_faults_cause_no_lost_write_or_empty_list() {
         let name = match kills {
             Some(_) => {
                 let length = Duration::from_millis(random.below(DOWN_MS_MAX));
-                kill(&mut nodes.nodes[round as usize % 3], length)
+                kill_and_restart(&mut nodes.nodes[round as usize % 3], length)
             }
             None => inject_fault(&mut nodes, &mut random),
         };

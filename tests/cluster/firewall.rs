@@ -1,9 +1,8 @@
-//! Tests that the testbed's firewall rules match the intended connections. The firewall recognizes
-//! core links by the lengths of their first messages, so a change of the peer protocol can break
-//! it.
+//! Tests that the testbed's firewall rules match the intended connections. Core links are
+//! recognized by the lengths of their first messages, so a protocol change can break this.
 
 use nacre_testkit::testbed::firewall::{ConnectionKind, Rule};
-use nacre_testkit::testbed::network::peer_port;
+use nacre_testkit::testbed::network::peer_address;
 use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for, wait_until};
 use std::io::ErrorKind;
 use std::net::TcpStream;
@@ -32,7 +31,7 @@ fn rules_select_connections_by_direction_and_kind() {
     await_links(&bed, [0, 0, 0]);
     (0..3).for_each(|node| bed.publish(node, "app", "over control connections"));
 
-    let connect = || TcpStream::connect(peer_port(bed[2].endpoint().ip())).map_err(|e| e.kind());
+    let connect = || TcpStream::connect(peer_address(bed[2].endpoint().ip())).map_err(|e| e.kind());
     bed.network.add_rule(Rule::REJECT.to(2));
     wait_until("a refused connection", || connect().err() == Some(ErrorKind::ConnectionRefused));
     bed.network.heal();

@@ -2,7 +2,7 @@
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::testbed::disk::DiskFault;
-use nacre_testkit::testbed::{Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::testbed::{Testbed, assert_throughout, wait_for, wait_until};
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -22,7 +22,7 @@ fn without_a_quorum_status_fails_and_the_node_stays_ready() {
     let endpoint = bed[survivor].endpoint();
     wait_until("the metric", || endpoint.metric("nacre_raft_has_quorum") == Some(0.0));
     assert_eq!(bed[survivor].status().code, Some(1));
-    throughout(Duration::from_secs(5), || assert!(endpoint.is_ready()));
+    assert_throughout(Duration::from_secs(5), || assert!(endpoint.is_ready()));
     assert_eq!(endpoint.read("app"), Ok(Some("v1".into())));
 }
 
@@ -39,7 +39,7 @@ fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
         !bed[frozen].endpoint().is_ready()
     });
     // The node remains behind, and so unready, after the writes stop.
-    throughout(Duration::from_secs(3), || {
+    assert_throughout(Duration::from_secs(3), || {
         let endpoint = bed[frozen].endpoint();
         assert!(!endpoint.is_ready(), "ready with {:?} of {version}", endpoint.read("app"));
     });
@@ -72,9 +72,9 @@ fn a_restarted_node_is_not_ready_until_its_peers_reach_it() {
     bed[restarted].start();
     let endpoint = bed[restarted].endpoint();
     // Wait longer than the catch-up timeout and the instance take-over timeout combined.
-    throughout(Duration::from_secs(25), || assert!(!endpoint.is_ready()));
+    assert_throughout(Duration::from_secs(25), || assert!(!endpoint.is_ready()));
     bed.network.heal();
     wait_until("readiness", || endpoint.is_ready());
     assert_eq!(endpoint.read("app"), Ok(Some("new".into())));
-    assert_eq!(endpoint.instances("orders"), Ok(1));
+    assert_eq!(endpoint.instance_count("orders"), Ok(1));
 }

@@ -5,8 +5,7 @@ use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::wait::until;
 
-/// The number of writes per node.
-const WRITES: usize = 10;
+const WRITES_PER_NODE: usize = 10;
 
 #[test]
 fn only_one_node_notifies_of_a_change() {
@@ -18,13 +17,13 @@ fn only_one_node_notifies_of_a_change() {
         let series = "nacre_webhook_events_total{outcome=\"sent\"}";
         metric(&nodes.nodes[node], series).expect("a counter") as usize
     };
-    for write in 0..WRITES {
+    for write in 0..WRITES_PER_NODE {
         for node in 0..3 {
             until("it is written", || {
                 nodes.publish(node, &format!("c{write}"), &format!("n{node}"))
             });
         }
     }
-    until("all are told", || (0..3).map(sent).sum::<usize>() >= 3 * WRITES);
-    assert_eq!([0, 1, 2].map(sent), [WRITES; 3]);
+    until("all are told", || (0..3).map(sent).sum::<usize>() >= 3 * WRITES_PER_NODE);
+    assert_eq!([0, 1, 2].map(sent), [WRITES_PER_NODE; 3]);
 }

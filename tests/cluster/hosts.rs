@@ -13,8 +13,7 @@ const PORT: u16 = 8_848;
 
 /// Hosts that run one node each; removed when dropped.
 pub struct Hosts {
-    /// A unique number used in all link names and addresses, so that concurrent tests do not
-    /// collide.
+    /// Part of all link names and addresses, so that concurrent tests do not collide.
     number: u8,
     /// Reserves `number` until the links are removed.
     _lock: UnixListener,
@@ -121,8 +120,7 @@ impl Drop for Hosts {
         }
         let bridge = self.bridge();
         for host in 1..=self.count {
-            // Delete the link explicitly, because lingering sockets can keep its namespace alive
-            // for a while.
+            // Delete the link explicitly: lingering sockets can keep its namespace alive.
             ip(&format!("link del {bridge}-{host}"));
             ip(&format!("netns del {}", self.name(host)));
         }

@@ -2,14 +2,13 @@
 //! copy of its directory nor a restored backup can take its place.
 
 use nacre_testkit::testbed::disk::copy_directory;
-use nacre_testkit::testbed::{Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::testbed::{Testbed, assert_throughout, wait_for, wait_until};
 use rustix::process::Signal;
 use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
-/// Moves the selected nodes to new addresses simultaneously. `positions` index the nodes with the
-/// leader first.
+/// Moves nodes to new addresses simultaneously. In `positions`, 0 is the leader.
 fn change_addresses(positions: &[usize]) {
     let (mut bed, nodes) = Testbed::running(&[]);
     bed.publish(nodes[0], "before", "v1");
@@ -146,7 +145,7 @@ fn a_cloned_directory_does_not_replace_the_live_member() {
     bed.set_member_list(clone, &[leader, other, clone]);
     bed[clone].start();
     // Wait longer than a starting node waits for a quorum.
-    throughout(Duration::from_secs(14), || assert!(!bed[clone].endpoint().is_ready()));
+    assert_throughout(Duration::from_secs(14), || assert!(!bed[clone].endpoint().is_ready()));
     assert_eq!(bed[leader].status().members(true), bed.addresses(&ALL));
     bed.publish(original, "app", "v1");
     bed.wait_content(&ALL, "app", "v1");
@@ -188,7 +187,7 @@ fn a_replaced_member_stays_until_the_new_one_has_the_data() {
     let replace = ["cluster", "replace", &bed[old].address(), &bed[new].address()];
     wait_for("the replacement to be accepted", || bed[leader].run(&replace));
     bed[new].start();
-    throughout(Duration::from_secs(10), || {
+    assert_throughout(Duration::from_secs(10), || {
         assert_eq!(bed[old].try_wait(), None, "the old member exited");
         assert!(!bed[new].endpoint().is_ready(), "the unreachable node is ready");
     });

@@ -66,7 +66,7 @@ fn sigterm_transfers_leadership_before_the_leader_exits() {
     assert!(bed[leader].log().contains("stepped down as leader reason=\"the node is stopping\""));
 }
 
-fn leader_steps_down(fault: DiskFault) {
+fn assert_leader_steps_down(fault: DiskFault) {
     let (mut bed, [leader, followers @ ..]) = Testbed::running(&[]);
     bed.publish(leader, "app", "v1");
     bed[leader].disk.set_fault(Some(fault));
@@ -90,17 +90,17 @@ fn leader_steps_down(fault: DiskFault) {
 
 #[test]
 fn a_leader_with_a_hung_disk_steps_down() {
-    leader_steps_down(DiskFault::Hung);
+    assert_leader_steps_down(DiskFault::Hung);
 }
 
 #[test]
 fn a_leader_whose_sync_fails_steps_down() {
-    leader_steps_down(DiskFault::SyncError);
+    assert_leader_steps_down(DiskFault::SyncError);
 }
 
 #[test]
 fn a_leader_whose_writes_fail_steps_down() {
-    leader_steps_down(DiskFault::NoSpace);
+    assert_leader_steps_down(DiskFault::NoSpace);
 }
 
 /// A tmpfs of 100 MiB, unmounted on drop.

@@ -13,7 +13,7 @@ use serde_json::json;
 const LINEARIZABLE: &str = "nacre.config.linearizable-reads=true";
 
 /// The result of a read: the response, or `None` for the retryable error of its API.
-type Read = Option<String>;
+type ReadResult = Option<String>;
 
 const HTTP_PATHS: [&str; 5] = [
     "v1/cs/configs?dataId=d&group=g",
@@ -26,19 +26,19 @@ const HTTP_PATHS: [&str; 5] = [
 /// Number of read APIs: the HTTP paths, Nacos' gRPC and the typed API.
 const APIS: usize = HTTP_PATHS.len() + 2;
 
-fn read_http(node: &Server, path: &str) -> Read {
+fn read_http(node: &Server, path: &str) -> ReadResult {
     let response = send(node, "GET", &format!("/nacos/{path}"));
     (response.status != 503).then(|| response.text().to_owned())
 }
 
-fn read_grpc(nodes: &Nodes, node: usize) -> Read {
+fn read_grpc(nodes: &Nodes, node: usize) -> ReadResult {
     let query = json!({"dataId": "d", "group": "g", "tenant": ""}).to_string();
     let response = nodes.client(node).call_raw("ConfigQueryRequest", query.as_bytes(), &[]);
     let response = response.expect("a response").json().expect("JSON");
     (response["errorCode"] != 503).then(|| response.to_string())
 }
 
-fn read_typed(node: &Server) -> Read {
+fn read_typed(node: &Server) -> ReadResult {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "d".to_owned() };
     let request = GetConfigRequest { key: Some(key) }.encode_to_vec();
     let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
@@ -51,7 +51,7 @@ fn read_typed(node: &Server) -> Read {
     (!is_unavailable).then(|| String::from_utf8_lossy(&response.data).into_owned())
 }
 
-fn read(nodes: &Nodes, node: usize, api: usize) -> Read {
+fn read(nodes: &Nodes, node: usize, api: usize) -> ReadResult {
     match HTTP_PATHS.get(api) {
         Some(path) => read_http(&nodes.nodes[node], path),
         None if api == HTTP_PATHS.len() => read_grpc(nodes, node),

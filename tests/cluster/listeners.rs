@@ -11,13 +11,13 @@ use prost::Message;
 use serde_json::json;
 
 /// The MD5 of content that the cluster has never had.
-const UNSEEN: &str = "0123456789abcdef0123456789abcdef";
+const UNSEEN_MD5: &str = "0123456789abcdef0123456789abcdef";
 
 /// Opens a config watch with an unseen MD5, as `nacre agent` would, and returns its gRPC status.
 fn watch_status(node: &Server) -> Option<String> {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "app".to_owned() };
     let request =
-        WatchConfigRequest { key: Some(key), cached_md5: UNSEEN.into(), ..Default::default() };
+        WatchConfigRequest { key: Some(key), cached_md5: UNSEEN_MD5.into(), ..Default::default() };
     let request = request.encode_to_vec();
     let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
     let mut peer = RawPeer::handshake(node.grpc_address(), WAIT).expect("connect");
@@ -42,11 +42,12 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
     let client = nodes.client(0);
     nodes.nodes[1..].iter_mut().for_each(Server::kill);
 
-    let contexts = ["app", "new"].map(|name| json!({"group": "g", "dataId": name, "md5": UNSEEN}));
+    let contexts =
+        ["app", "new"].map(|name| json!({"group": "g", "dataId": name, "md5": UNSEEN_MD5}));
     let listen = json!({"listen": true, "configListenContexts": contexts}).to_string();
     let response = client.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &[]);
     assert_eq!(response.expect("a response").json().expect("JSON")["changedConfigs"], json!([]));
-    assert_eq!(poll(&nodes.nodes[0], UNSEEN, false), "");
+    assert_eq!(poll(&nodes.nodes[0], UNSEEN_MD5, false), "");
     assert_eq!(watch_status(&nodes.nodes[0]).as_deref(), Some("14"));
     assert!(poll(&nodes.nodes[0], "", true).starts_with("app"), "an application can start");
     until("the metric counts all four", || {
@@ -63,5 +64,5 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
         };
         client.wait_push(WAIT, data_id, |push| is_wanted(&push.kind, &push.body)).expect("a push");
     }
-    assert!(poll(&nodes.nodes[0], UNSEEN, true).starts_with("app"));
+    assert!(poll(&nodes.nodes[0], UNSEEN_MD5, true).starts_with("app"));
 }

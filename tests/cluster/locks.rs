@@ -4,7 +4,7 @@ pub mod client;
 mod standalone;
 
 use client::{LONG_MS, NacosClient, TypedClient};
-use nacre_testkit::testbed::{STABLE_LEADER, Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::testbed::{STABLE_LEADER, Testbed, assert_throughout, wait_for, wait_until};
 use nacre_testkit::wait::WAIT;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -58,23 +58,23 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
     let holder = NacosClient::connect(&nodes[0], "holder");
     let waiters =
         [0, 1, 2].map(|node| NacosClient::connect(&nodes[node], &format!("waiter-{node}")));
-    assert_eq!(holder.count("ACQUIRE", "fifo"), Some(1));
-    assert_eq!(holder.count("ACQUIRE", "fifo"), Some(2));
+    assert_eq!(holder.hold_count("ACQUIRE", "fifo"), Some(1));
+    assert_eq!(holder.hold_count("ACQUIRE", "fifo"), Some(2));
     for operation in ["ACQUIRE", "RELEASE", "RENEW"] {
-        assert_eq!(waiters[1].count(operation, "fifo"), None, "{operation}");
+        assert_eq!(waiters[1].hold_count(operation, "fifo"), None, "{operation}");
     }
     let leaver = NacosClient::connect(&nodes[1], "leaver");
     assert_eq!(leaver.wait("fifo", false), Some(0));
-    assert_eq!(leaver.count("CANCEL_WAIT", "fifo"), Some(0));
+    assert_eq!(leaver.hold_count("CANCEL_WAIT", "fifo"), Some(0));
     assert_eq!(waiters.each_ref().map(|it| it.wait("fifo", false)), [Some(0), Some(1), Some(2)]);
-    assert_eq!(holder.count("RELEASE", "fifo"), Some(1));
+    assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(1));
     assert_eq!(waiters[0].wait("fifo", true), Some(0));
-    assert_eq!(holder.count("RELEASE", "fifo"), Some(0));
-    assert_eq!(holder.count("ACQUIRE", "fifo"), None, "it would overtake the waiters");
+    assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(0));
+    assert_eq!(holder.hold_count("ACQUIRE", "fifo"), None, "it would overtake the waiters");
     for waiter in &waiters {
         waiter.expect_offer("fifo");
         assert_eq!(waiter.wait("fifo", true), None);
-        assert_eq!(waiter.count("RELEASE", "fifo"), Some(0));
+        assert_eq!(waiter.hold_count("RELEASE", "fifo"), Some(0));
     }
     for lock_type in ["NACOS_LOCK", "NON_REENTRANT"] {
         let acquire = || holder.call("ACQUIRE", "once", &json!({"lockType": lock_type}));
@@ -85,7 +85,7 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
 fn a_disconnect_releases_locks_and_positions(nodes: &[TypedClient; 3]) {
     let [holder, closing, next] =
         [0, 1, 2].map(|node| NacosClient::connect(&nodes[node], &node.to_string()));
-    assert_eq!(holder.count("ACQUIRE", "crash"), Some(1));
+    assert_eq!(holder.hold_count("ACQUIRE", "crash"), Some(1));
     assert_eq!([closing.wait("crash", false), next.wait("crash", false)], [Some(0), Some(1)]);
     closing.client.close().expect("close");
     wait_until("the waiter leaves the queue", || nodes[2].waiters("crash") == ["2"]);
@@ -169,14 +169,17 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     let (owned, legacy) =
         (NacosClient::connect(&nodes[first], "a"), NacosClient::connect(&nodes[first], ""));
     let other_client = NacosClient::connect(&nodes[second], "");
-    assert_eq!([owned.count("ACQUIRE", "owned"), legacy.count("ACQUIRE", "legacy")], [Some(1); 2]);
+    assert_eq!(
+        [owned.hold_count("ACQUIRE", "owned"), legacy.hold_count("ACQUIRE", "legacy")],
+        [Some(1); 2]
+    );
     let are_held = |node: usize| {
         for name in ["typed", "owned", "legacy"] {
             assert_eq!(nodes[node].acquire(name, "other", LONG_MS, 0), None, "{name}");
         }
     };
     bed.nodes.iter().for_each(|node| node.clock.shift(3_600));
-    throughout(Duration::from_secs(1), || are_held(second));
+    assert_throughout(Duration::from_secs(1), || are_held(second));
 
     // The clients close their connections when redirected, as the Java client does.
     bed[first].signal(Signal::TERM);
@@ -188,12 +191,16 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     are_held(second);
     bed[first].start();
     bed.wait_healthy(&[0, 1, 2]);
-    assert_eq!(other_client.count("RELEASE", "legacy"), None, "it was connected before the grant");
+    assert_eq!(
+        other_client.hold_count("RELEASE", "legacy"),
+        None,
+        "it was connected before the grant"
+    );
 
     let leader = bed.leader(&[0, 1, 2]);
     let (survivor, last) = ((leader + 1) % 3, (leader + 2) % 3);
     let crashed = NacosClient::connect(&nodes[leader], "a");
-    assert_eq!(crashed.count("RENEW", "owned"), Some(1));
+    assert_eq!(crashed.hold_count("RENEW", "owned"), Some(1));
     nodes[leader].acquire("short", "a", 3_000, 0).expect("a free lock");
     let _gone = nodes[leader].enqueue("typed", "gone");
     // Renewing makes sure that the lease is still running when the leader is killed.
@@ -203,8 +210,8 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     assert!(nodes[survivor].acquire("short", "b", LONG_MS, LONG_MS).expect("a grant") > short);
     assert!(renewed.elapsed() >= Duration::from_secs(3), "the lease ended early");
     are_held(survivor);
-    assert_eq!(NacosClient::connect(&nodes[last], "a").count("RELEASE", "owned"), Some(0));
-    assert_eq!(NacosClient::connect(&nodes[last], "").count("RELEASE", "legacy"), Some(0));
+    assert_eq!(NacosClient::connect(&nodes[last], "a").hold_count("RELEASE", "owned"), Some(0));
+    assert_eq!(NacosClient::connect(&nodes[last], "").hold_count("RELEASE", "legacy"), Some(0));
     wait_until("the dead node's waiter expires", || nodes[last].waiters("typed").is_empty());
     assert_eq!(nodes[last].renew("typed", "a", token), Ok(token));
 
@@ -249,8 +256,8 @@ fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
             let response = nacos.call("RENEW", "job", &json!({}));
             assert_eq!(response["lockResult"]["reentrantCount"], 1, "{signal:?}: {response}");
         });
-        // A renewal through the typed API detaches the lock from the Nacos connection, so closing
-        // that connection does not release it.
+        // A typed renewal detaches the lock from the Nacos connection, whose close would release
+        // it.
         assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
         if signal == Signal::STOP {
             // The former leader still believes that it is the leader when it resumes.

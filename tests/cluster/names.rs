@@ -14,7 +14,7 @@ fn members_fall_back_to_the_second_address_of_a_host_name() {
     let Some(wrapper) = binary_with_hosts(&bed.path(""), &entries.concat()) else { return };
     for (index, node) in bed.nodes.iter_mut().enumerate() {
         node.binary = wrapper.clone();
-        node.list = [0, 1].map(|member| format!("nacre-{member}:{HTTP_PORT}")).into();
+        node.member_list = [0, 1].map(|member| format!("nacre-{member}:{HTTP_PORT}")).into();
         node.settings.push(format!("nacos.inetutils.ip-address=nacre-{index}"));
         node.start();
     }
@@ -27,6 +27,6 @@ fn members_fall_back_to_the_second_address_of_a_host_name() {
         other => Err(format!("{other:?}")),
     });
     wait_until("both nodes list it", || {
-        bed.nodes.iter().all(|node| node.endpoint().instances("s") == Ok(1))
+        bed.nodes.iter().all(|node| node.endpoint().instance_count("s") == Ok(1))
     });
 }

@@ -49,7 +49,7 @@ fn a_restart_pushes_no_empty_list() {
 }
 
 /// Payloads that port scanners send to any open port.
-const SCANS: [&[u8]; 4] = [
+const SCAN_PAYLOADS: [&[u8]; 4] = [
     b"GET / HTTP/1.1\r\nhost: x\r\n\r\n",
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0",
     &[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0],
@@ -57,7 +57,7 @@ const SCANS: [&[u8]; 4] = [
 ];
 
 /// Paths that change or query the database of a Nacos server.
-const PATHS: [(&str, &str); 3] = [
+const DATABASE_PATHS: [(&str, &str); 3] = [
     ("POST", "/nacos/v1/cs/ops/data/removal"),
     ("GET", "/nacos/v1/cs/ops/derby?sql=select+*+from+users"),
     ("POST", "/nacos/v1/core/ops/raft?command=removePeers&value=127.0.0.1"),
@@ -69,14 +69,14 @@ fn port_scan_does_not_corrupt_the_log() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "before", "the-scan"));
     for node in &nodes.nodes {
-        for (method, path) in PATHS {
+        for (method, path) in DATABASE_PATHS {
             let response = send(node, method, path);
             let (status, body) = (response.status, response.text());
             println!("{method} {path}: {status} {body}");
             // Some legacy paths return status 200 for every error.
             assert!(status != 200 || body.contains("\"code\":500"), "{response:?}");
         }
-        for payload in SCANS {
+        for payload in SCAN_PAYLOADS {
             let to = ("127.0.0.1", node.http_port() + PORT_OFFSET);
             let mut stream = TcpStream::connect(to).expect("connect");
             stream.set_read_timeout(Some(CLOSE_TIMEOUT)).expect("set a timeout");

@@ -1,5 +1,4 @@
-//! Faults of single links and directions. Their timing is tested by the unit tests and the
-//! simulation of `nacre-shards`.
+//! Faults of single links and directions. The tests of `nacre-shards` cover their timing.
 
 use super::availability::{ALL, assert_listed, connect, register_provider, wait_listed};
 use nacre_client::messages::GrpcStream;
@@ -7,10 +6,10 @@ use nacre_client::{Client, ServiceName};
 use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
 use nacre_testkit::http::{Client as HttpClient, Response};
 use nacre_testkit::testbed::firewall::Rule;
-use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, throughout, wait_until};
+use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, assert_throughout, wait_until};
 use std::time::Duration;
 
-const INSTANCE: &str = "/nacos/v1/ns/instance";
+const INSTANCE_PATH: &str = "/nacos/v1/ns/instance";
 
 fn send(bed: &Testbed, node: usize, method: &str, path: &str, query: &[(&str, &str)]) -> Response {
     let client = HttpClient::new(bed[node].endpoint().http(), DEADLINE);
@@ -56,7 +55,7 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     wait_listed(&bed, &[leader], "orders", 1);
     let disable =
         [("serviceName", "orders"), ("ip", "192.0.2.1"), ("port", "80"), ("enabled", "false")];
-    assert_eq!(send(&bed, leader, "PUT", INSTANCE, &disable).status, 200);
+    assert_eq!(send(&bed, leader, "PUT", INSTANCE_PATH, &disable).status, 200);
 
     wait_until("unready followers", || {
         [first, second].iter().all(|follower| !bed[*follower].endpoint().is_ready())
@@ -112,7 +111,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     for port in 1..=20 {
         let port = port.to_string();
         let query = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", &port)];
-        wait_until("a registration", || send(&bed, 0, "POST", INSTANCE, &query).status == 200);
+        wait_until("a registration", || send(&bed, 0, "POST", INSTANCE_PATH, &query).status == 200);
     }
     [Rule::REJECT.to(2), Rule::REJECT.from(2)]
         .into_iter()
@@ -123,7 +122,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
     wait_listed(&bed, &[0, 1], "dead", 0);
     // Together with the wait above, this exceeds the retention time of a stopped node's instances.
-    throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));
+    assert_throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));
     assert!(bed[2].endpoint().is_ready());
     assert!(provider.query(&ServiceName::public("live"), "", false).is_ok());
 }

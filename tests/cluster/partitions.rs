@@ -10,20 +10,18 @@ use std::time::{Duration, Instant};
 
 const NODES: u8 = 3;
 
-/// How many times each host is partitioned in every direction; each round takes a minute. If unset,
-/// each host is partitioned once.
+/// Sets how often each host is partitioned in each direction, at a minute per round.
 const ROUNDS_VARIABLE: &str = "NACRE_ALL_PARTITIONS";
 
 /// Longer than an election, shorter than the retention of an unreachable node's instances.
 const PARTITION_DURATION: Duration = Duration::from_secs(5);
 
-/// The time limit for rejecting a write, even if it is queued behind others that the partition
-/// blocks.
+/// The time limit for rejecting a write, even behind others that the partition blocks.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The number of consecutive short partitions.
 const FLAPS: u32 = 6;
-const FLAP: Duration = Duration::from_millis(300);
+const FLAP_DURATION: Duration = Duration::from_millis(300);
 
 /// The direction in which traffic between a host and all others is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,9 +97,9 @@ fn majority_keeps_serving_and_all_nodes_converge() {
     }
     for _ in 0..FLAPS {
         for_each_link(&hosts, 1, Direction::Both, Hosts::cut);
-        sleep(FLAP);
+        sleep(FLAP_DURATION);
         for_each_link(&hosts, 1, Direction::Both, Hosts::heal);
-        sleep(FLAP);
+        sleep(FLAP_DURATION);
     }
     until("all nodes are whole after a flapping link", || all_healthy(round + 1));
     clients.finish();

@@ -21,8 +21,7 @@ fn blocks(title: &str) -> Vec<Vec<String>> {
     blocks
 }
 
-/// Runs a runbook. The first line of each block names its nodes; `subject` is the one node that
-/// the runbook singles out.
+/// Runs a runbook. Each block's first line names its nodes; `subject` is the affected node.
 fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
     for block in blocks(title) {
         let nodes: Vec<usize> = match block[0].as_str() {
@@ -37,8 +36,7 @@ fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
     }
 }
 
-/// Runs one runbook line, mapping `systemctl` to the testbed and the documented paths to the node's
-/// directories.
+/// Runs one runbook line, mapping `systemctl` and the documented paths to the testbed.
 fn execute(bed: &mut Testbed, node: usize, line: &str) {
     match line {
         "systemctl start nacre" => bed[node].start(),
@@ -53,22 +51,22 @@ fn execute(bed: &mut Testbed, node: usize, line: &str) {
             let mut shell = Command::new("sh");
             shell.args(["-euc", &format!("nacre() {{ \"$BINARY\" \"$@\"; }}; {script}")]);
             shell.env("BINARY", &bed[node].binary).env("DATA", &bed[node].data);
-            let output = shell.env("BACKUPS", backups(bed, node)).output().expect("run sh");
+            let output =
+                shell.env("BACKUPS", backup_directory(bed, node)).output().expect("run sh");
             let error = String::from_utf8_lossy(&output.stderr);
             assert!(output.status.success(), "`{line}` failed on node {node}: {error}");
         }
     }
 }
 
-fn backups(bed: &Testbed, node: usize) -> String {
+fn backup_directory(bed: &Testbed, node: usize) -> String {
     let path = bed.path(&format!("backups-{node}"));
     fs::create_dir_all(&path).expect("create the directory for backups");
     path.display().to_string()
 }
 
-/// Starts a cluster in which all nodes have `app` = `v1`. Returns it, its nodes with the leader
-/// first, and its ID.
-fn cluster() -> (Testbed, [usize; 3], String) {
+/// Starts a cluster with `app` = `v1`. Returns it, its nodes (leader first) and its ID.
+fn start_cluster() -> (Testbed, [usize; 3], String) {
     let (bed, nodes) = Testbed::running(&["nacre.cluster.bootstrap=all"]);
     bed.publish(nodes[0], "app", "v1");
     bed.wait_content(&ALL, "app", "v1");
@@ -86,7 +84,7 @@ fn assert_serves_and_accepts_writes(bed: &Testbed) {
 
 #[test]
 fn runbook_replaces_a_damaged_member() {
-    let (mut bed, [damaged, ..], id) = cluster();
+    let (mut bed, [damaged, ..], id) = start_cluster();
     bed[damaged].kill();
     fs::write(bed[damaged].data.join("raft/state.redb"), [0xa5; 8_192]).expect("damage the store");
     bed[damaged].start();
@@ -99,7 +97,7 @@ fn runbook_replaces_a_damaged_member() {
 
 #[test]
 fn runbook_recovers_from_quorum_loss() {
-    let (mut bed, [leader, survivor, other], id) = cluster();
+    let (mut bed, [leader, survivor, other], id) = start_cluster();
     // One lost node has a new disk; the other still has files of the old cluster.
     bed[leader].kill();
     bed[other].kill();
@@ -114,8 +112,8 @@ fn runbook_recovers_from_quorum_loss() {
 
 #[test]
 fn a_cluster_is_restored_from_one_backup() {
-    let (mut bed, [leader, restored, _], id) = cluster();
-    let backup = format!("{}/latest", backups(&bed, restored));
+    let (mut bed, [leader, restored, _], id) = start_cluster();
+    let backup = format!("{}/latest", backup_directory(&bed, restored));
     bed[leader].run(&["backup", &backup]).expect("a backup");
     bed.publish(leader, "app", "a mistake");
 

@@ -92,8 +92,7 @@ fn a_lagging_follower_catches_up_from_the_log_on_a_slow_link() {
         bed.publish(leader, &format!("config-{config}"), &content(config as u64, BYTES));
     }
     assert!(log_index(&bed, leader, "log_purged") <= applied, "the log is still complete");
-    // Count the log entries, because a write with an unknown outcome is retried and may be in the
-    // log twice.
+    // Count the entries: a write with an unknown outcome is retried, and may be logged twice.
     let entries = (log_index(&bed, leader, "log_last") - last_before) as usize;
 
     bed.network.set_links(&[lagging], &ALL, Link::SLOW);

@@ -5,16 +5,16 @@ use std::collections::{HashMap, HashSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    Done,
+    Applied,
     /// The compare-and-swap failed: another write came first.
-    Lost,
+    Conflict,
     /// No response, or one that leaves the outcome unknown.
     Unknown,
 }
 
 /// One attempt to replace a value with a new, unique one.
 #[derive(Debug)]
-pub struct Swap {
+pub struct CasAttempt {
     pub replaced: String,
     pub written: String,
     pub outcome: Outcome,
@@ -22,8 +22,8 @@ pub struct Swap {
 
 /// Follows the chain from the last value back to the first. Fails if an acknowledged write is
 /// missing from it, or a rejected write is in it.
-pub fn check_chain(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String> {
-    let by_written: HashMap<&str, &Swap> =
+pub fn check_chain(first: &str, last: &str, swaps: &[CasAttempt]) -> Result<(), String> {
+    let by_written: HashMap<&str, &CasAttempt> =
         swaps.iter().map(|swap| (swap.written.as_str(), swap)).collect();
     let (mut at, mut chain) = (last, HashSet::new());
     while let Some(swap) = by_written.get(at) {
@@ -35,9 +35,9 @@ pub fn check_chain(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String
     if at != first {
         return Err(format!("the chain begins with {at}, not with {first}"));
     }
-    let is_wrong = |swap: &&Swap| match swap.outcome {
-        Outcome::Done => !chain.contains(swap.written.as_str()),
-        Outcome::Lost => chain.contains(swap.written.as_str()),
+    let is_wrong = |swap: &&CasAttempt| match swap.outcome {
+        Outcome::Applied => !chain.contains(swap.written.as_str()),
+        Outcome::Conflict => chain.contains(swap.written.as_str()),
         Outcome::Unknown => false,
     };
     swaps.iter().find(is_wrong).map_or(Ok(()), |swap| Err(format!("{swap:?} against {last}")))
@@ -45,22 +45,22 @@ pub fn check_chain(first: &str, last: &str, swaps: &[Swap]) -> Result<(), String
 
 #[test]
 fn lost_writes_and_wrong_responses_are_detected() {
-    let swap = |replaced: &str, written: &str, outcome| Swap {
+    let swap = |replaced: &str, written: &str, outcome| CasAttempt {
         replaced: replaced.to_owned(),
         written: written.to_owned(),
         outcome,
     };
-    let chain = || vec![swap("a", "b", Outcome::Done), swap("b", "c", Outcome::Unknown)];
+    let chain = || vec![swap("a", "b", Outcome::Applied), swap("b", "c", Outcome::Unknown)];
     assert_eq!(check_chain("a", "c", &chain()), Ok(()));
     assert_eq!(check_chain("a", "b", &chain()), Ok(()));
     assert!(check_chain("a", "a", &chain()).unwrap_err().contains("Done"), "b is lost");
     let mut two = chain();
-    two.push(swap("a", "d", Outcome::Done));
+    two.push(swap("a", "d", Outcome::Applied));
     assert!(
         check_chain("a", "c", &two).unwrap_err().contains("\"d\""),
         "two replaced the same value"
     );
-    two[2].outcome = Outcome::Lost;
+    two[2].outcome = Outcome::Conflict;
     assert_eq!(check_chain("a", "c", &two), Ok(()));
     assert!(check_chain("a", "d", &two).is_err(), "d was refused");
 }

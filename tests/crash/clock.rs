@@ -21,8 +21,7 @@ struct SkewedServer {
 }
 
 impl SkewedServer {
-    /// Starts a server whose clock is shifted by `seconds`. Returns `None` and skips the test if
-    /// there is no C compiler.
+    /// Starts a server whose clock is shifted by `seconds`; `None` (skip) without a C compiler.
     fn start(seconds: i64) -> Option<Self> {
         Self::start_with(seconds, &[])
     }
@@ -37,9 +36,8 @@ impl SkewedServer {
         Some(Self { server: Server::start_in(home, arguments, &environment), shift })
     }
 
-    /// Sets the clock shift. The file is replaced atomically, because the server may read it at any
-    /// moment.
-    fn set(&self, seconds: i64) {
+    /// Sets the clock shift, atomically, because the server may read it at any moment.
+    fn set_shift(&self, seconds: i64) {
         let new = self.shift.with_extension("new");
         fs::write(&new, seconds.to_string()).expect("write the clock");
         fs::rename(new, &self.shift).expect("set the clock");
@@ -89,14 +87,14 @@ fn revisions_and_timestamps_survive_restart_with_earlier_clock() {
         } else {
             shifted.server.kill();
         }
-        shifted.set(seconds);
+        shifted.set_shift(seconds);
         shifted.server.start_again();
         let (later, later_ms) = (shifted.revision(), shifted.published_ms(number));
         assert!(later > revision, "{seconds} s: revision {later} after {revision}");
         assert!(later_ms >= published_ms, "{seconds} s: {later_ms} after {published_ms}");
         (revision, published_ms) = (later, later_ms);
     }
-    shifted.set(0);
+    shifted.set_shift(0);
     shifted.wait_for_correct_time();
     assert!(shifted.revision() > revision);
 }
@@ -106,7 +104,7 @@ fn time_follows_a_clock_corrected_after_startup() {
     let Some(shifted) = SkewedServer::start(-20_000 * DAY_S) else { return };
     assert!(shifted.published_ms(0) < system_time_ms() - 19_999 * DAY_S * 1_000);
     let revision = shifted.revision();
-    shifted.set(0);
+    shifted.set_shift(0);
     shifted.wait_for_correct_time();
     assert!(shifted.revision() > revision + 19_999 * DAY_S * 1_000);
 }
@@ -123,12 +121,12 @@ fn a_corrected_clock_makes_valid_tokens_work_again() {
     let is_accepted =
         |shifted: &SkewedServer| http::send(&shifted.server, "GET", &read).status == 404;
     for restarts in [false, true] {
-        shifted.set(DAY_S / 3);
+        shifted.set_shift(DAY_S / 3);
         until("the token looks expired", || !is_accepted(&shifted));
         if restarts {
             shifted.server.kill();
         }
-        shifted.set(0);
+        shifted.set_shift(0);
         if restarts {
             shifted.server.start_again();
         }
@@ -145,11 +143,11 @@ fn revisions_track_the_clock_and_do_not_decrease_after_a_restore() {
     }
     assert!(shifted.revision() < system_time_ms() + 10_000);
 
-    shifted.set(DAY_S / 3);
+    shifted.set_shift(DAY_S / 3);
     until("revisions are ahead", || shifted.revision() > system_time_ms() + DAY_S * 250);
     let before = shifted.revision();
     shifted.server.kill();
-    shifted.set(0);
+    shifted.set_shift(0);
     let (data, backup) = (shifted.server.home().join("data"), Directory::new("clock-backup"));
     let run = |command: &str| {
         let mut tool = Command::new(binary());

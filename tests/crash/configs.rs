@@ -12,9 +12,8 @@ use std::net::SocketAddr;
 pub use nacre_testkit::wait::{WAIT, until};
 
 const GROUP: &str = "CRASH";
-/// Prefix of keys whose values may be large: so much is written that checkpoints and the purge of
-/// the log are in progress when the server is killed.
-pub const HEAVY: &str = "new";
+/// Prefix of keys with large values, so that kills interrupt checkpoints and log purges.
+pub const LARGE_PREFIX: &str = "new";
 const TYPES: [&str; 4] = ["text", "yaml", "properties", "xml"];
 
 /// Error messages that guarantee that nothing was written.
@@ -30,7 +29,7 @@ pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 pub enum Outcome {
     Done,
     /// The condition did not hold; nothing was written.
-    Lost,
+    CasFailed,
     /// Nothing was written, for the reason given.
     Rejected(String),
     /// No response, or a response that the outcome is unknown.
@@ -50,26 +49,25 @@ pub fn connect(address: SocketAddr) -> Result<Client, ClientError> {
     Ok(client)
 }
 
-/// Generates the content of a write: mostly small, sometimes many pages long. [`HEAVY`] keys may
-/// get larger contents, since they are rarely read.
+/// Generates a write's content: mostly small, but larger for the rarely read [`LARGE_PREFIX`] keys.
 fn content(key: &str, number: u64) -> String {
     let hash = mix(number ^ mix(key.len() as u64));
     let bytes = match hash % 32 {
-        0 if key.starts_with(HEAVY) => 800_000,
-        1..=7 if key.starts_with(HEAVY) => 250_000,
+        0 if key.starts_with(LARGE_PREFIX) => 800_000,
+        1..=7 if key.starts_with(LARGE_PREFIX) => 250_000,
         0 => 60_000,
         1..=4 => 9_000,
         _ => 40 + hash as usize % 400,
     };
-    sized(key, number, bytes)
+    sized_content(key, number, bytes)
 }
 
-fn sized(key: &str, number: u64, bytes: usize) -> String {
+fn sized_content(key: &str, number: u64, bytes: usize) -> String {
     let line = format!("{key}#{number}\n");
     line.repeat(bytes.div_ceil(line.len()))
 }
 
-fn kind(number: u64) -> &'static str {
+fn config_type(number: u64) -> &'static str {
     TYPES[(number % 4) as usize]
 }
 
@@ -84,7 +82,7 @@ pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>)
 
 /// Publishes value `number` of a key unconditionally, with `bytes` bytes of content.
 pub fn publish_sized(client: &Client, key: &str, number: u64, bytes: usize) -> Outcome {
-    publish_content(client, key, number, &sized(key, number, bytes), None)
+    publish_content(client, key, number, &sized_content(key, number, bytes), None)
 }
 
 fn publish_content(
@@ -94,21 +92,21 @@ fn publish_content(
     content: &str,
     condition: Option<&str>,
 ) -> Outcome {
-    let more = json!({"type": kind(number), "encryptedDataKey": data_key(number)});
+    let more = json!({"type": config_type(number), "encryptedDataKey": data_key(number)});
     let mut body = json!({"dataId": key, "group": GROUP, "tenant": "", "content": content,
         "additionMap": more});
     if let Some(md5) = condition {
         body["casMd5"] = md5.into();
     }
-    outcome(client, "ConfigPublishRequest", &body)
+    send_write(client, "ConfigPublishRequest", &body)
 }
 
 pub fn remove(client: &Client, key: &str) -> Outcome {
     let body = json!({"dataId": key, "group": GROUP, "tenant": "", "tag": null});
-    outcome(client, "ConfigRemoveRequest", &body)
+    send_write(client, "ConfigRemoveRequest", &body)
 }
 
-fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
+fn send_write(client: &Client, kind: &str, body: &Value) -> Outcome {
     let response = match client.call_raw(kind, body.to_string().as_bytes(), &[]) {
         Ok(response) => response.json().expect("answers are JSON"),
         Err(error) => return Outcome::Unknown(error.to_string()),
@@ -116,7 +114,7 @@ fn outcome(client: &Client, kind: &str, body: &Value) -> Outcome {
     let message = response["message"].as_str().unwrap_or_default();
     match (response["resultCode"].as_i64(), message) {
         (Some(200), _) => Outcome::Done,
-        (_, CAS_FAILED) => Outcome::Lost,
+        (_, CAS_FAILED) => Outcome::CasFailed,
         (_, UNKNOWN) => Outcome::Unknown(message.to_owned()),
         (_, FULL | FAILED | STOPPING) => {
             assert_eq!(response["errorCode"], 503, "{response}");
@@ -148,9 +146,9 @@ fn consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
     let content = response["content"].as_str()?;
     let number = content.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
     let md5 = Md5::default().hex(content.as_bytes());
-    let same = sized(key, number, content.len()) == content
+    let same = sized_content(key, number, content.len()) == content
         && response["md5"] == md5.as_str()
-        && response["contentType"] == kind(number)
+        && response["contentType"] == config_type(number)
         && response["encryptedDataKey"] == data_key(number).as_str();
     same.then_some(StoredConfig { number, md5 })
 }
@@ -163,7 +161,7 @@ pub fn metric(server: &Server, name: &str) -> f64 {
 fn value_mixed_from_two_writes_is_detected() {
     let md5 = |text: &str| Md5::default().hex(text.as_bytes());
     let response = |content: &str, number: u64| {
-        json!({"content": content, "md5": md5(content), "contentType": kind(number),
+        json!({"content": content, "md5": md5(content), "contentType": config_type(number),
             "encryptedDataKey": data_key(number)})
     };
     let (old, new) = (content("k", 1), content("k", 2));

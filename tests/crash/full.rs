@@ -1,5 +1,4 @@
-//! On a full disk, writes are rejected with a message and everything else works. Writes resume once
-//! there is space.
+//! A full disk rejects writes with a message until there is space; everything else keeps working.
 
 use crate::crash::configs::{FULL, Outcome, connect, metric, until};
 use crate::crash::mount::Mount;
@@ -21,7 +20,7 @@ fn mount_with_ballast() -> Option<Mount> {
     Some(mount)
 }
 
-fn free(mount: &Mount) {
+fn remove_ballast(mount: &Mount) {
     fs::remove_file(mount.data().join("ballast")).expect("remove the ballast");
 }
 
@@ -40,7 +39,7 @@ fn check_rejects_until_space_is_freed(mount: &Mount, reserve_bytes: u64) -> Serv
     assert_eq!(metric(&server, "nacre_store_latched"), 0.0);
     assert_still_serves(&server, &published);
     assert_eq!(published.publish_next(&client), Outcome::Rejected(FULL.to_owned()));
-    free(mount);
+    remove_ballast(mount);
     until("writes come back", || published.publish_next(&client) == Outcome::Done);
     until("the gauge", || metric(&server, "nacre_store_read_only") == 0.0);
     assert_still_serves(&server, &published);
@@ -77,7 +76,7 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
     server.kill();
     server.start_again();
     assert_still_serves(&server, &published);
-    free(&mount);
+    remove_ballast(&mount);
     let client = connect(server.grpc_address()).expect("connect");
     until("writes come back", || published.publish_next(&client) == Outcome::Done);
     assert_still_serves(&server, &published);
@@ -98,7 +97,7 @@ fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     let errors = || metric(&server, "nacre_instances_file_errors_total");
     until("the append and a snapshot fail", || errors() >= 2.0);
     until("the partial snapshot is removed", || !mount.data().join("instances.part").exists());
-    free(&mount);
+    remove_ballast(&mount);
     until("the next snapshot", || metric(&server, SNAPSHOTS) == 2.0);
     server.kill();
     server.start_again();

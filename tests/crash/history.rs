@@ -35,7 +35,7 @@ pub enum OperationKind {
 pub enum WriteOutcome {
     Done,
     /// The CAS condition did not hold.
-    Lost,
+    CasFailed,
     /// The server responded that nothing was written.
     Rejected,
     Unknown,
@@ -44,7 +44,7 @@ pub enum WriteOutcome {
 /// Checks the operations on one key that held `base` before them, and returns its last value in the
 /// order of writes. Unconditional writes are ordered by their numbers.
 pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
-    let (positions, last) = order(base, operations)?;
+    let (positions, last) = write_order(base, operations)?;
     let mut placed = Vec::new();
     for operation in operations {
         match operation.kind {
@@ -60,8 +60,7 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
                 outcome: WriteOutcome::Done | WriteOutcome::Unknown,
                 ..
             } => {
-                // Without a position the write had no effect. That is allowed: it was not
-                // acknowledged.
+                // A write without a position had no effect, which is allowed if unacknowledged.
                 if let Some(position) = positions.get(&number) {
                     placed.push((operation, *position, true));
                 }
@@ -72,7 +71,9 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
     check_real_time_order(&mut placed)?;
     for operation in operations {
         if let OperationKind::Write {
-            replaces: Some(number), outcome: WriteOutcome::Lost, ..
+            replaces: Some(number),
+            outcome: WriteOutcome::CasFailed,
+            ..
         } = operation.kind
         {
             check_failed_cas(operation, positions.get(&number).copied(), &placed)?;
@@ -82,7 +83,7 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
 }
 
 /// Returns each written value's position in the order of writes, and the last value.
-fn order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64), String> {
+fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>, u64), String> {
     let mut positions = HashMap::from([(base, 0)]);
     let mut next: HashMap<u64, u64> = HashMap::new();
     let (mut applied_count, mut conditional) = (0, false);
@@ -198,7 +199,7 @@ mod tests {
         operation(OperationKind::Write { number, replaces: None, outcome }, begin, end)
     }
 
-    fn swap(
+    fn cas(
         before: u64,
         number: u64,
         outcome: WriteOutcome,
@@ -230,26 +231,22 @@ mod tests {
 
     #[test]
     fn checker_accepts_only_linearizable_cas_histories() {
-        let chain =
-            [swap(0, 7, WriteOutcome::Done, 10, 20), swap(7, 3, WriteOutcome::Done, 15, 40)];
+        let chain = [cas(0, 7, WriteOutcome::Done, 10, 20), cas(7, 3, WriteOutcome::Done, 15, 40)];
         let with = |more: &[Operation]| check(0, &[&chain[..], more].concat());
         assert_eq!(with(&[read(0, 12, 18), read(7, 12, 30), read(3, 41, 50)]), Ok(3));
         assert!(with(&[read(7, 41, 50)]).is_err(), "an acknowledged write is lost");
-        assert!(with(&[swap(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two won");
-        assert_eq!(with(&[swap(7, 5, WriteOutcome::Unknown, 15, 0)]), Ok(3));
-        assert!(with(&[swap(7, 5, WriteOutcome::Unknown, 15, 0), read(5, 60, 70)]).is_err());
-        assert_eq!(with(&[swap(3, 5, WriteOutcome::Unknown, 45, 0), read(5, 60, 70)]), Ok(5));
-        assert!(
-            with(&[swap(8, 5, WriteOutcome::Done, 45, 50)]).is_err(),
-            "replaced what never was"
-        );
-        assert_eq!(with(&[swap(7, 5, WriteOutcome::Lost, 30, 45)]), Ok(3), "3 came between");
+        assert!(with(&[cas(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two won");
+        assert_eq!(with(&[cas(7, 5, WriteOutcome::Unknown, 15, 0)]), Ok(3));
+        assert!(with(&[cas(7, 5, WriteOutcome::Unknown, 15, 0), read(5, 60, 70)]).is_err());
+        assert_eq!(with(&[cas(3, 5, WriteOutcome::Unknown, 45, 0), read(5, 60, 70)]), Ok(5));
+        assert!(with(&[cas(8, 5, WriteOutcome::Done, 45, 50)]).is_err(), "replaced what never was");
+        assert_eq!(with(&[cas(7, 5, WriteOutcome::CasFailed, 30, 45)]), Ok(3), "3 came between");
         assert_eq!(
-            with(&[swap(3, 5, WriteOutcome::Lost, 45, 50)]),
+            with(&[cas(3, 5, WriteOutcome::CasFailed, 45, 50)]),
             Ok(3),
             "perhaps, if nobody looks"
         );
-        let alone = [swap(3, 5, WriteOutcome::Lost, 45, 50), read(3, 60, 70)];
+        let alone = [cas(3, 5, WriteOutcome::CasFailed, 45, 50), read(3, 60, 70)];
         assert!(with(&alone).is_err(), "lost to nobody");
     }
 }

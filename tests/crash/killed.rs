@@ -25,16 +25,14 @@ const STOPPING_MS_MAX: u64 = 60;
 const STARTING_MS_MAX: u64 = 120;
 /// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
-/// Number of keys from earlier rounds that are checked after each kill. After the last kill, all
-/// keys are checked.
+/// Keys from earlier rounds that are checked after each kill; after the last, all are.
 const SPOT_CHECKS: u64 = 20;
 /// The maximum number of new keys to remember; above it, every second one is dropped.
 const SETTLED_MAX: usize = 100_000;
 /// One in this many kills comes right after a checkpoint, while the log is being purged.
-const AFTER_CHECKPOINT: u64 = 12;
+const CHECKPOINT_KILL_PERIOD: u64 = 12;
 const CHECKPOINTS: &str = "nacre_store_checkpoints_total";
-/// Settings with a small history limit, so that history pruning is also in progress when the server
-/// is killed.
+/// A small history limit, so that kills also interrupt history pruning.
 const SETTINGS: [&str; 6] = [
     "-D",
     "nacre.config.history.max-bytes=16777216",
@@ -68,7 +66,7 @@ impl Drop for ReplayHint {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_by_kill_9() {
+fn acknowledged_writes_survive_sigkill() {
     let kills = from_environment("NACRE_KILLS").unwrap_or(KILLS);
     let seed_from_clock =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
@@ -79,7 +77,8 @@ fn nothing_acknowledged_is_lost_by_kill_9() {
     for directories in (1..=(kills / KILLS_PER_DIRECTORY).max(1)).rev() {
         let count = left / directories;
         left -= count;
-        let (started_at, mut trial) = (Instant::now(), Trial::new(Random::new(random.next_u64())));
+        let (started_at, mut trial) =
+            (Instant::now(), KillTest::new(Random::new(random.next_u64())));
         for round in 0..count {
             trial.round(round);
         }
@@ -90,7 +89,7 @@ fn nothing_acknowledged_is_lost_by_kill_9() {
 }
 
 /// One server that is killed again and again, and the values expected on it.
-struct Trial {
+struct KillTest {
     random: Random,
     server: Server,
     context: &'static Context,
@@ -113,11 +112,10 @@ struct Stats {
     start_ms_max: u128,
 }
 
-impl Trial {
+impl KillTest {
     fn new(random: Random) -> Self {
         let server = Server::start_with(&SETTINGS);
-        // Leak the context to get a `'static` reference: the client threads end before the test,
-        // but the compiler cannot prove it.
+        // Leak the context, because the client threads need a `'static` reference.
         let context: &'static Context = Box::leak(Box::new(Context::new(server.grpc_address())));
         let client = connect(context.address).expect("connect");
         let bases = (0..KEYS).map(|key| {
@@ -139,7 +137,7 @@ impl Trial {
         // The kill comes at a random moment, so there is no condition to wait for.
         std::thread::sleep(Duration::from_millis(self.random.below(WORK_MS_MAX)));
         let checkpoints = || metric(&self.server, CHECKPOINTS);
-        if number.is_multiple_of(AFTER_CHECKPOINT) {
+        if number.is_multiple_of(CHECKPOINT_KILL_PERIOD) {
             until("a checkpoint", || checkpoints() > 0.0);
         }
         self.stats.checkpoints += checkpoints();
@@ -162,11 +160,11 @@ impl Trial {
         self.server.start_again();
         self.stats.start_ms_max = self.stats.start_ms_max.max(started_at.elapsed().as_millis());
         let client = connect(self.context.address).expect("connect");
-        self.compare(number, &client, observations);
+        self.verify_round(number, &client, observations);
         self.spot_check(&client, SPOT_CHECKS);
     }
 
-    fn compare(&mut self, round: u64, client: &Client, observations: Observations) {
+    fn verify_round(&mut self, round: u64, client: &Client, observations: Observations) {
         let mut operations = observations.operations;
         for key in 0..KEYS {
             let (found, _) =

@@ -95,8 +95,7 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
     let (meta, chunks) = node.backup().await;
-    // Record the results of further commands on this node, which never stopped. Recovered nodes
-    // must produce the same.
+    // Recovered nodes must match the results of further commands on this uninterrupted node.
     let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
     node.group.stop().await;
 
@@ -123,9 +122,8 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     node.group.stop().await;
 }
 
-/// Checks that while the cluster version is held at `oldest`, nothing is committed or stored that a
-/// member of that version does not support. The rejected commands are accepted once the version may
-/// rise.
+/// Checks that nothing is committed or stored that cluster version `oldest` does not support, and
+/// that the rejected commands are accepted once the version may rise.
 async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
     let name = kind.name;
     let node = Node::open(&root.join(format!("version-{oldest}"))).await;

@@ -18,8 +18,7 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// A file system in memory of `bytes` bytes. `None` if it cannot be mounted: the test is then
-    /// skipped.
+    /// Mounts a tmpfs of `bytes` bytes; `None` (skip the test) if it cannot be mounted.
     pub fn memory(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let size = format!("size={bytes},mode=700");
@@ -79,8 +78,7 @@ impl Mount {
         self.home.path().join("data")
     }
 
-    /// Triggers a file system error in the kernel, as a broken disk would: it is read-only from now
-    /// on.
+    /// Triggers a kernel file system error, as a broken disk would, which makes it read-only.
     pub fn break_disk(&self) {
         let source = run(Command::new("findmnt").args(["-no", "SOURCE"]).arg(self.data()));
         let source = source.expect("findmnt tells the device of a mount");
@@ -125,8 +123,7 @@ impl Mount {
         fs::remove_file(backing_dir(&self.data()).join("filler")).expect("remove the filler");
     }
 
-    /// Simulates a power cut: mounts a copy of the disk image, which lacks the data that is only in
-    /// the page cache.
+    /// Simulates a power cut: mounts a copy of the disk image, without the page cache's data.
     pub fn after_a_power_cut(&self) -> Self {
         let after = Self::new(|data| {
             fs::copy(image(&self.data()), image(data)).expect("copy an image");
@@ -137,8 +134,7 @@ impl Mount {
 
     /// Repairs the disk as an operator would: unmount, e2fsck, mount.
     pub fn repair_disk(&self) {
-        // Retry, because an io_uring instance briefly outlives its process and keeps the socket in
-        // the data directory open.
+        // Retry: an io_uring briefly outlives its process and keeps the admin socket open.
         until("nobody uses the disk", || run(Command::new("umount").arg(self.data())).is_ok());
         // Exit code 1: errors were found and corrected, as expected.
         let checked = Command::new("e2fsck").arg("-fp").arg(image(&self.data())).output();

@@ -83,8 +83,7 @@ fn store_of_0_1_0_is_loaded() {
     assert_all_data(&server);
 }
 
-/// The fixture is the store of 0.1.0 after its cluster version was raised and a state check was
-/// committed.
+/// The fixture is the store of 0.1.0 after a cluster version raise and a state check.
 #[test]
 fn a_store_of_cluster_version_2_is_loaded() {
     let home = unpack_store("cluster-version-2");
@@ -123,8 +122,7 @@ fn a_store_with_baselines_is_loaded() {
     assert_response_contains(&server, "/nacos/v1/cs/configs?group=g&dataId=d", &["from log"]);
 }
 
-/// A client that subscribes before the providers have registered again receives their saved
-/// instances.
+/// A client that subscribes before the providers have re-registered gets their saved instances.
 #[test]
 fn saved_instances_are_listed_after_a_restart() {
     let home = Directory::new("released-instances");

@@ -3,7 +3,7 @@
 //! values of shared keys (CAS), and create and remove new keys. Readers read all keys except the
 //! new ones.
 
-use crate::crash::configs::{HEAVY, Outcome, connect, publish, query, remove};
+use crate::crash::configs::{LARGE_PREFIX, Outcome, connect, publish, query, remove};
 use crate::crash::history::{Operation, OperationKind, Timestamp, WriteOutcome};
 use crate::crash::instances::{self, INSTANCE, METADATA};
 use nacre_client::Client;
@@ -16,9 +16,9 @@ use std::time::Instant;
 pub const WRITERS: usize = 4;
 const READERS: usize = 2;
 /// Keys whose value every writer swaps (CAS).
-const SHARED: usize = 2;
+const SHARED_KEYS: usize = 2;
 /// Number of configs that exist in all rounds: first one per writer, then the shared ones.
-const CONFIGS: usize = WRITERS + SHARED;
+const CONFIGS: usize = WRITERS + SHARED_KEYS;
 /// Number of keys that exist in all rounds: the [`CONFIGS`], then an instance key and a metadata
 /// key per writer.
 pub const KEYS: usize = CONFIGS + 2 * WRITERS;
@@ -110,7 +110,7 @@ impl Round {
         let mut threads = Vec::new();
         for writer in 0..WRITERS {
             let random = Random::new(random.next_u64());
-            let prefix = format!("{HEAVY}-{number}-{writer}");
+            let prefix = format!("{LARGE_PREFIX}-{number}-{writer}");
             let client = connect(context.address).expect("a server that serves is connected to");
             let writer = Writer { context, client, random, index: writer, prefix };
             threads.push(thread::spawn(move || writer.run()));
@@ -118,7 +118,7 @@ impl Round {
         for _ in 0..READERS {
             let random = Random::new(random.next_u64());
             let client = connect(context.address).expect("a server that serves is connected to");
-            threads.push(thread::spawn(move || read(context, &client, random)));
+            threads.push(thread::spawn(move || run_reader(context, &client, random)));
         }
         Self { context, threads }
     }
@@ -156,7 +156,7 @@ pub fn timed_read(context: &Context, client: &Client, key: usize) -> Option<(Ope
     Some((Operation { key, kind: OperationKind::Read(found.number), begin, end }, found.md5))
 }
 
-fn read(context: &Context, client: &Client, mut random: Random) -> Observations {
+fn run_reader(context: &Context, client: &Client, mut random: Random) -> Observations {
     let mut seen = Observations::default();
     while !context.stopped.load(Ordering::Acquire) {
         let key = random.below(KEYS as u64) as usize;
@@ -192,8 +192,7 @@ impl Writer {
         observations
     }
 
-    /// Writes a new value to `key` and records the operation. Returns whether the server still
-    /// responds.
+    /// Writes a new value to `key` and records the operation. False if the server is gone.
     fn write(&self, seen: &mut Observations, key: usize, condition: Option<(u64, &str)>) -> bool {
         let number = self.context.next_number();
         let begin = self.context.now();
@@ -204,18 +203,18 @@ impl Writer {
         let responded_at = self.context.now();
         let (write_outcome, end) = match &outcome {
             Outcome::Done => (WriteOutcome::Done, Some(responded_at)),
-            Outcome::Lost => (WriteOutcome::Lost, Some(responded_at)),
+            Outcome::CasFailed => (WriteOutcome::CasFailed, Some(responded_at)),
             Outcome::Rejected(_) => (WriteOutcome::Rejected, Some(responded_at)),
             Outcome::Unknown(_) => (WriteOutcome::Unknown, None),
         };
         let replaces = condition.map(|(number, _)| number);
         let operation_kind = OperationKind::Write { number, replaces, outcome: write_outcome };
         seen.operations.push(Operation { key, kind: operation_kind, begin, end });
-        matches!(outcome, Outcome::Done | Outcome::Lost)
+        matches!(outcome, Outcome::Done | Outcome::CasFailed)
     }
 
     fn swap(&mut self, seen: &mut Observations) -> bool {
-        let key = WRITERS + self.random.below(SHARED as u64) as usize;
+        let key = WRITERS + self.random.below(SHARED_KEYS as u64) as usize;
         let Some((operation, md5)) = timed_read(self.context, &self.client, key) else {
             return false;
         };

@@ -4,8 +4,7 @@ use nacre_testkit::skip::skipped;
 use std::path::Path;
 use std::process::Command;
 
-/// Compiles a C source of this directory. Returns `None`, and reports the test as skipped, without
-/// a C compiler.
+/// Compiles a C source of this directory. Without a C compiler, skips the test and returns `None`.
 pub fn build(dir: &Path, name: &str) -> Option<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash").join(name);
     let library = dir.join(name).with_extension("so");

@@ -1,5 +1,4 @@
-//! Helpers for disk failure tests: the acknowledged configs, and checks of what must work without
-//! the disk.
+//! Helpers for disk failure tests: tracks acknowledged configs, and checks what must keep working.
 
 use crate::crash::configs::{Outcome, WAIT, connect, publish_sized, query};
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
@@ -33,7 +32,7 @@ impl PublishedConfigs {
         match &outcome {
             Outcome::Done => self.acknowledged.push(number),
             Outcome::Unknown(_) => self.unknown.push(number),
-            Outcome::Rejected(_) | Outcome::Lost => {}
+            Outcome::Rejected(_) | Outcome::CasFailed => {}
         }
         outcome
     }

@@ -22,7 +22,7 @@ pub fn a_reader_of_one_group_sees_no_other(engine: &mut Engine) {
 pub fn sql_changes_revoke_tokens(engine: &mut Engine) {
     let mut node = Node::start(&engine.settings());
     let names = ["reset", "offline", "deleted"];
-    let tokens = names.map(|name| [node.user(name, "dev:*:*", "rw"), unbound_token(name)]);
+    let tokens = names.map(|name| [node.create_user(name, "dev:*:*", "rw"), unbound_token(name)]);
     let reset = |name: &str| {
         engine.sql(&format!(
             "UPDATE users SET password = '{PUBLISHED_HASH}' WHERE username = '{name}'"

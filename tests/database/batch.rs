@@ -33,7 +33,10 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     assert_eq!(rows(), ["a1", "b1"]);
     assert_eq!(batch(item("publish", "c", "")), 200);
     assert_eq!(rows(), ["a2", "c2"]);
-    assert_eq!(json!(["a", "b", "c"].map(|name| content(&node, name))), json!(["2", null, "2"]));
+    assert_eq!(
+        json!(["a", "b", "c"].map(|name| read_config(&node, name))),
+        json!(["2", null, "2"])
+    );
     let history = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE tenant_id = 'public'");
     assert_eq!(history, ["5"]);
     let baselines =

@@ -8,8 +8,7 @@ use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 use std::time::Duration;
 
-/// The time limit for external changes to become visible. An idle machine needs one second; other
-/// test suites run concurrently.
+/// Time limit for external changes to appear: one second when idle, more under concurrent tests.
 const MAX_PROPAGATION: Duration = Duration::from_secs(5);
 
 pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
@@ -46,24 +45,24 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
 pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
     nacos::add(engine, "public", "old", "from before");
     let node = node(engine, &[]);
-    assert_eq!(content(&node, "old").as_deref(), Some("from before"));
+    assert_eq!(read_config(&node, "old").as_deref(), Some("from before"));
     let mut waits = Vec::new();
     for round in 0..5 {
         let (name, text) = (format!("new-{round}"), format!("content-{round}"));
         nacos::add(engine, "public", &name, &text);
-        waits.push(wait_for(&node, &name, Some(&text)));
+        waits.push(wait_for_content(&node, &name, Some(&text)));
         let poll = listen(&node, &name, &text);
         nacos::update(engine, "public", &name, "changed");
-        waits.push(wait_for(&node, &name, Some("changed")));
+        waits.push(wait_for_content(&node, &name, Some("changed")));
         assert!(poll_response(poll).contains(&name), "who listens is told");
         nacos::remove(engine, "public", &name);
-        waits.push(wait_for(&node, &name, None));
+        waits.push(wait_for_content(&node, &name, None));
     }
     // Manual SQL edits, without a history row.
     engine.sql("UPDATE config_info SET content = 'by hand', md5 = 'x' WHERE data_id = 'old'");
-    waits.push(wait_for(&node, "old", Some("by hand")));
+    waits.push(wait_for_content(&node, "old", Some("by hand")));
     engine.sql("DELETE FROM config_info WHERE data_id = 'old'");
-    waits.push(wait_for(&node, "old", None));
+    waits.push(wait_for_content(&node, "old", None));
     waits.sort();
     eprintln!("changes of others were seen after {:?} to {:?}", waits[0], waits[waits.len() - 1]);
     assert!(waits[waits.len() / 2] < MAX_PROPAGATION, "{waits:?}");
@@ -89,8 +88,8 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
     for round in 0..5 {
         let text = format!("v{round}");
         publish_ok(&one, "shared", &text);
-        assert_eq!(content(&one, "shared").as_deref(), Some(&*text), "the writer's own node");
-        wait_for(&other, "shared", Some(&text));
+        assert_eq!(read_config(&one, "shared").as_deref(), Some(&*text), "the writer's own node");
+        wait_for_content(&other, "shared", Some(&text));
     }
     // A CAS with the MD5 of older content fails on either node.
     let stale = format!("&casMd5={}", nacos::md5("v0"));
@@ -104,9 +103,9 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
         let response = send_with(node, "POST", target, &lines, form.as_bytes());
         assert_ne!((response.status, response.text()), (200, "true"), "{stale}");
     }
-    assert_eq!(content(&one, "shared").as_deref(), Some("v4"));
+    assert_eq!(read_config(&one, "shared").as_deref(), Some("v4"));
     remove(&other, "shared");
-    wait_for(&one, "shared", None);
+    wait_for_content(&one, "shared", None);
     // Concurrent writers on both nodes: both converge on the last acknowledged writes.
     std::thread::scope(|scope| {
         for (number, node) in [&one, &other, &one, &other].into_iter().enumerate() {
@@ -119,27 +118,27 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
         }
     });
     for number in 0..4 {
-        wait_for(&one, &format!("own-{number}"), Some("19"));
-        wait_for(&other, &format!("own-{number}"), Some("19"));
+        wait_for_content(&one, &format!("own-{number}"), Some("19"));
+        wait_for_content(&other, &format!("own-{number}"), Some("19"));
     }
     let last = engine.sql("SELECT content FROM config_info WHERE data_id = 'contended'");
-    wait_for(&one, "contended", Some(&last[0]));
-    wait_for(&other, "contended", Some(&last[0]));
+    wait_for_content(&one, "contended", Some(&last[0]));
+    wait_for_content(&other, "contended", Some(&last[0]));
 }
 
 pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     let node = node(engine, &[]);
     publish_ok(&node, "c", "formal");
     nacos::add_beta(engine, "public", "c", "gray", "127.0.0.1");
-    wait_for(&node, "c", Some("gray"));
+    wait_for_content(&node, "c", Some("gray"));
     nacos::remove_beta(engine, "public", "c");
-    wait_for(&node, "c", Some("formal"));
+    wait_for_content(&node, "c", Some("formal"));
     let form = "dataId=c&group=g&content=ours";
     let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
     let target = "/nacos/v1/cs/configs";
     let response = send_with(&node, "POST", target, lines, form.as_bytes());
     assert_eq!((response.status, response.text()), (200, "true"));
-    assert_eq!(content(&node, "c").as_deref(), Some("ours"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("ours"));
     let rows = engine.sql(
         "SELECT gray_name, content, gray_rule FROM config_info_gray WHERE tenant_id = 'public'",
     );
@@ -147,16 +146,16 @@ pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     assert!(row.starts_with("beta\tours\t{") && row.contains("\"expr\":\"127.0.0.1\""), "{row}");
     let removed = call(&node, "DELETE", "/nacos/v1/cs/configs?dataId=c&group=g&beta=true", "");
     assert_eq!(removed.status, 200, "{}", removed.text());
-    wait_for(&node, "c", Some("formal"));
+    wait_for_content(&node, "c", Some("formal"));
     assert_eq!(engine.sql("SELECT COUNT(*) FROM config_info_gray"), ["0"]);
     let target = "/nacos/v3/admin/cs/config/gray?dataId=c&groupName=g&grayName=local";
     let form = "content=labelled&grayVersion=1.1.0&grayRuleExp=ClientIp%3D127.0.0.1%7C%7Ca%3Db";
     assert_eq!(call(&node, "POST", target, form).status, 200);
-    assert_eq!(content(&node, "c").as_deref(), Some("labelled"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("labelled"));
     let rules = engine.sql("SELECT gray_rule FROM config_info_gray WHERE tenant_id = 'public'");
     assert!(rules[0].contains("\"type\":\"tagv2\"") && rules[0].contains("1.1.0"), "{rules:?}");
     assert_eq!(call(&node, "DELETE", target, "").status, 200);
-    wait_for(&node, "c", Some("formal"));
+    wait_for_content(&node, "c", Some("formal"));
     // The gray name is `local` (5 characters) plus the suffix.
     for (suffix, value, status) in [(45, 64_990, 200), (46, 1, 400), (0, 65_500, 400)] {
         let target = format!("{target}{}", "n".repeat(suffix));
@@ -169,28 +168,28 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
     // Nacos 2 uses only the empty name.
     nacos::add(engine, "", "of-2", "one");
     let both = node(engine, &[]);
-    assert_eq!(content(&both, "of-2").as_deref(), Some("one"));
+    assert_eq!(read_config(&both, "of-2").as_deref(), Some("one"));
     publish_ok(&both, "of-2", "two");
     let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'of-2'");
     assert_eq!(rows, ["two", "two"], "under both names");
     let replaced = "SELECT content FROM his_config_info WHERE tenant_id = '' AND op_type = 'U'";
     assert_eq!(engine.sql(replaced), ["one"], "Nacos 2 can roll it back");
     nacos::update(engine, "", "of-2", "three");
-    wait_for(&both, "of-2", Some("three"));
+    wait_for_content(&both, "of-2", Some("three"));
     nacos::remove(engine, "", "of-2");
-    wait_for(&both, "of-2", None);
+    wait_for_content(&both, "of-2", None);
     remove(&both, "of-2");
     assert!(engine.sql("SELECT id FROM config_info").is_empty(), "the other row is gone too");
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
     assert_eq!(engine.sql(kept), ["two"], "it can be recovered");
     assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     nacos::remove_beta(engine, "", "beta");
-    wait_for(&both, "beta", None);
+    wait_for_content(&both, "beta", None);
     let own = node(engine, &["nacos.config.namespace.compatible.mode=false"]);
     nacos::add(engine, "", "unseen", "one");
-    wait_for(&both, "unseen", Some("one"));
+    wait_for_content(&both, "unseen", Some("one"));
     publish_ok(&own, "seen", "one");
-    assert_eq!(content(&own, "unseen"), None);
+    assert_eq!(read_config(&own, "unseen"), None);
     assert_eq!(engine.sql("SELECT tenant_id FROM config_info WHERE data_id = 'seen'"), ["public"]);
 }
 
@@ -198,7 +197,7 @@ pub fn history_is_read_from_the_table(engine: &mut Engine) {
     let node = node(engine, &[]);
     publish_ok(&node, "c", "one");
     nacos::update(engine, "public", "c", "two");
-    wait_for(&node, "c", Some("two"));
+    wait_for_content(&node, "c", Some("two"));
     assert_eq!(publish(&node, "c", "three", "&comment=why").text(), "true");
     let page = "/nacos/v1/cs/history?search=accurate&dataId=c&group=g&pageNo=1&pageSize=10";
     let page = call(&node, "GET", page, "").json();
@@ -216,7 +215,7 @@ pub fn history_is_read_from_the_table(engine: &mut Engine) {
     assert_eq!(row["content"], "two", "what the last publish replaced: {row}");
     // Roll back by publishing the old content again.
     publish_ok(&node, "c", row["content"].as_str().expect("a content"));
-    assert_eq!(content(&node, "c").as_deref(), Some("two"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("two"));
 }
 
 pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
@@ -231,12 +230,12 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
         assert!(response.text().contains("The database rejected the write"), "{}", response.text());
     };
     rejected("c", "content=one&appName=forbidden");
-    assert_eq!(content(&node, "c"), None);
+    assert_eq!(read_config(&node, "c"), None);
     publish_ok(&node, "c", "%F0%9F%90%9A");
-    assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("\u{1F41A}"));
     // Data IDs that differ only in case are distinct configs.
     publish_ok(&node, "C", "other");
-    assert_eq!(content(&node, "c").as_deref(), Some("\u{1F41A}"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("\u{1F41A}"));
     if engine.kind() == Kind::MariaDb {
         // Switch to the column definition of Nacos' own schema file, which cannot store emoji.
         engine.sql(
@@ -260,8 +259,8 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
     add("bare", "'\u{1F41A} caf\u{e9}'");
     add("long", &format!("REPEAT('x', {LONG})"));
     let node = node(engine, &[]);
-    assert_eq!(content(&node, "bare").as_deref(), Some("\u{1F41A} caf\u{e9}"));
-    assert_eq!(content(&node, "long").map(|text| text.len()), Some(LONG));
+    assert_eq!(read_config(&node, "bare").as_deref(), Some("\u{1F41A} caf\u{e9}"));
+    assert_eq!(read_config(&node, "long").map(|text| text.len()), Some(LONG));
     let details = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
     assert_eq!(call(&node, "GET", details, "").json()["type"], "text");
     // Delete and recreate the config between two polls, so that its row has a new ID.
@@ -269,9 +268,11 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
         engine.sql("DELETE FROM config_info WHERE data_id = 'bare'");
         add("bare", &format!("'again {round}'"));
     }
-    wait_for(&node, "bare", Some("again 19"));
+    wait_for_content(&node, "bare", Some("again 19"));
     add("later", &format!("REPEAT('y', {LONG})"));
-    until("a long one arrives", || content(&node, "later").is_some_and(|text| text.len() == LONG));
+    until("a long one arrives", || {
+        read_config(&node, "later").is_some_and(|text| text.len() == LONG)
+    });
 }
 
 /// Nacos before 2.4 writes times in the zone of its URL, which is often not the database's.
@@ -300,14 +301,14 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) 
                  gmt_modified = THEN() {row}; {history} 'U')"
             ),
         );
-        wait_for(&both, &name, Some("theirs"));
+        wait_for_content(&both, &name, Some("theirs"));
         // A newly started node serves the same content.
         let other = node(engine, &[]);
-        assert_eq!(content(&other, &name).as_deref(), Some("theirs"));
+        assert_eq!(read_config(&other, &name).as_deref(), Some("theirs"));
         publish_ok(&both, &name, "ours again");
-        wait_for(&other, &name, Some("ours again"));
+        wait_for_content(&other, &name, Some("ours again"));
         shifted(hours, &format!("DELETE FROM config_info {row}; {history} 'D')"));
-        wait_for(&both, &name, None);
-        wait_for(&other, &name, None);
+        wait_for_content(&both, &name, None);
+        wait_for_content(&other, &name, None);
     }
 }

@@ -53,7 +53,7 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
                 let alerts = call(node, "GET", "/nacos/v3/console/nacre/alerts", "").json();
                 alerts["data"]["writesRejected"][0] == "database"
             });
-            assert_eq!(content(node, "known").as_deref(), Some("one"), "reads go on");
+            assert_eq!(read_config(node, "known").as_deref(), Some("one"), "reads go on");
             let instance = "serviceName=s&ip=10.0.0.1&port=80";
             let response = call(node, "POST", "/nacos/v1/ns/instance", instance);
             assert_eq!(response.text(), "ok", "ephemeral instances are no matter of the database");
@@ -73,7 +73,7 @@ pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) 
         let stored: i32 = rows[0].parse().expect("a round");
         // A write whose response was lost may have been applied.
         assert!(stored >= last, "{name}: {stored} is there, {last} was acknowledged");
-        wait_for(node, &name, Some(&rows[0]));
+        wait_for_content(node, &name, Some(&rows[0]));
     }
 }
 
@@ -99,7 +99,7 @@ fn node_uses_the_writable_database_and_follows_a_failover() {
     one.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     let rejected = publish(&node, "c", "two", "");
     assert!(rejected.text().contains("read-only"), "{}", rejected.text());
-    assert_eq!(content(&node, "c").as_deref(), Some("one"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("one"));
     other.try_sql("SET GLOBAL read_only = 0").expect("make it the master");
     until("writes go to the new master", || publish(&node, "c", "two", "").text() == "true");
     assert_eq!(one.sql("SELECT content FROM config_info WHERE tenant_id = 'public'"), ["one"]);

@@ -10,8 +10,13 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&output.stdout)[..32].to_owned()
 }
 
-/// Inserts the history row that each change writes.
-fn history(tenant: &str, data_id: &str, content: &str, operation: char, gray: &str) -> String {
+fn history_insert_sql(
+    tenant: &str,
+    data_id: &str,
+    content: &str,
+    operation: char,
+    gray: &str,
+) -> String {
     let kind = if gray.is_empty() { "formal" } else { "gray" };
     format!(
         "INSERT INTO his_config_info (id, data_id, group_id, tenant_id, app_name, content, md5, \
@@ -30,7 +35,7 @@ pub fn add(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
          encrypted_data_key) VALUES ('{data_id}', 'g', '{tenant}', '', '{content}', '{}', \
          '10.0.0.9', 'java', NOW(), NOW(), NULL, NULL, NULL, 'text', NULL, ''); {} COMMIT;",
         md5(content),
-        history(tenant, data_id, content, 'I', "")
+        history_insert_sql(tenant, data_id, content, 'I', "")
     ));
 }
 
@@ -40,7 +45,7 @@ pub fn update(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
          src_user = 'java', gmt_modified = NOW(), app_name = '' \
          WHERE data_id = '{data_id}' AND group_id = 'g' AND tenant_id = '{tenant}'; {} COMMIT;",
         md5(content),
-        history(tenant, data_id, "the old one", 'U', "")
+        history_insert_sql(tenant, data_id, "the old one", 'U', "")
     ));
 }
 
@@ -48,7 +53,7 @@ pub fn remove(engine: &Engine, tenant: &str, data_id: &str) {
     engine.sql(&format!(
         "BEGIN; DELETE FROM config_info \
          WHERE data_id = '{data_id}' AND group_id = 'g' AND tenant_id = '{tenant}'; {} COMMIT;",
-        history(tenant, data_id, "the old one", 'D', "")
+        history_insert_sql(tenant, data_id, "the old one", 'D', "")
     ));
 }
 
@@ -63,7 +68,7 @@ pub fn add_beta(engine: &Engine, tenant: &str, data_id: &str, content: &str, ips
          VALUES ('{data_id}', 'g', '{tenant}', 'beta', '{rule}', '', '{content}', '', '{}', \
          '10.0.0.9', 'java', NOW(), NOW()); {} COMMIT;",
         md5(content),
-        history(tenant, data_id, content, 'I', "beta")
+        history_insert_sql(tenant, data_id, content, 'I', "beta")
     ));
 }
 
@@ -71,6 +76,6 @@ pub fn remove_beta(engine: &Engine, tenant: &str, data_id: &str) {
     engine.sql(&format!(
         "BEGIN; DELETE FROM config_info_gray WHERE data_id = '{data_id}' AND group_id = 'g' \
          AND tenant_id = '{tenant}' AND gray_name = 'beta'; {} COMMIT;",
-        history(tenant, data_id, "the old one", 'D', "beta")
+        history_insert_sql(tenant, data_id, "the old one", 'D', "beta")
     ));
 }

@@ -42,8 +42,8 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
          ('stopped', 'g', '', 'for some', 'x', '127.0.0.1')",
     );
     let mut first = node(engine, &[]);
-    assert_eq!(content(&first, "old").as_deref(), Some("from 1.4"));
-    assert_eq!(content(&first, "beta").as_deref(), Some("for some"), "a release under way");
+    assert_eq!(read_config(&first, "old").as_deref(), Some("from 1.4"));
+    assert_eq!(read_config(&first, "beta").as_deref(), Some("for some"), "a release under way");
     let log = first.log_tail();
     assert!(log.contains("an older Nacos schema") && log.contains("new gray"), "{log}");
     // Changes sync in both directions with a server of that version.
@@ -58,7 +58,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
          INSERT INTO his_config_info (id, data_id, group_id, tenant_id, content, md5, op_type) \
          VALUES (1, 'old', 'g', '', 'from here', 'x', 'U')",
     );
-    wait_for(&first, "old", Some("later"));
+    wait_for_content(&first, "old", Some("later"));
     let page = "/nacos/v1/cs/history?search=accurate&dataId=old&group=g&pageNo=1&pageSize=10";
     assert_eq!(call(&first, "GET", page, "").json()["totalCount"], 2);
     // Data that the old schema cannot store is rejected, with the reason.
@@ -68,29 +68,28 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     let comment = "dataId=old&groupName=g&content=commented&comment=why";
     let rejected = call(&first, "POST", "/nacos/v3/admin/cs/config", comment);
     assert!(rejected.text().contains("cannot store comments"), "{}", rejected.text());
-    assert_eq!(content(&first, "old").as_deref(), Some("later"));
+    assert_eq!(read_config(&first, "old").as_deref(), Some("later"));
     let release = |node: &Server| {
         let lines = "content-type: application/x-www-form-urlencoded\r\nbetaIps: 127.0.0.1\r\n";
         let form = "dataId=old&group=g&content=gray";
         send_with(node, "POST", "/nacos/v1/cs/configs", lines, form.as_bytes())
     };
     assert_ne!(release(&first).text(), "true");
-    assert_eq!(content(&first, "old").as_deref(), Some("later"));
+    assert_eq!(read_config(&first, "old").as_deref(), Some("later"));
     stop_gray_release(&first, "dataId=stopped&beta=true");
-    assert_eq!(content(&first, "stopped").as_deref(), Some("formal"));
+    assert_eq!(read_config(&first, "stopped").as_deref(), Some("formal"));
     assert_eq!(engine.sql("SELECT data_id FROM config_info_beta"), ["beta"]);
     assert_eq!(engine.sql("SELECT nid FROM his_config_info WHERE data_id = 'stopped'"), [""; 0]);
-    // After the migration scripts, the tables can store everything, and ongoing gray releases
-    // continue.
+    // After the migration scripts, the tables store everything, and gray releases continue.
     engine.run_file("-2.1");
     engine.run_file("-2.5");
     first.terminate();
     let second = node(engine, &[]);
     assert!(!second.log_tail().contains("older Nacos"), "{}", second.log_tail());
-    assert_eq!(content(&second, "beta").as_deref(), Some("for some"));
+    assert_eq!(read_config(&second, "beta").as_deref(), Some("for some"));
     assert_eq!(release(&second).text(), "true");
-    assert_eq!(content(&second, "old").as_deref(), Some("gray"));
-    gray_releases_are_also_in_the_old_tables(engine, &second);
+    assert_eq!(read_config(&second, "old").as_deref(), Some("gray"));
+    assert_grays_in_old_tables(engine, &second);
 }
 
 fn stop_gray_release(node: &Server, query: &str) {
@@ -99,7 +98,7 @@ fn stop_gray_release(node: &Server, query: &str) {
 }
 
 /// At startup, Nacos copies the old tables into `config_info_gray`.
-fn gray_releases_are_also_in_the_old_tables(engine: &Engine, node: &Server) {
+fn assert_grays_in_old_tables(engine: &Engine, node: &Server) {
     let rows = |table: &str, rule: &str| {
         engine
             .sql(&format!("SELECT data_id, tenant_id, content, {rule} FROM {table} ORDER BY 1, 2"))

@@ -41,7 +41,7 @@ fn no_setting_or_prepared_statement_outlasts_a_transaction() {
         let node = node(engine, &[&engine.url("currentSchema=public")]);
         publish_ok(&node, "c", "one");
         nacos::update(engine, "public", "c", "two");
-        wait_for(&node, "c", Some("two"));
+        wait_for_content(&node, "c", Some("two"));
         let idle = "SELECT query FROM pg_stat_activity \
                     WHERE application_name = 'nacre' AND state = 'idle'";
         until("a poll ends with a commit", || engine.sql(idle) == ["COMMIT"]);

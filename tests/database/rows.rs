@@ -37,13 +37,13 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
         ("of-2", "two"),
         ("of-3", "three"),
     ] {
-        assert_eq!(content(&node, name).as_deref(), Some(expected), "{name}");
+        assert_eq!(read_config(&node, name).as_deref(), Some(expected), "{name}");
         let history = format!("/nacos/v1/cs/history?search=accurate&dataId={name}&group=g");
         assert_eq!(call(&node, "GET", &history, "").status, 200);
     }
     let report = status(&node);
     assert!(report.contains("PROBLEMS (2)") && report.contains("\"half\""), "{report}");
-    assert_eq!([content(&node, "half"), content(&node, "beta")], [None, None]);
+    assert_eq!([read_config(&node, "half"), read_config(&node, "beta")], [None, None]);
     node.terminate();
     assert_eq!(engine.dump(), before);
 
@@ -63,7 +63,7 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
     assert_eq!(status_code(&node), Some(0));
     names.iter().for_each(|name| nacos::remove(engine, "", name));
     for name in names {
-        wait_for(&node, name, None);
+        wait_for_content(&node, name, None);
     }
     until("the rows are reported", || status(&node).contains("PROBLEMS (3)"));
     assert_eq!(status_code(&node), Some(1));
@@ -71,12 +71,12 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
     assert_eq!(engine.sql("SELECT COUNT(*) FROM his_config_info"), ["9"]);
     node.terminate();
     node.start_again();
-    assert_eq!(names.map(|name| content(&node, name)), [None, None, None]);
+    assert_eq!(names.map(|name| read_config(&node, name)), [None, None, None]);
 
     remove(&node, "deleted");
     publish_ok(&node, "published", "again");
     insert(engine, "''", "restored", "'ours'");
-    wait_for(&node, "restored", Some("ours"));
+    wait_for_content(&node, "restored", Some("ours"));
     let rows = engine.sql("SELECT content FROM config_info ORDER BY content");
     assert_eq!(rows, ["again", "again", "ours", "ours"]);
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
@@ -89,11 +89,11 @@ pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
     let (mut node, other) = (node(engine, &[]), node(engine, &[]));
     remove(&node, "c");
     insert(engine, "''", "c", "'restored'");
-    wait_for(&node, "c", Some("restored"));
-    wait_for(&other, "c", Some("restored"));
+    wait_for_content(&node, "c", Some("restored"));
+    wait_for_content(&other, "c", Some("restored"));
     node.terminate();
     node.start_again();
-    assert_eq!(content(&node, "c").as_deref(), Some("restored"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("restored"));
     // An old deletion in history does not turn the removal of a duplicate into a deletion.
     nacos::remove(engine, "", "c");
     for _ in 0..2 {
@@ -106,7 +106,7 @@ pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
     engine.sql("DELETE FROM config_info WHERE tenant_id = ''");
     wait_for_poll(engine, &node);
     assert_eq!(engine.sql("SELECT content FROM config_info"), ["again"]);
-    assert_eq!(content(&node, "c").as_deref(), Some("again"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("again"));
 }
 
 pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
@@ -122,7 +122,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
                 "UPDATE config_info SET content = 'edited'{more} \
                  WHERE data_id = '{name}' AND tenant_id = '{tenant}'"
             ));
-            wait_for(&node, &name, Some("edited"));
+            wait_for_content(&node, &name, Some("edited"));
             names.push(name);
         }
     }
@@ -130,17 +130,17 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
     node.start_again();
     let cas = format!("casMd5: {}", nacos::md5("edited"));
     for name in &names {
-        assert_eq!(content(&node, name).as_deref(), Some("edited"), "{name}");
+        assert_eq!(read_config(&node, name).as_deref(), Some("edited"), "{name}");
         assert_eq!(publish_with(&node, &cas, &format!("dataId={name}&content=new")).text(), "true");
     }
     assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info"), ["new"]);
 
     // Many edits are read in batches.
     nacos::add_beta(engine, "public", "c2", "gray", "127.0.0.1");
-    wait_for(&node, "c2", Some("gray"));
+    wait_for_content(&node, "c2", Some("gray"));
     engine.sql("UPDATE config_info SET content = data_id");
     for name in &names {
-        wait_for(&node, name, Some(if name == "c2" { "gray" } else { name }));
+        wait_for_content(&node, name, Some(if name == "c2" { "gray" } else { name }));
     }
 
     engine.sql("UPDATE config_info SET type = 'yaml' WHERE data_id = 'c0'");
@@ -186,8 +186,8 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
         engine.try_sql("SET GLOBAL max_allowed_packet = 1048576").expect("lower the limit");
     }
     let node = node(engine, &[]);
-    assert_eq!(content(&node, "good").as_deref(), Some("fine"));
-    assert_eq!(content(&node, "odd-time").as_deref(), Some("timeless"));
+    assert_eq!(read_config(&node, "good").as_deref(), Some("fine"));
+    assert_eq!(read_config(&node, "odd-time").as_deref(), Some("timeless"));
     let report = status(&node);
     for problem in &problems {
         assert!(report.contains(problem), "{problem}: {report}");
@@ -195,7 +195,7 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
     let count = || metric(&node, "nacre_database_problems");
     until("they are counted", || count() == Some(problems.len() as f64));
     if engine.kind() == Kind::MariaDb {
-        assert_eq!(content(&node, "large").map(|text| text.len()), Some(2_000_000));
+        assert_eq!(read_config(&node, "large").map(|text| text.len()), Some(2_000_000));
         assert_eq!(publish(&node, "too-large", &"x".repeat(1_100_000), "").text(), "false");
     }
     publish_ok(&node, "good", "better");
@@ -218,19 +218,19 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     publish_ok(&node, "new", "later");
     engine.sql("TRUNCATE TABLE config_info");
     until("a restore is suspected", || status(&node).contains("as during a restore"));
-    assert_eq!(content(&node, "c5").as_deref(), Some("dumped"));
+    assert_eq!(read_config(&node, "c5").as_deref(), Some("dumped"));
     // The node reconnects while only some of the tables exist.
     engine.sql("DROP TABLE config_info_gray");
     until("it adapts to the missing table", || node.log_tail().contains("older Nacos"));
     engine.sql(&dump);
-    wait_for(&node, "c0", Some("dumped"));
-    wait_for(&node, "new", None);
+    wait_for_content(&node, "c0", Some("dumped"));
+    wait_for_content(&node, "new", None);
     until("gray releases work again", || {
         publish_with(&node, "betaIps: 127.0.0.1", "dataId=c1&content=gray").text() == "true"
     });
     // After the restore, the history table reuses IDs that the node has already seen.
     nacos::remove(engine, "", "c2");
-    wait_for(&node, "c2", None);
+    wait_for_content(&node, "c2", None);
     remove(&node, "c2");
     until("no problem is left", || !status(&node).contains("PROBLEMS"));
 }

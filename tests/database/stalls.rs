@@ -17,7 +17,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
     let short_timeout = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
     publish_ok(&long_timeout, "locked", "before");
     thread::scope(|scope| {
-        let lock = engine.hold(LOCK_ROW);
+        let lock = engine.open_session(LOCK_ROW);
         let waiting = scope.spawn(|| publish_ok(&long_timeout, "locked", "after"));
         // This write takes its whole timeout, so the other write is blocked by the time it returns.
         let rejected = publish(&short_timeout, "locked", "never", "");
@@ -25,11 +25,11 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
         publish_ok(&long_timeout, "other", "ours");
         nacos::add(engine, "dev", "unrelated", "x");
         nacos::update(engine, "public", "other", "theirs");
-        wait_for(&long_timeout, "other", Some("theirs"));
+        wait_for_content(&long_timeout, "other", Some("theirs"));
         assert!(!waiting.is_finished());
         drop(lock);
     });
-    wait_for(&short_timeout, "locked", Some("after"));
+    wait_for_content(&short_timeout, "locked", Some("after"));
     let written = engine.sql("SELECT COUNT(*) FROM his_config_info WHERE data_id = 'locked'");
     assert_eq!(written, ["4"], "the rejected write was not applied later");
     let timeouts = "nacre_database_refused_total{reason=\"timeout\"}";
@@ -40,12 +40,12 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     let node = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
     publish_ok(&node, "c", "one");
     let lock = |table: &str| match engine.kind() {
-        Kind::MariaDb => engine.hold(&format!("LOCK TABLES {table} WRITE")),
-        Kind::PostgreSql => engine.hold(&format!("BEGIN; LOCK TABLE {table}")),
+        Kind::MariaDb => engine.open_session(&format!("LOCK TABLES {table} WRITE")),
+        Kind::PostgreSql => engine.open_session(&format!("BEGIN; LOCK TABLE {table}")),
     };
     let history = lock("his_config_info");
     engine.sql("UPDATE config_info SET content = 'during'");
-    wait_for(&node, "c", Some("during"));
+    wait_for_content(&node, "c", Some("during"));
     assert!(
         poll_response(listen(&node, "c", "one")).starts_with('c'),
         "an outdated listener is notified"
@@ -58,7 +58,7 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     until("the lock is reported", || status(&node).contains("is locked"));
     drop(configs);
     engine.sql("UPDATE config_info SET content = 'after'");
-    wait_for(&node, "c", Some("after"));
+    wait_for_content(&node, "c", Some("after"));
     until("the report ends", || !status(&node).contains("is locked"));
 }
 
@@ -85,11 +85,11 @@ pub fn an_sql_edit_moves_no_listener_backwards(engine: &mut Engine) {
     for edit in ["one", "two", "three"] {
         engine.sql(&format!("UPDATE config_info SET content = '{edit}' WHERE data_id = 'c0'"));
         assert_eq!(listen(&nacos::md5(edit)), "c1%02g%01", "{edit}");
-        assert_eq!(content(&node, "c0").as_deref(), Some(edit));
+        assert_eq!(read_config(&node, "c0").as_deref(), Some(edit));
     }
     engine.sql("DELETE FROM config_info WHERE data_id = 'c0'");
     assert!(listen(&nacos::md5("edited before the deletion")).contains("c0"));
-    assert_eq!(content(&node, "c0"), None);
+    assert_eq!(read_config(&node, "c0"), None);
 }
 
 pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {
@@ -99,10 +99,10 @@ pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {
     relay.stall(true);
     assert_eq!(publish(&node, "c", "never", "").status, 503);
     until("the timeout is reported", || status(&node).contains("within socketTimeout"));
-    assert_eq!(content(&node, "c").as_deref(), Some("one"));
+    assert_eq!(read_config(&node, "c").as_deref(), Some("one"));
     nacos::add(engine, "public", "meanwhile", "x");
     relay.stall(false);
-    wait_for(&node, "meanwhile", Some("x"));
+    wait_for_content(&node, "meanwhile", Some("x"));
     assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info WHERE data_id = 'c'"), ["one"]);
     until("writes are accepted again", || publish(&node, "c", "two", "").text() == "true");
 }

@@ -15,8 +15,7 @@ pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
     node.log_tail()
 }
 
-/// Checks the peak memory at startup when all rows fit on one page, so that a single statement
-/// reads them.
+/// Checks the peak memory at startup when a single statement reads all rows.
 pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
     const ROWS: u64 = 60;
     const BYTES: u64 = 2_000_000;
@@ -28,7 +27,7 @@ pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
     };
     engine.sql(&(0..ROWS).map(insert).collect::<String>());
     let node = node(engine, &[]);
-    assert_eq!(content(&node, "c7").map(|text| text.len() as u64), Some(BYTES));
+    assert_eq!(read_config(&node, "c7").map(|text| text.len() as u64), Some(BYTES));
     let (peak, contents) = (node.peak_bytes(), ROWS * BYTES);
     eprintln!("{contents} bytes of contents, at most {peak} resident");
     assert!(peak < contents * 2, "{contents} bytes of contents took {peak}");

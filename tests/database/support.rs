@@ -8,7 +8,7 @@ pub use nacre_testkit::wait::{WAIT, until};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-/// Starts a node that uses this database, with further settings.
+/// Starts a node that uses this database, with extra settings.
 pub fn node(engine: &Engine, more: &[&str]) -> Server {
     let settings = engine.settings();
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
@@ -40,7 +40,7 @@ pub fn publish_ok(node: &Server, data_id: &str, content: &str) {
     assert_eq!((response.status, response.text()), (200, "true"), "{data_id}");
 }
 
-pub fn content(node: &Server, data_id: &str) -> Option<String> {
+pub fn read_config(node: &Server, data_id: &str) -> Option<String> {
     let response = call(node, "GET", &format!("{CONFIGS}?dataId={data_id}&group=g"), "");
     match response.status {
         200 => Some(response.text().to_owned()),
@@ -54,9 +54,11 @@ pub fn remove(node: &Server, data_id: &str) {
     assert_eq!((response.status, response.text()), (200, "true"), "{data_id}");
 }
 
-/// Waits until a node has this content, or none.
-pub fn wait_for(node: &Server, data_id: &str, expected: Option<&str>) -> Duration {
-    until(&format!("{data_id} is {expected:?}"), || content(node, data_id).as_deref() == expected)
+/// Waits until the node serves this content, or reports the config missing if it is `None`.
+pub fn wait_for_content(node: &Server, data_id: &str, expected: Option<&str>) -> Duration {
+    until(&format!("{data_id} is {expected:?}"), || {
+        read_config(node, data_id).as_deref() == expected
+    })
 }
 
 /// Publishes a config of group `g` with further header lines.

@@ -10,7 +10,7 @@ pub enum Stop {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub enum MembershipChange {
     Add(usize),
     Replace { old: usize, new: usize },
     Remove(usize),
@@ -69,9 +69,9 @@ pub enum Action {
     /// Sets the number of shards for the node's next starts.
     SetShards(usize, usize),
     /// Runs a membership command on a node, without waiting for its result.
-    Request(usize, Change),
+    Request(usize, MembershipChange),
     /// Repeats a membership command on a node until it is accepted or has taken effect.
-    Ensure(usize, Change),
+    Ensure(usize, MembershipChange),
     TransferLeader(usize),
     /// Redirects all clients of a node through the loader API.
     Redirect(usize),

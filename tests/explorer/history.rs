@@ -13,8 +13,8 @@ use std::thread;
 use std::time::Duration;
 
 pub const DATA_ID: &str = "history";
-pub const FIRST: &str = "first.";
-const INTERVAL: Duration = Duration::from_millis(300);
+pub const INITIAL_CONTENT: &str = "first.";
+const WRITE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The checker's expectations for one node.
 #[derive(Default)]
@@ -23,7 +23,7 @@ struct Expectation {
     incarnation: u64,
     is_outsider: bool,
     /// Length of the content that the node must serve once it is ready.
-    required: usize,
+    required_len: usize,
 }
 
 #[derive(Default)]
@@ -57,18 +57,18 @@ impl History {
     }
 
     /// Invalidates the node's requests in flight, and returns its expectations.
-    fn update(&mut self, node: usize) -> &mut Expectation {
+    fn new_incarnation(&mut self, node: usize) -> &mut Expectation {
         let expectation = self.nodes.entry(node).or_default();
         expectation.incarnation += 1;
         expectation
     }
 
     pub fn set_outsider(&mut self, node: usize, is_outsider: bool) {
-        self.update(node).is_outsider = is_outsider;
+        self.new_incarnation(node).is_outsider = is_outsider;
     }
 
     pub fn require_current(&mut self, node: usize) {
-        self.update(node).required = self.longest.len();
+        self.new_incarnation(node).required_len = self.longest.len();
     }
 
     pub fn observe(&mut self, node: usize, content: &str) -> Result<(), Violation> {
@@ -89,7 +89,7 @@ impl History {
     }
 
     fn check_read(&mut self, node: usize, is_ready: bool, content: &str) -> Result<(), Violation> {
-        let Expectation { is_outsider, required, .. } = self.nodes[&node];
+        let Expectation { is_outsider, required_len: required, .. } = self.nodes[&node];
         if is_ready && is_outsider {
             return Err(Invariant::OneHistory.violated(format!("outsider {node} is ready")));
         }
@@ -126,13 +126,13 @@ impl Writers {
     /// Starts a writer for a newly started node, replacing the node's previous writer.
     pub fn start(&mut self, node: usize, endpoint: Endpoint) {
         self.stop(node);
-        self.history().update(node);
+        self.history().new_incarnation(node);
         let (history, stop) = (self.history.clone(), Arc::<AtomicBool>::default());
         self.stop_flags.insert(node, stop.clone());
         thread::spawn(move || {
             while !stop.load(Ordering::Relaxed) {
                 read_and_append(&history, node, &endpoint);
-                thread::sleep(INTERVAL);
+                thread::sleep(WRITE_INTERVAL);
             }
         });
     }

@@ -31,8 +31,8 @@ struct Grant {
     token: u64,
     /// Time at which the client received the grant.
     received_at: Instant,
-    /// Earliest time at which the next grant is allowed: the end of the lease, counted from the
-    /// last successful request, or the time at which the release was sent if that is earlier.
+    /// Earliest time for the next grant: lease expiry after the last successful request, or
+    /// release.
     held_until: Instant,
 }
 

@@ -13,20 +13,17 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, moved_port, port};
 
-/// Shortens the metadata cleanup period; by default, a wrong cleanup would take over a minute to
-/// show.
+/// Shortens the metadata cleanup period, so that a wrong cleanup shows within seconds.
 pub const SETTINGS: [&str; 2] = [
     "nacos.naming.clean.expired-metadata.expired-time=3000",
     "nacos.naming.clean.expired-metadata.interval=500",
 ];
-/// Duration of each fault. It exceeds every bound below, and the 15 s for which a departed node's
-/// instances are retained.
+/// Duration of each fault. Exceeds every bound below and a departed node's 15 s of retention.
 pub const FAULT_DURATION: Duration = Duration::from_secs(26);
 /// Added to each documented bound, for a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
-/// Maximum time that a node with incomplete lists may stay ready: 10 s, plus the time to notice
-/// that a link is down.
+/// How long a node with incomplete lists may stay ready: 10 s plus link failure detection.
 const INCOMPLETE_MAX: Duration = Duration::from_secs(13);
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// A node that was isolated retains everything for this time after it has reconnected.
@@ -128,8 +125,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Reads a member's instance lists. Returns `None` unless the member is ready both before and
-    /// after.
+    /// Reads a member's instance lists. `None` unless it is ready both before and after.
     fn view(&self, member: usize) -> Option<View> {
         let server = &self.workload.requests.servers[member];
         let acknowledged_at = self.workload.requests.progress().acknowledged_at[member];
@@ -221,8 +217,7 @@ impl Observer {
         }
     }
 
-    /// Checks that a listener that moves to this member with the quorum's latest content is not
-    /// rolled back.
+    /// Checks that a listener with the latest content is not rolled back when it moves to `member`.
     fn check_listener(&mut self, member: usize) {
         let update = self.workload.requests.progress().update.clone();
         let Some((_, md5)) = update.filter(|(at, _)| at.elapsed() > LISTEN_DELAY) else { return };

@@ -7,13 +7,13 @@
 mod partial;
 
 use crate::explorer::action::Action::{self, *};
-use crate::explorer::action::{Change, Fault, Stop, Victim};
+use crate::explorer::action::{Fault, MembershipChange, Stop, Victim};
 use nacre_testkit::random::Random;
 use nacre_testkit::testbed::disk::DiskFault;
 
 const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
-/// Seeds that are a multiple of this begin on the old binary.
+/// Seeds that are a multiple of this start on the old binary and include an upgrade.
 const UPGRADE_EVERY: u64 = 5;
 /// From this seed on, plans have partial network faults, wrong clocks and unequal shard counts.
 const FIRST_PARTIAL_SEED: u64 = 1_001;
@@ -44,8 +44,7 @@ impl Plan {
         for index in 0..operations.saturating_sub(upgrades.into()) {
             generator.operation(index);
         }
-        // Skew the clocks in only half of the partial-fault plans, because a clock that was ahead
-        // weakens the `lastRefTime` check.
+        // A clock that was ahead weakens the `lastRefTime` check, so skew only half of these plans.
         if !has_partial_faults || generator.one_in(2) {
             generator.skew_clocks(size);
         }
@@ -150,7 +149,7 @@ impl Generator {
 
     /// Emits `steps` with a fault and up to two interruptions at random positions, then heals.
     /// Returns whether it left the steps undisturbed.
-    fn disturb(&mut self, mut steps: Vec<Action>, bystanders: &[usize]) -> bool {
+    fn emit_with_faults(&mut self, mut steps: Vec<Action>, bystanders: &[usize]) -> bool {
         let members = self.members.clone();
         let subjects: Vec<usize> =
             members.iter().copied().filter(|node| !bystanders.contains(node)).collect();
@@ -205,14 +204,14 @@ impl Generator {
     }
 
     /// Emits a membership command and the start of its new node, in either order.
-    fn change(&mut self, change: Change, start: Option<Action>, bystanders: &[usize]) {
+    fn change(&mut self, change: MembershipChange, start: Option<Action>, bystanders: &[usize]) {
         let via = bystanders[0];
         let mut steps = vec![Request(via, change)];
         if let Some(start) = start {
             let at = self.below(2);
             steps.insert(at, start);
         }
-        self.disturb(steps, bystanders);
+        self.emit_with_faults(steps, bystanders);
         self.push([Ensure(via, change)]);
     }
 }
@@ -259,13 +258,12 @@ impl Generator {
         if is_old || !self.one_in(3) {
             self.push(starts);
         } else {
-            self.disturb(starts, &[]);
+            self.emit_with_faults(starts, &[]);
         }
         self.converge();
     }
 
-    /// Emits a rolling upgrade. No faults are injected, because the old binary does not survive
-    /// them.
+    /// Emits a rolling upgrade without faults, which the old binary does not survive.
     fn upgrade(&mut self) {
         self.push([Begin("upgrade")]);
         let order = self.shuffled();
@@ -289,7 +287,7 @@ impl Generator {
     fn restart(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), self.sleep(2_000), self.start(node)];
-        self.disturb(steps, &others);
+        self.emit_with_faults(steps, &others);
     }
 
     fn rolling_restart(&mut self) {
@@ -302,17 +300,16 @@ impl Generator {
     fn wipe(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), Wipe(node), RequireCurrent(node), self.start(node)];
-        self.disturb(steps, &others);
+        self.emit_with_faults(steps, &others);
     }
 
-    /// Emits an operator's mistake (restoring one member from a backup), followed by the runbook
-    /// for a damaged member.
+    /// Emits an operator's mistake (restoring a single member), then the damaged-member runbook.
     fn restore_member(&mut self) {
         let (node, others) = self.pick_member();
         let stop = self.stop(node);
         self.push([Backup(others[0]), stop, Wipe(node), Restore(node)]);
         self.push([Outsider(node), MayExit(node)]);
-        self.disturb(vec![self.start(node)], &others);
+        self.emit_with_faults(vec![self.start(node)], &others);
         self.push([AwaitExit(node), Wipe(node), RequireCurrent(node), self.start(node)]);
     }
 
@@ -320,12 +317,11 @@ impl Generator {
         let (node, others) = self.pick_member();
         let (first, second) = (self.stop(node), self.stop(node));
         self.push([first, TakeSnapshot(node), self.start(node), AwaitReady(node)]);
-        // The member forgets entries that it has acknowledged. Raft survives that only if all
-        // other members have them.
+        // The member forgets acknowledged entries; Raft survives that only if all others have them.
         self.push([AwaitWrites(self.members.clone()), second, AwaitWrites(others.clone())]);
         self.push([ApplySnapshot(node)]);
         let at = self.actions.len();
-        if self.disturb(vec![self.start(node)], &others) {
+        if self.emit_with_faults(vec![self.start(node)], &others) {
             self.actions.insert(at, RequireCurrent(node));
         }
     }
@@ -353,14 +349,14 @@ impl Generator {
     fn move_one(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), ChangeAddress(node), self.start(node)];
-        self.disturb(steps, &others);
+        self.emit_with_faults(steps, &others);
     }
 
     fn move_all(&mut self) {
         self.stop_all();
         self.push(self.members.clone().into_iter().map(ChangeAddress));
         let starts = self.staggered_starts();
-        self.disturb(starts, &[]);
+        self.emit_with_faults(starts, &[]);
     }
 
     fn resize(&mut self) {
@@ -369,11 +365,11 @@ impl Generator {
             let (old, new) = (self.shuffled(), self.provision());
             self.members.push(new);
             self.push([RequireCurrent(new)]);
-            self.change(Change::Add(new), Some(self.start(new)), &old);
+            self.change(MembershipChange::Add(new), Some(self.start(new)), &old);
         } else {
             let (old, others) = self.pick_member();
             self.push([MayExit(old)]);
-            self.change(Change::Remove(old), None, &others);
+            self.change(MembershipChange::Remove(old), None, &others);
             self.push([AwaitExit(old)]);
             self.members.retain(|&node| node != old);
         }
@@ -387,7 +383,7 @@ impl Generator {
         if is_dead {
             self.push([Action::Stop(old, Stop::Kill)]);
         }
-        self.change(Change::Replace { old, new }, Some(self.start(new)), &others);
+        self.change(MembershipChange::Replace { old, new }, Some(self.start(new)), &others);
         let list = self.members.clone();
         self.members.retain(|&node| node != old);
         if is_dead {
@@ -436,7 +432,7 @@ impl Generator {
         self.push([NewCluster]);
         self.push(self.members.clone().into_iter().map(RequireCurrent));
         let starts = self.staggered_starts();
-        self.disturb(starts, &[]);
+        self.emit_with_faults(starts, &[]);
     }
 
     fn redirect_and_transfer(&mut self) {

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 pub const PROVIDERS: usize = 3;
 const SUBSCRIBERS: usize = 3;
 const REDO_DELAY: Duration = Duration::from_secs(3);
-/// Nodes keep the instances of a lost connection for 15 s. A provider that could not register
-/// with the whole cluster for longer than this may disappear.
+/// A provider that could not register cluster-wide for this long may disappear. Shorter than the
+/// 15 s for which nodes keep the instances of a lost connection.
 const GRACE: Duration = Duration::from_secs(12);
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -35,10 +35,9 @@ pub struct Registry {
     pub is_checked: bool,
     /// Whether a fault may keep a new registration from reaching all nodes.
     pub has_fault: bool,
-    /// For each provider, the last time that it was known to be registered while there was no
-    /// fault.
+    /// Per provider, the last time it was known to be registered while there was no fault.
     registered_at: [Option<Instant>; PROVIDERS],
-    pub lists: u64,
+    pub checked_lists: u64,
     pub violation: Option<Violation>,
     is_stopped: bool,
 }
@@ -51,7 +50,7 @@ impl Registry {
         if !self.is_checked || age > GRACE {
             return;
         }
-        self.lists += 1;
+        self.checked_lists += 1;
         if instances == 0 {
             let server = advertised(server);
             let detail = format!("{server} sent {name} empty; it was registered {age:.1?} ago");
@@ -95,8 +94,7 @@ impl SharedRegistry {
         self.0.lock().expect("no client has panicked")
     }
 
-    /// Runs `session` on one connection after another. A session returns the push that redirected
-    /// it, if any.
+    /// Runs `session` on one connection after another. It returns its redirect push, if any.
     fn reconnect(&self, index: usize, mut session: impl FnMut(&Client, Ipv4Addr) -> Option<Push>) {
         let mut random = Random::new(index as u64);
         let (mut position, mut target) = (index, Value::Null);
@@ -183,8 +181,7 @@ impl SharedRegistry {
 }
 
 fn connect(server: &Endpoint) -> Option<Client> {
-    // Probe the port first, because a `Client` allocates megabytes before it connects, which is too
-    // costly for each refused attempt.
+    // Probe the port first, because a `Client` allocates megabytes even if it is refused.
     TcpStream::connect(server.grpc()).ok()?;
     Client::connect(server.grpc(), Profile::default()).ok()
 }

@@ -4,7 +4,7 @@ mod checks;
 mod faults;
 mod partial;
 
-use crate::explorer::action::{Action, Change, Fault, Stop};
+use crate::explorer::action::{Action, Fault, MembershipChange, Stop};
 use crate::explorer::history::Writers;
 use crate::explorer::locks::Contenders;
 use crate::explorer::observer;
@@ -106,7 +106,8 @@ impl Run {
                 .inspect_err(|_| self.record_journal("failed"))?;
         }
         let grants = self.await_grant(grants)?;
-        let (writes, lists) = (self.writers.history().acknowledged, self.clients.registry().lists);
+        let (writes, lists) =
+            (self.writers.history().acknowledged, self.clients.registry().checked_lists);
         Ok(format!("{}; {writes} writes, {lists} lists, {grants} grants", operations.join(", ")))
     }
 
@@ -147,8 +148,8 @@ impl Run {
                 self.old_nodes.remove(&node);
             }
             Action::SetShards(node, shards) => self.set_shards(node, shards),
-            Action::Request(via, change) => self.request(via, change),
-            Action::Ensure(via, change) => self.ensure(via, change)?,
+            Action::Request(via, change) => self.request_change(via, change),
+            Action::Ensure(via, change) => self.ensure_change(via, change)?,
             Action::TransferLeader(node) => self.transfer_leader(node)?,
             Action::Redirect(node) => self.redirect(node)?,
             Action::PublishLarge(node) => self.publish_large(node)?,
@@ -198,7 +199,7 @@ impl Run {
         self.bed[node].start();
     }
 
-    /// Stops those of `nodes` that are running, all at the same time.
+    /// Stops the running nodes among `nodes` simultaneously.
     fn stop(&mut self, nodes: &[usize], mode: Stop) -> Outcome {
         self.poll()?;
         let mut running = nodes.to_vec();
@@ -265,18 +266,18 @@ impl Run {
         })
     }
 
-    fn change_command(&self, via: usize, change: Change) -> Command {
+    fn change_command(&self, via: usize, change: MembershipChange) -> Command {
         let (verb, nodes) = match change {
-            Change::Add(new) => ("add", vec![new]),
-            Change::Replace { old, new } => ("replace", vec![old, new]),
-            Change::Remove(old) => ("remove", vec![old]),
+            MembershipChange::Add(new) => ("add", vec![new]),
+            MembershipChange::Replace { old, new } => ("replace", vec![old, new]),
+            MembershipChange::Remove(old) => ("remove", vec![old]),
         };
         let mut command = self.bed[via].command(&["cluster", verb]);
         command.args(nodes.into_iter().map(|node| self.bed[node].address()));
         command
     }
 
-    fn request(&mut self, via: usize, change: Change) {
+    fn request_change(&mut self, via: usize, change: MembershipChange) {
         let mut command = self.change_command(via, change);
         let command = command.stdout(Stdio::null()).stderr(Stdio::null());
         self.request = Some(command.spawn().expect("run nacre cluster"));
@@ -284,7 +285,7 @@ impl Run {
 
     /// Repeats a membership command until it succeeds or has taken effect, as an operator would
     /// after losing its result. Every command must therefore be idempotent.
-    fn ensure(&mut self, via: usize, change: Change) -> Outcome {
+    fn ensure_change(&mut self, via: usize, change: MembershipChange) -> Outcome {
         self.wait(Invariant::Availability, |run| {
             if let Some(request) = &mut run.request {
                 request.try_wait().expect("poll a command").ok_or("the command hangs")?;
@@ -293,9 +294,9 @@ impl Run {
             let voters = run.bed[via].status().members(true);
             let votes = |node: usize| voters.contains(&run.bed[node].address());
             let is_done = match change {
-                Change::Add(new) => votes(new),
-                Change::Replace { old, new } => votes(new) && !votes(old),
-                Change::Remove(old) => votes(via) && !votes(old),
+                MembershipChange::Add(new) => votes(new),
+                MembershipChange::Replace { old, new } => votes(new) && !votes(old),
+                MembershipChange::Remove(old) => votes(via) && !votes(old),
             };
             if is_done {
                 return Ok(());

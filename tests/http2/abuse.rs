@@ -1,5 +1,4 @@
-//! Tests of floods and slow peers: each such connection uses little memory, is closed with a
-//! GOAWAY, and is counted by reason.
+//! Tests that floods and slow peers use little memory, get a GOAWAY, and are counted by reason.
 
 use super::support::*;
 use nacre_transport::grpc::Reason;
@@ -42,7 +41,7 @@ fn cancellations_at_a_low_rate_are_allowed() {
 }
 
 #[test]
-fn flood_of_provoked_resets_closes_the_connection() {
+fn flood_of_stream_errors_closes_the_connection() {
     let provocations: [fn(u32) -> Vec<u8>; 6] = [
         |stream| [call(stream, "/unary"), window_update(stream, 0)].concat(),
         |stream| [call(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
@@ -279,7 +278,7 @@ fn interned_header_limit_rejects_only_new_strings() {
     .concat();
     let TestConnection { codec, out, service, now_ms, .. } = &mut wire;
     other.receive(&hello, *now_ms, codec, out, service).unwrap();
-    assert_eq!(service.lines.pop().unwrap(), "message 1 known texts cost nothing");
+    assert_eq!(service.events.pop().unwrap(), "message 1 known texts cost nothing");
     other.release(codec);
 }
 

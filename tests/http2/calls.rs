@@ -7,7 +7,7 @@ const OK_HEAD: &str = ":status=200 content-type=application/grpc grpc-encoding=i
                        grpc-accept-encoding=gzip";
 
 #[test]
-fn server_sends_settings_first_and_acknowledges_the_clients() {
+fn server_sends_settings_first_and_acks_client_settings() {
     let mut wire = TestConnection::before_preface(limits());
     assert_eq!(wire.take_frames(), ["SETTINGS", "WINDOW_UPDATE 0 983041"]);
     wire.send([PREFACE, &setting(4, 100)].concat());
@@ -53,7 +53,7 @@ fn later_responses_use_indexed_headers_and_trailers() {
 }
 
 #[test]
-fn responses_avoid_the_hpack_table_if_the_peers_is_too_small() {
+fn responses_skip_hpack_indexing_if_peer_table_is_too_small() {
     let mut wire = TestConnection::new();
     wire.send(setting(1, 100));
     for stream in [1, 3] {
@@ -113,8 +113,7 @@ fn bidi_stream_exchanges_messages_until_both_sides_end() {
 
 #[test]
 fn stream_is_incomplete_until_its_first_message() {
-    // A client without TCP_NODELAY sends the message only after our kernel acknowledges the
-    // headers.
+    // Without TCP_NODELAY, a client sends the message only after our kernel acks the headers.
     let mut wire = TestConnection::new();
     assert!(wire.send(call(1, "/bidi")).incomplete);
     assert!(!wire.send(frame(DATA, 0, 1, &message(b"setup"))).incomplete);
@@ -192,8 +191,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
         ["HEADERS 1 end :status=200 content-type=application/grpc grpc-status=8 \
           grpc-message=gRPC message exceeds maximum size 10485760: 12487978"]
     );
-    // The client continues to send: it gets flow-control credit and no reset, and the data is
-    // discarded.
+    // The client keeps sending: it gets flow-control credit, no reset, and the data is discarded.
     let chunk = frame(DATA, 0, 1, &[0; 16_384]);
     for _ in 0..762 {
         wire.send(&chunk);

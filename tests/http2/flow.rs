@@ -188,8 +188,7 @@ fn stalled_socket_is_closed_as_too_slow() {
     assert_eq!(wire.check().unwrap_err().reason, Reason::TooSlow);
 }
 
-/// HEADERS of other responses bypass an exhausted window, but must not reset the stall timer of the
-/// blocked DATA.
+/// Other responses' HEADERS bypass an exhausted window, but must not reset the DATA stall timer.
 #[test]
 fn frames_without_flow_control_do_not_count_as_progress() {
     let mut wire = TestConnection::new();

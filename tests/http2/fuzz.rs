@@ -1,7 +1,6 @@
 //! Fuzzing: nothing panics or leaks, and the result does not depend on how the bytes are split.
 //!
-//! Each target runs for NACRE_FUZZ_SECONDS (default 2) and prints its seed; NACRE_FUZZ_SEED replays
-//! one.
+//! Each target runs for NACRE_FUZZ_SECONDS (default 2). NACRE_FUZZ_SEED replays a printed seed.
 
 use nacre_transport::grpc::{Codec, Connection, Kind, Limits, Message};
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
@@ -125,7 +124,7 @@ fn serve(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'s
     codec.http2.atoms.sweep();
     let kept = (codec.body_bytes(), codec.http2.pending_bytes(), codec.http2.atoms.len());
     assert_eq!(kept, (0, 0, 0), "all is given back");
-    (out, service.lines, end)
+    (out, service.events, end)
 }
 
 fn split_randomly<'a>(bytes: &'a [u8], random: &mut SeededRng) -> Vec<&'a [u8]> {

@@ -7,7 +7,7 @@
 use super::support::RecordingService;
 use nacre_transport::grpc::{Codec, Connection, Message, Outcome};
 
-fn bytes(hex: &str) -> Vec<u8> {
+fn from_hex(hex: &str) -> Vec<u8> {
     hex.as_bytes()
         .chunks(2)
         .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())
@@ -57,7 +57,7 @@ fn messages(mut payload: &[u8]) -> Vec<&[u8]> {
 /// Replays a capture; the client's bytes arrive in chunks of `chunk_size` bytes.
 fn replay(capture: &str, chunk_size: usize) {
     let lines: Vec<(&str, Vec<u8>)> =
-        capture.lines().map(|line| (&line[..1], bytes(&line[2..]))).collect();
+        capture.lines().map(|line| (&line[..1], from_hex(&line[2..]))).collect();
     let mut codec = Codec::new(super::support::limits());
     let mut connection = Connection::new(0);
     let (mut out, mut service, mut expected) =

@@ -25,21 +25,20 @@ const CASES: [&str; 16] = [
 ];
 
 /// Cases that only Java's client has.
-const COMPRESSION: [&str; 4] = [
+const COMPRESSION_CASES: [&str; 4] = [
     "client_compressed_unary",
     "server_compressed_unary",
     "client_compressed_streaming",
     "server_compressed_streaming",
 ];
 
-/// Soak test timeouts. By default the clients allow one second per call, which a busy machine may
-/// exceed.
+/// By default the clients allow one second per soak test call, which a busy machine may exceed.
 const SOAK_TIMEOUTS: [&str; 2] =
     ["--soak_per_iteration_max_acceptable_latency_ms=60000", "--soak_overall_timeout_seconds=60"];
 
 /// Starts a server of the test service; returns its port.
 #[allow(clippy::disallowed_methods, reason = "the server blocks")]
-fn start() -> String {
+fn start_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("an address").port();
     std::thread::spawn(move || http2_peer::serve(listener));
@@ -52,7 +51,7 @@ fn go_client_passes_all_cases() {
     if !has_tool("interopgo") {
         return;
     }
-    let port = start();
+    let port = start_server();
     for case in CASES {
         let server = ["--server_host", "127.0.0.1", "--server_port", &port];
         let (is_ok, output) =
@@ -66,14 +65,14 @@ fn java_client_passes_all_cases() {
     if !has_tool("interopjava") {
         return;
     }
-    let port = format!("--server_port={}", start());
+    let port = format!("--server_port={}", start_server());
     let options = ["--server_host=127.0.0.1", &port, "--use_tls=false"];
-    let arguments = [&options[..], &SOAK_TIMEOUTS, &["--"], &CASES, &COMPRESSION].concat();
+    let arguments = [&options[..], &SOAK_TIMEOUTS, &["--"], &CASES, &COMPRESSION_CASES].concat();
     let (is_ok, output) = run("interopjava", &arguments);
     assert!(is_ok, "{output}");
     assert_eq!(
         output.matches("Test completed.").count(),
-        CASES.len() + COMPRESSION.len(),
+        CASES.len() + COMPRESSION_CASES.len(),
         "{output}"
     );
 }

@@ -49,7 +49,7 @@ fn random_fields(random: &mut SeededRng) -> Fields {
 }
 
 /// Responds to each request with the next headers of `responses`. Returns the request headers.
-async fn serve_heads(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fields> {
+async fn serve_headers(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fields> {
     let mut core = http2::Core::new(http2::Limits::default(), &[], &[]);
     let mut connection = http2::Connection::<()>::new(0);
     let (mut out, mut buffer, mut seen) = (Vec::new(), vec![0; 1_000], Vec::new());
@@ -94,7 +94,7 @@ fn headers_interoperate_with_h2_in_both_directions() {
             let sent: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let responses: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let (near, far) = tokio::io::duplex(4_096);
-            let server = serve_heads(far, responses.clone());
+            let server = serve_headers(far, responses.clone());
             let client = async {
                 let (mut send, connection) = client::handshake(near).await.unwrap();
                 let calls = async move {

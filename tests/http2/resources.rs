@@ -8,11 +8,10 @@ use nacre_transport::http2::hpack::encode;
 /// client's connection takes 320 bytes; a Go client's has seven more `grpc-timeout` entries in its
 /// HPACK table.
 const IDLE_BYTES_MAX: usize = 352;
-/// Maximum memory of a long-lived Go client's connection, whose HPACK table is full of
-/// `grpc-timeout` entries.
+/// Maximum memory of a long-lived Go client's connection, with an HPACK table full of timeouts.
 const IDLE_FULL_TABLE_BYTES_MAX: usize = 800;
 
-fn bytes(hex: &str) -> Vec<u8> {
+fn from_hex(hex: &str) -> Vec<u8> {
     (0..hex.len() / 2).map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap()).collect()
 }
 
@@ -21,7 +20,7 @@ fn replay(capture: &str, codec: &mut Codec) -> Connection {
     let mut connection = Connection::new(0);
     let (mut out, mut service) = (Vec::new(), RecordingService::default());
     for line in capture.lines().filter_map(|line| line.strip_prefix("C ")) {
-        connection.receive(&bytes(line), 0, codec, &mut out, &mut service).unwrap();
+        connection.receive(&from_hex(line), 0, codec, &mut out, &mut service).unwrap();
         for (stream, method, message) in service.messages.drain(..) {
             let message = Message::from_slice(&message);
             match method.kind {
@@ -78,8 +77,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     wire.connection.shrink();
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
-    // Refer to the oldest entry still in the table: 77 entries of 12 + 9 + 32 bytes fit into 4,096
-    // bytes.
+    // Refer to the oldest entry in the table: 77 entries of 12 + 9 + 32 bytes fit into 4,096.
     let mut block = super::support::block(&super::support::head_fields("/unary"));
     block.push(0x80 | 127);
     block.push(61 + 77 - 127);

@@ -3,7 +3,7 @@
 use super::support::*;
 use nacre_transport::grpc::Reason;
 
-fn literal_head(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
+fn headers_frame(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
     frame(HEADERS, END_HEADERS | END_STREAM, stream, &block(fields))
 }
 
@@ -92,7 +92,7 @@ fn stream_errors_keep_the_connection_open() {
         ("trailers without END_STREAM", call(1, "/bidi"), "RST_STREAM 1 PROTOCOL_ERROR"),
         (
             "pseudo-fields in trailers",
-            literal_head(1, &[(":path", "/")]),
+            headers_frame(1, &[(":path", "/")]),
             "RST_STREAM 1 PROTOCOL_ERROR",
         ),
     ];
@@ -130,7 +130,7 @@ fn malformed_headers_reset_the_stream() {
         ("a length without body", &[good[0], good[1], good[2], ("content-length", "5")]),
     ];
     for (name, fields) in cases {
-        assert_eq!(response_to(&literal_head(5, fields)), "RST_STREAM 5 PROTOCOL_ERROR", "{name}");
+        assert_eq!(response_to(&headers_frame(5, fields)), "RST_STREAM 5 PROTOCOL_ERROR", "{name}");
     }
 }
 

@@ -95,7 +95,7 @@ pub fn window_update(stream: u32, increment: u32) -> Vec<u8> {
 /// A gRPC service that records its events.
 #[derive(Default)]
 pub struct RecordingService {
-    pub lines: Vec<String>,
+    pub events: Vec<String>,
     pub messages: Vec<(u32, Method, Vec<u8>)>,
 }
 
@@ -115,16 +115,16 @@ impl Service for RecordingService {
             0..=64 => String::from_utf8_lossy(message).into_owned(),
             bytes => format!("({bytes} bytes)"),
         };
-        self.lines.push(format!("message {stream} {text}"));
+        self.events.push(format!("message {stream} {text}"));
         self.messages.push((stream, method, message.to_vec()));
     }
 
     fn half_closed(&mut self, stream: u32, _: Method) {
-        self.lines.push(format!("half-closed {stream}"));
+        self.events.push(format!("half-closed {stream}"));
     }
 
     fn reset(&mut self, stream: u32, _: Method) {
-        self.lines.push(format!("reset {stream}"));
+        self.events.push(format!("reset {stream}"));
     }
 }
 
@@ -194,8 +194,7 @@ impl TestConnection {
         self.try_send(bytes).expect("the connection goes on")
     }
 
-    /// Sends frames until the connection is closed, and returns how many it accepted. Panics after
-    /// 200,000 frames.
+    /// Sends frames until the connection closes; returns how many it accepted. Panics at 200,000.
     pub fn flood(&mut self, mut next: impl FnMut(u32) -> Vec<u8>) -> (u32, Closed) {
         for number in 0..200_000 {
             if let Err(closed) = self.try_send(next(number)) {
@@ -222,7 +221,7 @@ impl TestConnection {
 
     /// Events of the service since the last call.
     pub fn take_events(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.service.lines)
+        std::mem::take(&mut self.service.events)
     }
 
     /// Frames sent since the last call, one line each.
@@ -247,32 +246,37 @@ impl Decoder {
         let mut lines = Vec::new();
         while !bytes.is_empty() {
             let length = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;
-            lines.push(self.line(&bytes[..9], &bytes[9..9 + length]));
+            lines.push(self.format_frame(&bytes[..9], &bytes[9..9 + length]));
             bytes = &bytes[9 + length..];
         }
         lines
     }
 
-    fn line(&mut self, head: &[u8], payload: &[u8]) -> String {
+    fn format_frame(&mut self, head: &[u8], payload: &[u8]) -> String {
         let stream = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
         let number = |at: usize| u32::from_be_bytes(payload[at..at + 4].try_into().unwrap());
         let end = if head[4] & END_STREAM != 0 { " end" } else { "" };
         let ack = if head[4] & ACK != 0 { " ack" } else { "" };
         match head[3] {
             DATA => format!("DATA {stream}{end} {}", printable(payload)),
-            HEADERS => format!("HEADERS {stream}{end}{}", self.fields(payload)),
-            RST_STREAM => format!("RST_STREAM {stream} {}", code(number(0))),
+            HEADERS => format!("HEADERS {stream}{end}{}", self.format_fields(payload)),
+            RST_STREAM => format!("RST_STREAM {stream} {}", error_name(number(0))),
             SETTINGS => format!("SETTINGS{ack}"),
             PING => format!("PING{ack} {}", printable(payload)),
             GOAWAY => {
-                format!("GOAWAY {} {} {}", number(0), code(number(4)), printable(&payload[8..]))
+                format!(
+                    "GOAWAY {} {} {}",
+                    number(0),
+                    error_name(number(4)),
+                    printable(&payload[8..])
+                )
             }
             WINDOW_UPDATE => format!("WINDOW_UPDATE {stream} {}", number(0)),
             kind => format!("frame type {kind}"),
         }
     }
 
-    fn fields(&mut self, block: &[u8]) -> String {
+    fn format_fields(&mut self, block: &[u8]) -> String {
         let mut head = Head::default();
         head.clear(1 << 20);
         let mut strings = DecodeBuffers::default();
@@ -298,7 +302,7 @@ fn printable(payload: &[u8]) -> String {
         .collect()
 }
 
-fn code(number: u32) -> &'static str {
+fn error_name(number: u32) -> &'static str {
     const CODES: [&str; 14] = [
         "NO_ERROR",
         "PROTOCOL_ERROR",

@@ -28,8 +28,7 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Returns the shared API server, starting it on first use. Returns `None` and skips the
-    /// calling test if it cannot be installed.
+    /// Starts the shared API server on first use. Skips the test (`None`) if it is unavailable.
     pub fn shared() -> Option<&'static Self> {
         static SHARED: OnceLock<Result<ApiServer, String>> = OnceLock::new();
         SHARED
@@ -82,8 +81,7 @@ impl ApiServer {
         }
     }
 
-    /// Creates the custom resource definitions. Like those of `nacos-controller`, they drop unknown
-    /// status fields.
+    /// Creates the CRDs. Like those of `nacos-controller`, they drop unknown status fields.
     fn define_resources(&self) {
         let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
         let (text, list) =

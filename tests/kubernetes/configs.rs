@@ -17,7 +17,7 @@ struct SyncFixture {
     kube: Namespace,
 }
 
-fn resource(policy: &str) -> Value {
+fn dynamic_configuration(policy: &str) -> Value {
     let strategy = json!({"scope": "full", "syncDeletion": true, "conflictPolicy": policy});
     json!({"spec": {"nacosServer": {"namespace": "prod"}, "strategy": strategy}})
 }
@@ -25,7 +25,7 @@ fn resource(policy: &str) -> Value {
 impl SyncFixture {
     fn start(policy: &str, data: &Value) -> Option<Self> {
         let kube = Namespace::create()?;
-        kube.add(CONFIGURATIONS, "all", resource(policy));
+        kube.add(CONFIGURATIONS, "all", dynamic_configuration(policy));
         kube.add(MAPS, "app", json!({ "data": data }));
         let synced = Self { node: kube.start(&["resources=NS=prod"]), kube };
         until("the first sync", || synced.status()["phase"] == "succeed");
@@ -64,7 +64,7 @@ impl SyncFixture {
         self.kube.get(MAPS, "app")["data"].take()
     }
 
-    fn edit(&self, data: &Value) {
+    fn patch_data(&self, data: &Value) {
         self.kube.patch(MAPS, "app", &json!({ "data": data }));
     }
 
@@ -113,7 +113,7 @@ fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-fn wipe(data: &Path) {
+fn wipe_data_dir(data: &Path) {
     std::fs::remove_dir_all(data).expect("remove the data directory");
 }
 
@@ -134,7 +134,7 @@ fn changes_are_synced_both_ways() {
     wait_for_log(&sync.node, "synced a config key");
     sync.publish("configmap.new", "c", "1");
     until("a new ConfigMap", || sync.kube.get(MAPS, "new")["data"]["c"] == "1");
-    sync.edit(&json!({"a": "3", "b": null}));
+    sync.patch_data(&json!({"a": "3", "b": null}));
     sync.wait_for("a", Some("3"));
     sync.wait_for("b", None);
     let path = format!("/nacos/v1/cs/configs?show=all&tenant=prod&dataId=a&group={APP}");
@@ -153,14 +153,13 @@ fn wiped_node_deletes_nothing_in_kubernetes() {
     sync.kube.add(SECRETS, "db", json!({"data": {"word": "eA=="}}));
     until("the Secret is synced", || sync.key_status("secret.db", "word")["ready"] == true);
     let before = (sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db"));
-    sync.restart(|data, _| wipe(data));
+    sync.restart(|data, _| wipe_data_dir(data));
     sync.wait_for("a", Some("1"));
     until("the Secret is copied", || sync.config("secret.db", "word").is_some());
     assert_eq!((sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db")), before);
 }
 
-/// Saves the node's state, changes every key, restores the state, and asserts that no change is
-/// reverted in Kubernetes.
+/// Saves the node's state, changes every key and restores it; Kubernetes must keep the changes.
 fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Path)) {
     let data = json!({"changed": "old", "deleted": "old"});
     let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
@@ -173,7 +172,7 @@ fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Pa
         sync.wait_for(key, content);
     }
     sync.restart(|data, _| {
-        wipe(data);
+        wipe_data_dir(data);
         restore(&copy, data);
     });
     for key in ["changed", "deleted"] {
@@ -210,14 +209,16 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
     sync.wait_for("recreated", None);
     let copy = sync.node.home().join("copy");
     sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
-    sync.edit(&json!({"edited": "new", "added": "new", "recreated": "same", "deleted": null}));
+    sync.patch_data(
+        &json!({"edited": "new", "added": "new", "recreated": "same", "deleted": null}),
+    );
     sync.wait_for("added", Some("new"));
     sync.wait_for("deleted", None);
     // An invalid spec suspends the sync until the log is longer than the one that was lost.
     let scope = |scope| json!({"spec": {"strategy": {"scope": scope}}});
     sync.restart(|data, kube| {
         kube.patch(CONFIGURATIONS, "all", &scope("none"));
-        wipe(data);
+        wipe_data_dir(data);
         std::fs::rename(&copy, data).expect("restore the copy");
     });
     (0..30).for_each(|number| sync.publish("OTHER", "unrelated", &number.to_string()));
@@ -242,11 +243,11 @@ fn overlapping_resource_inherits_an_existing_conflict() {
     }
     sync.wait_for("a", Some("new"));
     sync.restart(|data, _| {
-        wipe(data);
+        wipe_data_dir(data);
         std::fs::rename(&copy, data).expect("restore the copy");
     });
     sync.wait_for_error(APP, "a", "conflict");
-    let mut part = resource("preferServer");
+    let mut part = dynamic_configuration("preferServer");
     part["spec"]["strategy"]["scope"] = json!("partial");
     part["spec"]["objectRefs"] = json!([{"kind": "ConfigMap", "name": "app"}]);
     sync.kube.add(CONFIGURATIONS, "part", part);
@@ -298,7 +299,7 @@ fn the_baseline_survives_a_restart_and_conflicts_wait_for_the_operator() {
     };
     set_scope("none");
     until("the sync is suspended", || sync.status()["phase"] == "failed");
-    sync.edit(&json!({"c": "theirs"}));
+    sync.patch_data(&json!({"c": "theirs"}));
     sync.publish(APP, "c", "ours");
     set_scope("full");
     let message = sync.wait_for_error(APP, "c", "conflict: both sides changed");
@@ -371,7 +372,7 @@ fn helm_releases_tokens_and_encrypted_configs_are_not_synced() {
 fn rapid_publishes_are_not_reverted() {
     let Some(sync) = SyncFixture::start("preferCluster", &json!({"n": "0"})) else { return };
     // A second resource covers the same ConfigMap.
-    sync.kube.add(CONFIGURATIONS, "second", resource("preferCluster"));
+    sync.kube.add(CONFIGURATIONS, "second", dynamic_configuration("preferCluster"));
     let (mut number, mut synced) = (0, std::collections::BTreeSet::new());
     while synced.len() < 30 && number < 1_000 {
         assert_eq!(sync.config(APP, "n"), Some(number.to_string()));

@@ -1,7 +1,7 @@
 //! Watches, outages and kubeconfig options.
 
 use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
-use crate::kubernetes::incoming::{IMPORT, LISTS, wait_for};
+use crate::kubernetes::incoming::{IMPORT, LIST_COUNT, wait_for};
 use crate::kubernetes::relay::Relay;
 use crate::kubernetes::support::{
     Namespace, SERVICES, addresses, counter, instance_list, status, until, wait_for_alert,
@@ -11,7 +11,7 @@ use serde_json::json;
 
 const FAILURES: &str = "nacre_kubernetes_requests_total{what=\"failure\"}";
 
-fn relayed(kube: &Namespace) -> Relay {
+fn start_relay(kube: &Namespace) -> Relay {
     let relay = Relay::start("127.0.0.1", kube.api.port, false);
     let cluster = json!({"server": format!("https://{}", relay.address)});
     kube.write_kubeconfig(cluster, &json!({"token": NACRE_TOKEN}));
@@ -32,20 +32,20 @@ fn objects_are_listed_again_after_a_lost_connection() {
         kube.add_service(name, &["192.0.2.1"]);
         kube.patch(SERVICES, name, &json!({"metadata": {"labels": {"paged": "yes"}}}));
     }
-    let relay = relayed(&kube);
+    let relay = start_relay(&kube);
     let node = kube.start(&["enabled=true", "namespaces=*=prod", "selector=paged=yes"]);
     let port = node.http_port();
     wait_for(port, "orders", &["192.0.2.1"]);
     wait_for(port, "users", &["192.0.2.1"]);
     let (before, lists) =
-        (instance_list(port, "prod", "orders")["hosts"].take(), counter(port, LISTS));
+        (instance_list(port, "prod", "orders")["hosts"].take(), counter(port, LIST_COUNT));
     relay.interrupt();
     wait_for_alert(&node, "2 Kubernetes watches are failing");
     kube.set_endpoints("users", &["192.0.2.3"]);
     relay.resume();
     wait_for(port, "users", &["192.0.2.3"]);
-    until("both kinds were listed again", || counter(port, LISTS) >= lists + 2);
-    let lists = counter(port, LISTS);
+    until("both kinds were listed again", || counter(port, LIST_COUNT) >= lists + 2);
+    let lists = counter(port, LIST_COUNT);
     // Compaction discards the deletion events, so the node must list the objects again.
     relay.interrupt();
     kube.delete(SERVICES, "users");
@@ -54,7 +54,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
     kube.api.compact();
     relay.resume();
     wait_for(port, "users", &[]);
-    until("it was listed again", || counter(port, LISTS) > lists);
+    until("it was listed again", || counter(port, LIST_COUNT) > lists);
     assert_eq!(instance_list(port, "prod", "orders")["hosts"], before);
     assert!(addresses(port, "prod", "unlabelled").is_empty());
 }
@@ -63,7 +63,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
 fn imported_instances_are_kept_during_an_api_server_outage() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1", "192.0.2.2"]);
-    let relay = relayed(&kube);
+    let relay = start_relay(&kube);
     let mut node = kube.start(&IMPORT);
     let port = node.http_port();
     wait_for(port, "orders", &["192.0.2.1", "192.0.2.2"]);

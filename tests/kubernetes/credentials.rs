@@ -33,7 +33,7 @@ fn invalid_credentials_are_reported_and_reloaded() {
 }
 
 #[test]
-fn a_new_inline_token_is_used() {
+fn rotated_kubeconfig_token_is_used() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     kube.write_kubeconfig(json!({}), &json!({"token": "expired"}));

@@ -52,7 +52,7 @@ fn deleted_imported_service_is_not_republished_to_kubernetes() {
 }
 
 #[test]
-fn instances_of_the_controller_are_adopted_or_reported() {
+fn nacos_controller_instances_are_adopted_or_reported() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start(&["resources=NS=prod"]);

@@ -1,7 +1,7 @@
 //! Kubernetes Services are imported as nacre services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, addresses, command, counter, instance_list, request_ok, slice,
+    Namespace, SERVICES, SLICES, addresses, counter, instance_list, request_ok, run_command, slice,
     status, until, wait_for_alert,
 };
 use nacre_testkit::http::get_text;
@@ -9,7 +9,7 @@ use nacre_testkit::nodes::Nodes;
 use serde_json::json;
 
 pub const IMPORT: [&str; 2] = ["enabled=true", "namespaces=NS=prod"];
-pub const LISTS: &str = "nacre_kubernetes_requests_total{what=\"list\"}";
+pub const LIST_COUNT: &str = "nacre_kubernetes_requests_total{what=\"list\"}";
 
 #[track_caller]
 pub fn wait_for(port: u16, service: &str, ips: &[&str]) {
@@ -122,7 +122,8 @@ fn import_fails_over_when_the_active_node_dies() {
     let mut nodes = Nodes::start_with(3, &settings.iter().map(String::as_str).collect::<Vec<_>>());
     let mut ports: Vec<u16> = nodes.nodes.iter().map(|node| node.http_port()).collect();
     ports.iter().for_each(|port| wait_for(*port, "orders", &["192.0.2.1"]));
-    let active = ports.iter().position(|port| counter(*port, LISTS) > 0).expect("an active node");
+    let active =
+        ports.iter().position(|port| counter(*port, LIST_COUNT) > 0).expect("an active node");
     nodes.nodes[active].kill();
     ports.remove(active);
     kube.set_endpoints("orders", &["192.0.2.1", "192.0.2.2"]);
@@ -173,7 +174,7 @@ fn mass_deletions_of_services_wait_for_confirmation() {
     kube.set_endpoints("s0", &["192.0.2.2"]);
     wait_for(port, "s0", &["192.0.2.2"]);
     assert!(names.iter().all(|name| addresses(port, "prod", name).len() == 1));
-    let confirm = || command(&node, &["kubernetes", "confirm-deletions"]);
+    let confirm = || run_command(&node, &["kubernetes", "confirm-deletions"]);
     assert_eq!(confirm().as_deref(), Ok("confirmed the deletion of 11 services\n"));
     names[1..].iter().for_each(|name| wait_for(port, name, &[]));
     until("the alert is cleared", || status(&node).is_ok());

@@ -1,7 +1,7 @@
 //! nacre services are published as Kubernetes Services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, addresses, command, request_ok, service, status, until,
+    Namespace, SERVICES, SLICES, addresses, request_ok, run_command, service, status, until,
     wait_for_alert,
 };
 use nacre_testkit::server::Server;
@@ -130,7 +130,7 @@ fn name_collisions_are_reported_and_host_names_are_not_published() {
 }
 
 #[test]
-fn an_empty_node_deletes_no_service_without_confirmation() {
+fn wiped_node_deletes_no_service_without_confirmation() {
     let Some(kube) = Namespace::create() else { return };
     let mut node = kube.start(&[PUBLISH]);
     for name in ["orders", "users"] {
@@ -145,7 +145,7 @@ fn an_empty_node_deletes_no_service_without_confirmation() {
         wait_for_alert(&node, &format!("Service {}/{name} (deletion_paused)", kube.name));
     }
     assert_eq!((kube.list(SERVICES), kube.list(SLICES)), before);
-    command(&node, &["kubernetes", "confirm-deletions"]).expect("a confirmation");
+    run_command(&node, &["kubernetes", "confirm-deletions"]).expect("a confirmation");
     until("they are deleted", || kube.list(SERVICES).is_empty() && kube.list(SLICES).is_empty());
     until("the alert is cleared", || status(&node).is_ok());
 }

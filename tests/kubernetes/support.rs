@@ -140,7 +140,7 @@ impl Namespace {
 }
 
 /// Runs a `nacre` command on the node. Returns its output, as an error unless it exits with 0.
-pub fn command(node: &Server, arguments: &[&str]) -> Result<String, String> {
+pub fn run_command(node: &Server, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new(binary());
     command.args(arguments).arg("--data").arg(node.home().join("data"));
     let output = command.output().expect("run nacre");
@@ -149,7 +149,7 @@ pub fn command(node: &Server, arguments: &[&str]) -> Result<String, String> {
 }
 
 pub fn status(node: &Server) -> Result<String, String> {
-    command(node, &["status"])
+    run_command(node, &["status"])
 }
 
 /// Waits until `nacre status` fails with this text.
@@ -215,7 +215,7 @@ pub fn addresses_in(port: u16, name: [&str; 3]) -> Vec<String> {
     all
 }
 
-/// `name` includes the labels. Returns 0 if the counter is absent.
+/// Reads a counter metric; 0 if it is absent. `name` includes the labels.
 pub fn counter(port: u16, name: &str) -> u64 {
     metric(port, name).unwrap_or_default() as u64
 }

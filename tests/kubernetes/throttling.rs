@@ -15,7 +15,7 @@ enum Reply {
     Forward,
     /// A status and headers, without a body.
     Status(u16, &'static [(&'static str, &'static str)]),
-    Never,
+    NoResponse,
 }
 
 /// Starts the proxy. `reply` decides the response to each request for Services, given its index and
@@ -35,7 +35,7 @@ fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
             false => Reply::Forward,
         };
         match reply {
-            Reply::Never => held.push(request.stream.try_clone().expect("clone the socket")),
+            Reply::NoResponse => held.push(request.stream.try_clone().expect("clone the socket")),
             Reply::Status(status, headers) => {
                 request.respond_with(status, &[headers, &[CLOSE]].concat(), "")
             }
@@ -81,7 +81,7 @@ fn watches_that_end_immediately_are_reopened_with_backoff() {
 }
 
 #[test]
-fn watches_that_always_expire_are_listed_with_backoff() {
+fn repeatedly_expiring_watch_is_relisted_with_backoff() {
     let Some(kube) = Namespace::create() else { return };
     let arrivals = start_proxy(&kube, |_, is_watch| match is_watch {
         true => Reply::Status(410, &[]),
@@ -95,6 +95,6 @@ fn watches_that_always_expire_are_listed_with_backoff() {
 #[test]
 fn a_request_without_a_response_times_out() {
     let Some(kube) = Namespace::create() else { return };
-    start_proxy(&kube, |_, is_watch| if is_watch { Reply::Never } else { Reply::Forward });
+    start_proxy(&kube, |_, is_watch| if is_watch { Reply::NoResponse } else { Reply::Forward });
     wait_for_alert(&kube.start(&IMPORT), "no response within 15s");
 }

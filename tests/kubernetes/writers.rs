@@ -22,7 +22,7 @@ const DEFAULT_SEED: u64 = 1;
 const ROUNDS: usize = 6;
 
 /// The configs that all writers edit.
-const SHARED: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
+const SHARED_IDS: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
 
 /// Killed when dropped.
 struct Bridge(Child);
@@ -33,34 +33,33 @@ impl Drop for Bridge {
     }
 }
 
-struct Run {
+struct Scenario {
     node: Server,
     /// The source server of the migration bridge.
     old: Server,
     kube: Namespace,
     random: Random,
-    lines: u32,
+    line_count: u32,
     /// The acknowledged edits of shared configs: store, data ID and line.
     edits: Vec<(Store, &'static str, String)>,
     /// The contents that were published with an explicit overwrite.
     overwrites: BTreeSet<String>,
-    /// Configs that only their creator writes: the writer, the store, and whether they should
-    /// exist.
+    /// Configs that only their creator writes: the writer, the store, and whether each must exist.
     private: BTreeMap<String, (&'static str, Store, bool)>,
     /// Per writer: the shared config that it has read for its next step, and the content it saw.
-    opened: BTreeMap<&'static str, (&'static str, String)>,
+    last_reads: BTreeMap<&'static str, (&'static str, String)>,
     /// The files in Git.
     repository: BTreeMap<String, String>,
     prompt_versions: Vec<String>,
 }
 
 #[test]
-fn no_writer_undoes_the_change_of_another() {
+fn concurrent_writers_never_undo_acknowledged_changes() {
     let Some(kube) = Namespace::create() else { return };
     let seed = std::env::var("NACRE_WRITERS_SEED")
         .map_or(DEFAULT_SEED, |it| it.parse().expect("a number"));
     println!("NACRE_WRITERS_SEED={seed}");
-    let mut run = Run::new(kube, seed);
+    let mut run = Scenario::new(kube, seed);
     let _bridge = run.connect();
     for _ in 0..ROUNDS {
         let mut steps = steps::ALL.to_vec();
@@ -71,12 +70,14 @@ fn no_writer_undoes_the_change_of_another() {
         }
     }
     // Also check before resolving conflicts, which would restore a lost line.
-    run.check();
-    until("all stores have the same contents", || SHARED.map(|id| run.resolve(id)) == [true; 3]);
-    run.check();
+    run.assert_nothing_lost();
+    until("all stores have the same contents", || {
+        SHARED_IDS.map(|id| run.resolve(id)) == [true; 3]
+    });
+    run.assert_nothing_lost();
 }
 
-impl Run {
+impl Scenario {
     fn new(kube: Namespace, seed: u64) -> Self {
         let (node, old) = (kube.start(&["resources=NS=prod"]), Server::start());
         for (server, id) in [(&node, "prod"), (&node, "staging"), (&old, "prod")] {
@@ -88,12 +89,12 @@ impl Run {
             old,
             kube,
             random: Random::new(seed),
-            lines: 0,
+            line_count: 0,
             edits: Vec::new(),
             overwrites: BTreeSet::new(),
             private: BTreeMap::new(),
-            opened: BTreeMap::new(),
-            repository: SHARED.map(|id| (id.to_owned(), "start\n".to_owned())).into(),
+            last_reads: BTreeMap::new(),
+            repository: SHARED_IDS.map(|id| (id.to_owned(), "start\n".to_owned())).into(),
             prompt_versions: Vec::new(),
         }
     }
@@ -101,7 +102,7 @@ impl Run {
     /// Creates the shared configs in all stores, and checks that changes flow between them.
     fn connect(&mut self) -> Bridge {
         assert!(self.apply(&self.repository), "the first apply");
-        for id in SHARED {
+        for id in SHARED_IDS {
             assert!(self.replace(Store::Old, id, None, "start\n"));
         }
         let strategy = json!({"scope": "full", "syncDeletion": true});
@@ -122,18 +123,19 @@ impl Run {
         until("the first sync", || {
             self.kube.get(CONFIGURATIONS, "all")["status"]["phase"] == "succeed"
         });
-        for (store, id) in [(Store::Old, SHARED[0]), (Store::ConfigMap, SHARED[1])] {
+        for (store, id) in [(Store::Old, SHARED_IDS[0]), (Store::ConfigMap, SHARED_IDS[1])] {
             self.edit(store, id);
         }
         until("both edits are in all stores", || {
             let has = |store, id| self.read(store, id).is_some_and(|it| it != "start\n");
-            Store::ALL.into_iter().all(|store| has(store, SHARED[0]) && has(store, SHARED[1]))
+            Store::ALL
+                .into_iter()
+                .all(|store| has(store, SHARED_IDS[0]) && has(store, SHARED_IDS[1]))
         });
         bridge
     }
 
-    /// Merges the stores' versions by hand, as an operator resolves a conflict. Returns whether
-    /// they were equal.
+    /// Merges the stores' versions as an operator would. Returns whether they were already equal.
     fn resolve(&self, id: &str) -> bool {
         let contents = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
         let mut seen = BTreeSet::new();
@@ -146,10 +148,10 @@ impl Run {
         is_equal
     }
 
-    fn check(&self) {
-        for id in SHARED {
-            // Read the stores before the history: a line is removed from another store only after
-            // it has reached the node.
+    fn assert_nothing_lost(&self) {
+        for id in SHARED_IDS {
+            // Read the stores before the history: a line leaves a store only after reaching the
+            // node.
             let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
             let versions = self.versions(id);
             for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {
@@ -166,7 +168,7 @@ impl Run {
             assert_eq!(self.read(*store, id).as_ref(), is_wanted.then_some(id), "{id}");
         }
         for version in &self.prompt_versions {
-            let prompt = self.ai("GET", "version", &[("version", version)]);
+            let prompt = self.prompt_api("GET", "version", &[("version", version)]);
             assert_eq!(prompt["template"], **version, "{prompt}");
         }
     }

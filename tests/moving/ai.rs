@@ -21,11 +21,11 @@ fn publish_prompt(server: &Server, version: &str) {
 /// A skill name so long that the config groups of its versions are named by a digest.
 const SKILL: &str = "review-with-a-name-that-is-too-long-for-a-hexadecimal-group";
 
-fn fill(server: &Server) {
-    fill_with(server, "1.0.0", "8001");
+fn create_resources(server: &Server) {
+    create_resources_with(server, "1.0.0", "8001");
 }
 
-fn fill_with(server: &Server, version: &str, port: &str) {
+fn create_resources_with(server: &Server, version: &str, port: &str) {
     let mcp = json!({"name": "weather", "protocol": "mcp-sse", "versionDetail": {"version": "1"}});
     let tools = json!({"tools": [{"name": "forecast", "inputSchema": {"type": "object"}}]});
     let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": port}});
@@ -62,7 +62,7 @@ fn fill_with(server: &Server, version: &str, port: &str) {
 #[test]
 fn the_registry_of_another_nacre_is_copied() {
     let (old, new) = (Server::start(), Server::start());
-    fill(&old);
+    create_resources(&old);
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("held locks") && !text.contains("AI resources"), "{text}");
 
@@ -105,7 +105,7 @@ fn remove_config(server: &Server, [group, data_id, _]: &[String; 3]) {
     delete(server, &ai("storage"), &[("groupName", group), ("dataId", data_id)]);
 }
 
-fn ports(server: &Server) -> Vec<Value> {
+fn mcp_ports(server: &Server) -> Vec<Value> {
     let mcp = data(server, &ai("mcp"), &[("mcpName", "weather")]);
     let endpoints = mcp["backendEndpoints"].as_array().into_iter().flatten();
     endpoints.map(|endpoint| endpoint["port"].clone()).collect()
@@ -114,22 +114,21 @@ fn ports(server: &Server) -> Vec<Value> {
 #[test]
 fn differing_resource_is_skipped_entirely() {
     let (old, new) = (Server::start(), Server::start());
-    fill(&old);
-    fill_with(&new, "1.5.0", "8002");
+    create_resources(&old);
+    create_resources_with(&new, "1.5.0", "8002");
     let existing = configs(&new);
     let assert_skipped = |policy| {
         let (text, exit) = import(&old.address(), &new, &["--conflict", policy]);
         assert!(exit == 1 && text.contains("MCP server public weather: "), "{text}");
         assert!(text.contains("delete it on the new server"), "{text}");
         assert_eq!(configs(&new), existing, "{text}");
-        until("only its own address is listed", || ports(&new) == [8002]);
+        until("only its own address is listed", || mcp_ports(&new) == [8002]);
         text
     };
     for policy in ["skip", "overwrite"] {
         assert!(assert_skipped(policy).contains("AI resources that were not imported: 4"));
     }
-    // Remove nacre's own records for MCP servers and agents, so that the source stores them as
-    // Nacos does.
+    // Remove nacre's records of MCP servers and agents, so that they are stored as in Nacos.
     let records = configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
     let is_kept = |id: &str| id.starts_with("prompt.") || id.starts_with("skill.");
     records.filter(|[_, id, _]| !is_kept(id)).for_each(|config| remove_config(&old, &config));
@@ -141,7 +140,7 @@ fn differing_resource_is_skipped_entirely() {
     delete(&new, &ai("skills"), &[("skillName", SKILL)]);
     let (text, exit) = import(&old.address(), &new, &[]);
     assert_eq!(exit, 0, "{text}");
-    until("the imported address is listed", || ports(&new) == [8001]);
+    until("the imported address is listed", || mcp_ports(&new) == [8001]);
 
     let imported = configs(&new);
     delete(&old, &ai("mcp"), &[("mcpName", "weather")]);
@@ -154,7 +153,7 @@ fn differing_resource_is_skipped_entirely() {
 #[test]
 fn private_mcp_server_is_never_public_during_an_import() {
     let (old, new) = (Server::start(), Server::start());
-    fill(&old);
+    create_resources(&old);
     put(&old, &ai("mcp/scope"), &[("mcpName", "weather"), ("scope", "PRIVATE")]);
     assert_eq!(import(&old.address(), &new, &["--jobs", "1"]).1, 0);
     let mut written = configs(&new);
@@ -179,8 +178,7 @@ fn private_mcp_server_is_never_public_during_an_import() {
     assert!(written.iter().all(|config| configs(&new).contains(config)));
 }
 
-/// Runs `nacre bridge --once`.
-fn bridge(old: &Server, new: &Server) -> (String, i32) {
+fn bridge_once(old: &Server, new: &Server) -> (String, i32) {
     let mut command = process::command(&old.address(), new, &["--once", "--state"]);
     output(command.arg(new.home().join("bridge")))
 }
@@ -194,11 +192,11 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
         all
     };
     let synchronize = || {
-        let (text, exit) = bridge(&old, &new);
+        let (text, exit) = bridge_once(&old, &new);
         assert_eq!(exit, 0, "{text}");
     };
     let (mcp, prompt) = (("mcpName", "weather"), ("promptKey", "greeting"));
-    fill(&old);
+    create_resources(&old);
     put(&old, &ai("mcp/scope"), &[mcp, ("scope", "PRIVATE")]);
     synchronize();
     assert_eq!(stored(&new), stored(&old));
@@ -213,7 +211,7 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
     publish_prompt(&old, "3.0.0");
     publish_prompt(&new, "4.0.0");
     let before = [stored(&old), stored(&new)];
-    let (text, exit) = bridge(&old, &new);
+    let (text, exit) = bridge_once(&old, &new);
     assert_eq!((exit, [stored(&old), stored(&new)]), (1, before.clone()), "{text}");
     let conflict = text.lines().find(|line| line.contains("prompt public greeting"));
     let id = conflict.and_then(|line| line.split(' ').nth(1)).expect("a conflict");
@@ -235,22 +233,21 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
 fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("bridge");
-    fill(&old);
+    create_resources(&old);
     assert_eq!(import(&old.address(), &new, &["--state", state.to_str().expect("a path")]).1, 0);
     delete(&new, &ai("prompt"), &[("promptKey", "greeting")]);
     // This deletion leaves no tombstone, so only the import's state records the card.
     delete(&old, &ai("a2a"), &[("agentName", "Travel Agent")]);
     let before = [configs(&old), configs(&new)];
     let reports = |expected: &str| {
-        let (text, exit) = bridge(&old, &new);
+        let (text, exit) = bridge_once(&old, &new);
         assert!(exit == 1 && text.contains(expected), "{text}");
         text
     };
     let text = reports("greeting: deleted on the new server before a baseline existed");
     assert!(text.contains("Travel Agent: deleted on the old server before"), "{text}");
 
-    // Write a baseline that records the deletion but has another cluster ID, as if the old server
-    // had since been restored.
+    // A baseline that records the deletion under another cluster ID simulates a later restore.
     let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
     let write_baselines = |old: &str| {
         let fixture = include_str!("recorded/ai-resources.json");
@@ -271,7 +268,7 @@ fn ai_config_with_unknown_scope_is_not_copied() {
     let new = Server::start();
     let mirror = [("groupName", "nacos-ai-prompt"), ("dataId", "p.json"), ("content", "{}")];
     post(&old, "/v3/admin/cs/config", &mirror);
-    for (text, exit) in [import(&old.address(), &new, &[]), bridge(&old, &new)] {
+    for (text, exit) in [import(&old.address(), &new, &[]), bridge_once(&old, &new)] {
         assert!(exit == 1 && text.contains("p.json: its scope is unknown"), "{text}");
         assert!(!text.contains("delete it") && configs(&new).is_empty(), "{text}");
     }
@@ -336,8 +333,7 @@ fn http_client_index_is_not_imported_as_a_namespace() {
     assert!(text.contains(" (nacre ") && !text.contains("(Nacos "), "{text}");
 }
 
-/// A hand-made mock of Nacos 3.3: the recorded responses of 3.0, plus AI lists in the format of
-/// 3.3.
+/// A synthetic Nacos 3.3: the recorded responses of 3.0, plus AI lists in the format of 3.3.
 fn nacos_3_3(responses: &[(&str, u16, Value)]) -> MockNacos {
     let mut lines = include_str!("recorded/nacos-3.0.3.jsonl").replace("\"3.0.3\"", "\"3.3.0\"");
     let kinds = ["mcp", "agents", "prompt", "skills", "agentspecs"];
@@ -361,8 +357,7 @@ fn import_from(old: &MockNacos, new: &Server) -> (String, i32) {
     std::fs::write(&file, "secret").expect("write the password");
     let login = ["--user", "nacos", "--password-file", file.to_str().expect("a path")];
     let (text, exit) = import(&old.address, new, &login);
-    // The mock has no responses for writes, so this also asserts that the import wrote nothing to
-    // it.
+    // The mock has no responses for writes, so this also asserts that the import sent it none.
     assert_eq!(old.unmatched.try_iter().next(), None, "{text}");
     (text, exit)
 }

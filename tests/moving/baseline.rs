@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{
-    content, count, create_administrator, data, get, import, output, post, post_with, publish,
-    remove, request, until,
+    config_count, content, create_administrator, data, get, import, output, post, post_with,
+    publish, remove, request, until,
 };
 use nacre_testkit::server::{Server, binary};
 use std::process::Command;
@@ -21,7 +21,7 @@ fn wait_for_sync(bridge: &Bridge, configs: u64) {
     });
 }
 
-fn run(command: &mut Command) {
+fn run_ok(command: &mut Command) {
     let (text, exit) = output(command);
     assert_eq!(exit, 0, "{text}");
 }
@@ -118,7 +118,7 @@ fn cleaning_up_a_trial_import_deletes_nothing_on_the_old_server() {
     (0..3).for_each(|number| remove(&new, &format!("c{number}")));
     let bridge = Bridge::start(&old.address(), &new);
     bridge.conflicts(3);
-    assert_eq!(count(&old, "public"), 3);
+    assert_eq!(config_count(&old, "public"), 3);
 }
 
 #[test]
@@ -129,18 +129,18 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     let bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 2);
     let (backup, data) = (new.home().join("backup"), new.home().join("data"));
-    run(Command::new(binary()).arg("backup").arg(&backup).arg("--data").arg(&data));
+    run_ok(Command::new(binary()).arg("backup").arg(&backup).arg("--data").arg(&data));
     publish(&old, "changed", "2");
     remove(&old, "deleted");
     publish(&old, "created", "1");
     until("all is copied", || {
-        has(&new, "changed", "2") && has(&new, "created", "1") && count(&new, "public") == 2
+        has(&new, "changed", "2") && has(&new, "created", "1") && config_count(&new, "public") == 2
     });
     wait_for_sync(&bridge, 2);
 
     new.kill();
     std::fs::remove_dir_all(&data).expect("remove the data");
-    run(Command::new(binary()).arg("restore").arg(&backup).arg("--data").arg(&data));
+    run_ok(Command::new(binary()).arg("restore").arg(&backup).arg("--data").arg(&data));
     new.start_again();
     bridge.conflicts(2);
     until("what is missing comes back", || has(&new, "created", "1"));
@@ -153,7 +153,7 @@ fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
     publish(&old, "changed", "1");
     old.terminate();
     let (data, snapshot) = (old.home().join("data"), old.home().join("snapshot"));
-    run(Command::new("cp").arg("-a").arg(&data).arg(&snapshot));
+    run_ok(Command::new("cp").arg("-a").arg(&data).arg(&snapshot));
     old.start_again();
     publish(&old, "changed", "2");
     publish(&old, "created", "1");
@@ -183,7 +183,7 @@ fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
     new.terminate();
     let (data, snapshot) = (new.home().join("data"), new.home().join("snapshot"));
-    run(Command::new("cp").arg("-a").arg(&data).arg(&snapshot));
+    run_ok(Command::new("cp").arg("-a").arg(&data).arg(&snapshot));
     new.start_again();
     let bridge = Bridge::start(&old.address(), &new);
     let instance =
@@ -228,7 +228,7 @@ fn an_outdated_baseline_does_not_undo_a_rollback() {
 }
 
 #[test]
-fn configs_are_restored_to_a_replaced_nacre() {
+fn configs_are_copied_back_to_a_wiped_old_server() {
     let (mut old, new) = (Server::start(), Server::start());
     publish(&old, "kept", "1");
     let bridge = Bridge::start(&old.address(), &new);
@@ -249,16 +249,19 @@ fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
     (0..3).for_each(|number| remove(&new, &format!("c{number}")));
     bridge.start_again();
     let conflicts = bridge.conflicts(3);
-    assert_eq!((count(&old, "public"), &bridge.status()["paused_deletions"]), (4, &3.into()));
+    assert_eq!(
+        (config_count(&old, "public"), &bridge.status()["paused_deletions"]),
+        (4, &3.into())
+    );
 
     bridge.resolve(&["--keep", "old", conflicts[0]["id"].as_str().unwrap()]);
     assert!(has(&new, "c0", "1"), "one deletion is undone");
     bridge.kill();
     bridge.start_again();
     bridge.conflicts(2);
-    assert_eq!(count(&old, "public"), 4);
+    assert_eq!(config_count(&old, "public"), 4);
     assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
-    assert_eq!(count(&old, "public"), 2);
+    assert_eq!(config_count(&old, "public"), 2);
 }
 
 #[test]
@@ -267,8 +270,8 @@ fn modes_limit_where_configs_are_written() {
     publish(&old, "from-old", "1");
     publish(&new, "from-new", "1");
     for (mode, counts) in [("instances-only", (1, 1)), ("to-new", (1, 2)), ("to-old", (2, 2))] {
-        run(&mut process::command(&old.address(), &new, &["--once", "--mode", mode]));
-        assert_eq!((count(&old, "public"), count(&new, "public")), counts, "{mode}");
+        run_ok(&mut process::command(&old.address(), &new, &["--once", "--mode", mode]));
+        assert_eq!((config_count(&old, "public"), config_count(&new, "public")), counts, "{mode}");
     }
 }
 
@@ -344,7 +347,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
 }
 
 #[test]
-fn a_shared_database_turns_config_copies_off() {
+fn config_sync_is_disabled_for_a_shared_database() {
     // Two servers on one database list the same row ids, as do two new ones after the same writes.
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "a", "1");

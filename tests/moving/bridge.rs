@@ -22,8 +22,7 @@ fn publisher(server: &Server, service: &str, port: u16) -> Client {
     client
 }
 
-/// Returns the sorted ports of the service's instances. Asserts that each is healthy and has kept
-/// its metadata.
+/// The sorted ports of the service's instances. Asserts that each is healthy and has metadata.
 fn ports(server: &Server, service: &str) -> Option<Vec<u64>> {
     let list = get(server, "/v1/ns/instance/list", &[("serviceName", service)])?;
     let list: Value = serde_json::from_str(&list).expect("JSON");
@@ -84,7 +83,12 @@ fn check_instances_are_mirrored(old: &Server, address: &str) {
 }
 
 /// Polls a service, and asserts that every response lists exactly these ports.
-fn watch(server: &Server, expected: &[u64], stop: &AtomicBool, polls: &AtomicU64) {
+fn assert_ports_until_stopped(
+    server: &Server,
+    expected: &[u64],
+    stop: &AtomicBool,
+    polls: &AtomicU64,
+) {
     while !stop.load(Ordering::Relaxed) {
         if let Some(seen) = ports(server, "held") {
             assert_eq!(seen, expected, "on {}", server.address());
@@ -104,7 +108,7 @@ fn restarts_remove_no_instances_on_the_other_side() {
     }
     let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        scope.spawn(|| watch(&new, &[1, 2], &stop, &polls));
+        scope.spawn(|| assert_ports_until_stopped(&new, &[1, 2], &stop, &polls));
         bridge.kill();
         bridge.start_again();
         old.kill();
@@ -140,7 +144,7 @@ fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
     until("both are on the new side", || ports(&new, "held") == Some(vec![1, 2]));
     let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        scope.spawn(|| watch(&new, &[1, 2], &stop, &polls));
+        scope.spawn(|| assert_ports_until_stopped(&new, &[1, 2], &stop, &polls));
         old.kill();
         address.target_port.store(new.http_port(), Ordering::Relaxed);
         until("the bridge notices", || bridge.status()["one_server"] == true);

@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Proxy};
 use crate::moving::support::{
-    command, content, count, create_administrator, data, delete, get, import, output, post,
-    post_with, publish, remove, request, until,
+    config_count, content, create_administrator, data, delete, get, import, import_command, output,
+    post, post_with, publish, remove, request, until,
 };
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use std::process::Stdio;
 const CONFIGS: u64 = 10_000;
 const WRITERS: u64 = 16;
 
-fn fill(server: &Server, namespace: &str, configs: u64) {
+fn publish_configs(server: &Server, namespace: &str, configs: u64) {
     std::thread::scope(|scope| {
         for writer in 0..WRITERS {
             scope.spawn(move || {
@@ -42,18 +42,19 @@ fn detail(server: &Server, data_id: &str) -> Value {
 fn ten_thousand_configs_are_imported_exactly_once() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, "/v3/admin/core/namespace", &[("namespaceId", "dev"), ("namespaceName", "D")]);
-    fill(&old, "dev", CONFIGS);
+    publish_configs(&old, "dev", CONFIGS);
     let equal = format!("compared by md5: {CONFIGS} configs equal, 0 differ, 0 missing, 0 only");
 
     let (text, exit) = import(&old.address(), &new, &["--dry-run"]);
     assert!(text.contains(&format!("configs: {CONFIGS} new")) && exit == 0, "{text}");
-    assert_eq!(count(&new, "dev"), 0, "a dry run writes nothing");
+    assert_eq!(config_count(&new, "dev"), 0, "a dry run writes nothing");
 
     // An import that is killed midway resumes where it stopped.
-    let mut first = command(&old.address(), &new).stdout(Stdio::null()).spawn().expect("import");
-    until("some configs have come", || count(&new, "dev") > 100);
+    let mut first =
+        import_command(&old.address(), &new).stdout(Stdio::null()).spawn().expect("import");
+    until("some configs have come", || config_count(&new, "dev") > 100);
     first.kill().and_then(|()| first.wait()).expect("kill the import");
-    assert!(count(&new, "dev") < CONFIGS, "it was killed in the middle");
+    assert!(config_count(&new, "dev") < CONFIGS, "it was killed in the middle");
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains(&equal) && exit == 0, "{text}");
 
@@ -221,13 +222,13 @@ fn interrupted_import_never_leaves_an_old_version_current() {
     }
     let is_former = |name: &String| content(&new, name).is_some_and(|it| it != "last");
     for signal in ["-TERM", "-KILL"] {
-        let before = count(&new, "public");
-        let mut child = command(&old.address(), &new)
+        let before = config_count(&new, "public");
+        let mut child = import_command(&old.address(), &new)
             .args(["--jobs", "4"])
             .stdout(Stdio::null())
             .spawn()
             .expect("import");
-        until("it has begun or ended", || count(&new, "public") > before || before == 60);
+        until("it has begun or ended", || config_count(&new, "public") > before || before == 60);
         output(
             std::process::Command::new("sh").args(["-c", &format!("kill {signal} {}", child.id())]),
         );

@@ -1,5 +1,4 @@
-//! Tests of bridged instances: overrides, restarts, long metadata, implicit namespaces and
-//! persistent instances.
+//! Bridged instances: overrides, restarts, long metadata, implicit namespaces, persistence.
 
 use crate::moving::process::{Bridge, Proxy};
 use crate::moving::support::{WAIT, data, delete, get, import, output, post, put, request, until};
@@ -7,7 +6,7 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::process::Command;
 
-const INSTANCE: &str = "/v1/ns/instance";
+const INSTANCE_PATH: &str = "/v1/ns/instance";
 
 /// Long timeouts, so that an instance outlasts the test without heartbeats.
 const LONG_TTL: (&str, &str) = (
@@ -34,7 +33,7 @@ fn state(server: &Server, port: u64) -> Value {
     json!([is_copy(&current), current["enabled"], current["weight"]])
 }
 
-fn persistent<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+fn persistent_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     instance_params(port, &[&[("ephemeral", "false")], more].concat())
 }
 
@@ -57,23 +56,24 @@ fn wait_for_sync(bridge: &Bridge, copies: usize) {
 #[test]
 fn only_operator_overrides_survive_a_client_move() {
     let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
-    put(&old, INSTANCE, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
-    // Two clients register as disabled (draining). For one of them, an operator overrides only the
-    // weight.
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
+    // Two clients register as disabled (draining). An operator overrides the weight of one.
     for port in ["2", "3"] {
         post(
             &old,
-            INSTANCE,
+            INSTANCE_PATH,
             &instance_params(port, &[LONG_TTL, ("enabled", "false"), ("weight", "2")]),
         );
     }
-    request(&old, "PATCH", INSTANCE).query(&instance_params("3", &[("weight", "5")])).send_ok();
+    request(&old, "PATCH", INSTANCE_PATH)
+        .query(&instance_params("3", &[("weight", "5")]))
+        .send_ok();
     let bridge = Bridge::start(&old.address(), &new);
     until("the copies are offline", || (1..=3).all(|it| instance(&new, it)["enabled"] == false));
     until("the bridge is done", || bridge.status()["instances_differ"] == 0);
     for port in ["1", "2", "3"] {
-        post(&new, INSTANCE, &instance_params(port, &[LONG_TTL]));
+        post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
     let expected = json!([[false, false, 5.0], [false, true, 1.0], [false, true, 5.0]]);
     assert_eq!(json!([1, 2, 3].map(|port| state(&new, port))), expected);
@@ -82,14 +82,14 @@ fn only_operator_overrides_survive_a_client_move() {
 #[test]
 fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
     let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
-    put(&old, INSTANCE, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
-    post(&old, INSTANCE, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
+    post(&old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
     let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
     until("the copies are offline", || (1..=2).all(|it| instance(&new, it)["enabled"] == false));
     for port in ["2", "1"] {
-        post(&new, INSTANCE, &instance_params(port, &[LONG_TTL]));
-        delete(&old, INSTANCE, &instance_params(port, &[]));
+        post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
+        delete(&old, INSTANCE_PATH, &instance_params(port, &[]));
     }
     until("the override follows", || state(&new, 1) == json!([false, false, 5.0]));
     until("the other is served on both", || state(&old, 2) == json!([true, true, 1.0]));
@@ -100,15 +100,15 @@ fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
 /// `trigger` causes that request.
 fn check_switch_during(request: &'static str, trigger: fn(&Server)) {
     let (old, new) = (Server::start(), Server::start());
-    post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::new(&old);
     let _bridge = Bridge::start(&proxy.address(), &new);
     until("there is a copy", || is_copy(&instance(&old, 1)));
     let held = proxy.hold(request);
     trigger(&new);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
-    delete(&new, INSTANCE, &instance_params("1", &[]));
-    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
     drop(handle);
     until("it is copied the other way", || state(&new, 1) == json!([true, true, 7.0]));
     assert_eq!(state(&old, 1), json!([false, true, 7.0]));
@@ -117,7 +117,7 @@ fn check_switch_during(request: &'static str, trigger: fn(&Server)) {
 #[test]
 fn removing_a_copy_keeps_a_client_that_has_just_registered() {
     check_switch_during("DELETE /nacos/v3/client/ns/instance", |new| {
-        delete(new, INSTANCE, &instance_params("1", &[]));
+        delete(new, INSTANCE_PATH, &instance_params("1", &[]));
     });
 }
 
@@ -125,19 +125,19 @@ fn removing_a_copy_keeps_a_client_that_has_just_registered() {
 fn updating_a_copy_keeps_a_client_that_has_just_registered() {
     // The copy has just been registered, so this request precedes its first heartbeat.
     check_switch_during("POST /nacos/v3/client/ns/instance", |new| {
-        post(new, INSTANCE, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
+        post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
 }
 
 #[test]
 fn a_copy_on_nacos_expires_without_a_deregistration() {
     let (old, new) = (Server::start(), Server::start());
-    post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::as_2_x(&old);
     let _bridge = Bridge::start(&proxy.address(), &new);
     until("there is a copy", || is_copy(&instance(&old, 1)));
     let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
-    delete(&new, INSTANCE, &instance_params("1", &[]));
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
     let waited = until("the copy is gone", || {
         assert!(held.try_recv().is_err(), "a deregistration could remove a client's instance");
         instance(&old, 1).is_null()
@@ -149,12 +149,12 @@ fn a_copy_on_nacos_expires_without_a_deregistration() {
 fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
-        post(&new, INSTANCE, &instance_params(port, &[LONG_TTL]));
+        post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
     let mut bridge = Bridge::start(&old.address(), &new);
     until("both are copied", || is_copy(&instance(&old, 1)) && is_copy(&instance(&old, 2)));
     bridge.kill();
-    delete(&new, INSTANCE, &instance_params("2", &[]));
+    delete(&new, INSTANCE_PATH, &instance_params("2", &[]));
     bridge.start_again();
     let waited = until("the copy is gone", || instance(&old, 2).is_null());
     assert!(waited.as_secs() < 45 && instance(&old, 1)["healthy"] == true, "{waited:?}");
@@ -165,14 +165,14 @@ fn persistent_instance_is_kept_after_its_client_migrates() {
     let (old, new) = (Server::start(), Server::start());
     create_unchecked(&old);
     for port in ["1", "2"] {
-        post(&old, INSTANCE, &persistent(port, &[]));
+        post(&old, INSTANCE_PATH, &persistent_params(port, &[]));
     }
     let bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 2);
     // Only the first client migrates. Its registration leaves the instance list unchanged.
-    post(&new, INSTANCE, &persistent("1", &[]));
+    post(&new, INSTANCE_PATH, &persistent_params("1", &[]));
     for port in ["1", "2"] {
-        delete(&old, INSTANCE, &persistent(port, &[]));
+        delete(&old, INSTANCE_PATH, &persistent_params(port, &[]));
     }
     until("the other is deleted", || instance(&new, 2).is_null());
     let conflict = bridge.conflicts(1).remove(0);
@@ -185,14 +185,14 @@ fn persistent_instance_is_kept_after_its_client_migrates() {
 fn a_restored_server_does_not_revive_a_retired_instance() {
     let (old, mut new) = (Server::start(), Server::start());
     create_unchecked(&old);
-    post(&old, INSTANCE, &persistent("1", &[]));
+    post(&old, INSTANCE_PATH, &persistent_params("1", &[]));
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
     new.terminate();
     let (data, snapshot) = (new.home().join("data"), new.home().join("snapshot"));
     assert_eq!(output(Command::new("cp").arg("-a").arg(&data).arg(&snapshot)).1, 0);
     new.start_again();
     let bridge = Bridge::start(&old.address(), &new);
-    delete(&old, INSTANCE, &persistent("1", &[]));
+    delete(&old, INSTANCE_PATH, &persistent_params("1", &[]));
     until("it is retired", || bridge.log().contains("delete on the new server"));
     wait_for_sync(&bridge, 0);
 
@@ -208,16 +208,16 @@ fn health_and_overrides_are_copied_and_other_settings_reported() {
     let (old, new) = (Server::start(), Server::start());
     create_unchecked(&old);
     for port in ["1", "2"] {
-        post(&old, INSTANCE, &persistent(port, &[]));
+        post(&old, INSTANCE_PATH, &persistent_params(port, &[]));
     }
     let bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 2);
     put(&old, "/v1/ns/health/instance", &instance_params("1", &[("healthy", "false")]));
-    put(&old, INSTANCE, &persistent("2", &[("enabled", "false")]));
+    put(&old, INSTANCE_PATH, &persistent_params("2", &[("enabled", "false")]));
     put(&old, "/v1/ns/service", &[("serviceName", "s"), ("protectThreshold", "0.5")]);
     until("both are copied", || bridge.log().matches("update on the new server").count() == 2);
     assert_eq!(instance(&new, 1)["healthy"], false);
-    post(&new, INSTANCE, &persistent("2", &[]));
+    post(&new, INSTANCE_PATH, &persistent_params("2", &[]));
     assert_eq!(instance(&new, 2)["enabled"], false, "an override outlasts a registration");
     until("the settings are listed", || bridge.status()["unsynced_count"] == 1);
 }
@@ -225,15 +225,15 @@ fn health_and_overrides_are_copied_and_other_settings_reported() {
 #[test]
 fn edited_copy_does_not_hide_a_migrated_client() {
     let (old, new) = (Server::start(), Server::start());
-    post(&new, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let _bridge = Bridge::start(&old.address(), &new);
     until("there is a copy", || is_copy(&instance(&old, 1)));
     // Edit the copy as a console does, sending back all metadata, including the bridge's marker.
     let metadata = instance(&old, 1)["metadata"].to_string();
-    put(&old, INSTANCE, &instance_params("1", &[("weight", "5"), ("metadata", &metadata)]));
-    delete(&new, INSTANCE, &instance_params("1", &[]));
+    put(&old, INSTANCE_PATH, &instance_params("1", &[("weight", "5"), ("metadata", &metadata)]));
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
     until("the copy is gone", || instance(&old, 1).is_null());
-    post(&old, INSTANCE, &instance_params("1", &[LONG_TTL]));
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     until("it is copied the other way", || is_copy(&instance(&new, 1)));
     assert!(instance(&old, 1).is_object() && !is_copy(&instance(&old, 1)));
 }
@@ -249,22 +249,22 @@ fn metadata_up_to_the_limit_is_copied() {
     let mut metadata = [ttl, json!({})];
     metadata[0]["k"] = "x".repeat(950).into();
     metadata[1]["k"] = "x".repeat(1_023).into();
-    post(&old, INSTANCE, &instance_params("1", &[("metadata", &metadata[0].to_string())]));
+    post(&old, INSTANCE_PATH, &instance_params("1", &[("metadata", &metadata[0].to_string())]));
     until("both are copied", || {
-        post(&old, INSTANCE, &instance_params("2", &[("metadata", &metadata[1].to_string())]));
+        post(&old, INSTANCE_PATH, &instance_params("2", &[("metadata", &metadata[1].to_string())]));
         [1, 2]
             .iter()
             .all(|port| instance(&new, *port)["metadata"]["k"] == metadata[*port as usize - 1]["k"])
     });
     assert_eq!(bridge.status()["new"]["instances"], 0, "an unmarked copy is no client");
-    delete(&old, INSTANCE, &instance_params("2", &[]));
+    delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
     until("it is gone on both", || instance(&new, 2).is_null() && instance(&old, 2).is_null());
 }
 
 #[test]
 fn a_namespace_that_was_never_created_is_bridged() {
     let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE, &instance_params("1", &[("namespaceId", "dev"), LONG_TTL]));
+    post(&old, INSTANCE_PATH, &instance_params("1", &[("namespaceId", "dev"), LONG_TTL]));
     let config = [("dataId", "a"), ("group", "G"), ("tenant", "dev")];
     post(&old, "/v1/cs/configs", &[&config[..], &[("content", "1")]].concat());
     let _bridge = Bridge::start(&old.address(), &new);
@@ -279,28 +279,28 @@ fn a_namespace_that_was_never_created_is_bridged() {
 #[test]
 fn persistent_instances_sync_both_ways() {
     let (old, new) = (Server::start(), Server::start());
-    let persistent = |port| persistent(port, &[]);
-    post(&old, INSTANCE, &persistent("1"));
-    post(&old, INSTANCE, &persistent("9"));
+    let persistent = |port| persistent_params(port, &[]);
+    post(&old, INSTANCE_PATH, &persistent("1"));
+    post(&old, INSTANCE_PATH, &persistent("9"));
     let address = Proxy::as_2_x(&old).address();
     assert_eq!(import(&address, &new, &[]).1, 0);
-    delete(&old, INSTANCE, &persistent("9"));
-    post(&new, INSTANCE, &persistent("2"));
+    delete(&old, INSTANCE_PATH, &persistent("9"));
+    post(&new, INSTANCE_PATH, &persistent("2"));
     let mut bridge = Bridge::start(&address, &new);
     until("the way back", || instance(&old, 2)["ephemeral"] == false);
     bridge.conflicts(1);
     assert!(instance(&old, 9).is_null(), "what was removed after the import does not come back");
     assert_eq!(bridge.resolve(&["--keep", "old", "--all"]).1, 0);
 
-    put(&old, INSTANCE, &[persistent("1"), vec![("weight", "3")]].concat());
+    put(&old, INSTANCE_PATH, &[persistent("1"), vec![("weight", "3")]].concat());
     until("an edit", || instance(&new, 1)["weight"] == 3.0);
-    delete(&new, INSTANCE, &persistent("2"));
+    delete(&new, INSTANCE_PATH, &persistent("2"));
     until("a removal", || instance(&old, 2).is_null());
     until("all is in sync", || bridge.status()["configs_differ"] == 0);
 
     // Without a revision, a removal that the bridge did not observe may be data loss.
     bridge.kill();
-    delete(&old, INSTANCE, &persistent("1"));
+    delete(&old, INSTANCE_PATH, &persistent("1"));
     bridge.start_again();
     bridge.conflicts(1);
     assert!(instance(&new, 1).is_object());
@@ -309,7 +309,7 @@ fn persistent_instances_sync_both_ways() {
 #[test]
 fn the_v2_catalog_accepts_a_grouped_service_name() {
     let server = Server::start();
-    post(&server, INSTANCE, &instance_params("1", &[("groupName", "G"), LONG_TTL]));
+    post(&server, INSTANCE_PATH, &instance_params("1", &[("groupName", "G"), LONG_TTL]));
     let query = [("serviceName", "G@@s"), ("pageNo", "1"), ("pageSize", "9")];
     until("it is listed", || data(&server, "/v2/ns/catalog/instances", &query)["count"] == 1);
 }

@@ -21,7 +21,7 @@ struct RecordedResponse {
     body: String,
 }
 
-fn read(recording: &'static str) -> Vec<RecordedResponse> {
+fn parse_recording(recording: &'static str) -> Vec<RecordedResponse> {
     let parse_line = |line: &'static str| {
         let line: Value = serde_json::from_str(line).expect("JSON");
         let request: &'static str = line["ask"].as_str().expect("a request").to_owned().leak();
@@ -48,7 +48,7 @@ pub struct MockNacos {
 impl MockNacos {
     /// Serves the recording on a free port until the test ends.
     pub fn start(recording: &'static str) -> Self {
-        let recorded = read(recording);
+        let recorded = parse_recording(recording);
         let (sender, unmatched) = mpsc::sync_channel(UNMATCHED_MAX);
         let server = MockServer::start(move |request| {
             let (status, body) = find_response(&recorded, request).unwrap_or_else(|| {

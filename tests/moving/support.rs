@@ -55,13 +55,12 @@ pub fn remove(server: &Server, data_id: &str) {
     delete(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
 }
 
-/// The number of configs in a namespace.
-pub fn count(server: &Server, namespace: &str) -> u64 {
+pub fn config_count(server: &Server, namespace: &str) -> u64 {
     let pairs = [("namespaceId", namespace), ("pageNo", "1"), ("pageSize", "1")];
     data(server, "/v3/admin/cs/config/list", &pairs)["totalCount"].as_u64().unwrap_or(0)
 }
 
-pub fn command(source: &str, target: &Server) -> Command {
+pub fn import_command(source: &str, target: &Server) -> Command {
     let mut command = Command::new(binary());
     command.args(["import", source, "--to", &target.address(), "--data"]);
     command.arg(target.home().join("data")).stdin(Stdio::null());
@@ -71,7 +70,7 @@ pub fn command(source: &str, target: &Server) -> Command {
 
 /// Runs an import. Returns its stdout and stderr combined, and its exit code.
 pub fn import(source: &str, target: &Server, more: &[&str]) -> (String, i32) {
-    output(command(source, target).args(more))
+    output(import_command(source, target).args(more))
 }
 
 /// Runs a command. Returns its stdout and stderr combined, and its exit code.

@@ -4,7 +4,7 @@
 //! `prints: TEXT` or `keeps running`. Any other fenced block is saved under the file name that ends
 //! the preceding paragraph, if there is one.
 
-use super::{can_run, package, repository, run, text};
+use super::{build_package, can_run, repo_path, run, text};
 use nacre_testkit::server::{Directory, binary};
 use nacre_testkit::wait::until;
 use std::fs::{self, File};
@@ -12,7 +12,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-const PRINTS: [&str; 2] = ["prints: ", "输出："];
+const OUTPUT_PREFIXES: [&str; 2] = ["prints: ", "输出："];
 
 #[derive(Debug)]
 enum Step {
@@ -21,7 +21,7 @@ enum Step {
 }
 
 fn read(path: &str) -> String {
-    fs::read_to_string(repository(path)).expect(path)
+    fs::read_to_string(repo_path(path)).expect(path)
 }
 
 /// The text under a second-level heading.
@@ -65,8 +65,7 @@ impl Drop for Process {
     }
 }
 
-/// A working directory that resembles a checkout, and a network namespace with only loopback, in
-/// which the default ports are free.
+/// A checkout-like working directory, and a network namespace with the default ports free.
 struct Sandbox {
     background: Vec<Process>,
     node: Option<Process>,
@@ -83,7 +82,7 @@ impl Sandbox {
         let path = |name| home.path().join(name);
         fs::create_dir_all(path("target/release")).unwrap();
         symlink(binary(), path("target/release/nacre")).unwrap();
-        symlink(repository("tests"), path("tests")).unwrap();
+        symlink(repo_path("tests"), path("tests")).unwrap();
         fs::write(path(".curlrc"), "fail-with-body\nsilent\nshow-error\n").unwrap();
         fs::write(path("password"), "correct-horse-battery\n").unwrap();
         let mut unshare = Command::new("unshare");
@@ -160,14 +159,16 @@ impl Sandbox {
         } else if ["cargo", "tests/run"].contains(&program) {
             assert_run_by_ci(line);
         } else if line == "tuning/packages/tarball" {
-            let archive = package("tarball", &self.home);
+            let archive = build_package("tarball", &self.home);
             symlink(archive.parent().unwrap(), self.path("target/packages")).unwrap();
         } else if program.ends_with("nacre") && words.next().is_none_or(|it| it.starts_with('-')) {
             self.start_node(line);
         } else if comment == "keeps running" {
             let log = self.path(&format!("background-{}.log", self.background.len()));
             self.background.push(self.spawn(line, &log));
-        } else if let Some(expected) = PRINTS.iter().find_map(|it| comment.strip_prefix(it)) {
+        } else if let Some(expected) =
+            OUTPUT_PREFIXES.iter().find_map(|it| comment.strip_prefix(it))
+        {
             // An application may still be starting, or a change may not have reached it.
             let mut previous = None;
             until(line, || {
@@ -239,7 +240,7 @@ fn framework_quick_starts_work() {
     if !can_run(&["mvn", "javac"]) {
         return;
     }
-    for entry in fs::read_dir(repository("docs")).unwrap() {
+    for entry in fs::read_dir(repo_path("docs")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if name.starts_with("quickstart-") {
             let Some(mut sandbox) = Sandbox::new() else { return };

@@ -1,7 +1,7 @@
 //! An SDK client discovers and calls an application that `nacre agent` registers.
 
 use crate::sdk::judge::SdkDriver;
-use nacre_testkit::agent::Home;
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::Server;
 use nacre_testkit::skip::has_programs;
@@ -15,7 +15,7 @@ fn java_3_1_1_calls_a_python_server_that_the_agent_runs() {
         return;
     }
     let server = Server::start();
-    let home = Home::new(&server.address());
+    let home = AgentEnv::new(&server.address());
     let (mut agent, port) = home.start_application("--group JUDGED --drain 0");
     let mut java = SdkDriver::connect("java-3.1.1", &server);
     until("the SDK finds the application", || java.select("orders").len() == 1);

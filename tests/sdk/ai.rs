@@ -1,5 +1,4 @@
-//! The clients of the AI registry, side by side on three nodes with authentication. Providers use
-//! the first node, the administrator the second and consumers the third.
+//! The AI registry's clients, run concurrently on three nodes with authentication.
 
 mod content;
 mod python;
@@ -21,9 +20,9 @@ const JAVA_3_2: &str = "java-3.2.1";
 const PYTHON: &str = "python-3.2.0";
 
 const PASSWORD: &str = "the-judges-own";
-const PROVIDERS: usize = 0;
-const ADMINISTRATOR: usize = 1;
-const CONSUMERS: usize = 2;
+const PROVIDER_NODE: usize = 0;
+const ADMIN_NODE: usize = 1;
+const CONSUMER_NODE: usize = 2;
 
 type Fields<'a> = &'a [(&'a str, &'a str)];
 
@@ -48,7 +47,7 @@ impl Cluster {
             let permission = [("role", user), ("resource", "public:*:*"), ("action", action)];
             cluster.write("POST", "auth/permission", &permission);
         }
-        for node in [PROVIDERS, CONSUMERS] {
+        for node in [PROVIDER_NODE, CONSUMER_NODE] {
             let page = [("pageNo", "1"), ("pageSize", "10"), ("search", "accurate")];
             until("the node has the permissions", || {
                 let list = cluster.request(node, "GET", "auth/permission/list", &page);
@@ -76,7 +75,7 @@ impl Cluster {
     }
 
     fn write(&self, method: &str, path: &str, fields: Fields<'_>) -> Value {
-        let response = self.request(ADMINISTRATOR, method, path, fields);
+        let response = self.request(ADMIN_NODE, method, path, fields);
         response.unwrap_or_else(|error| panic!("{method} {path} {fields:?}: {error}"))
     }
 
@@ -93,16 +92,16 @@ impl Cluster {
 }
 
 /// Runs all cases for one SDK that need no node restart. The provider's endpoints stay registered.
-fn exercise<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
+fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
     let mut clients = servers::Clients::connect(cluster, sdk);
-    clients.mcp_servers();
-    clients.agent_cards();
+    clients.check_mcp_servers();
+    clients.check_agent_cards();
     if sdk != JAVA_3_1 {
-        content::prompts(cluster, &mut clients.consumer, sdk);
-        content::skills(cluster, &mut clients.consumer, sdk);
+        content::check_prompts(cluster, &mut clients.consumer, sdk);
+        content::check_skills(cluster, &mut clients.consumer, sdk);
     }
     if sdk == JAVA_3_2 {
-        content::agent_specs(cluster, &mut clients.consumer);
+        content::check_agent_specs(cluster, &mut clients.consumer);
     }
     clients
 }
@@ -115,17 +114,16 @@ fn clients_use_the_registry_of_a_cluster() {
     let mut nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);
     let cluster = &Cluster::new(&nodes);
     let java = scope(|scope| {
-        let java = [JAVA_3_1, JAVA_3_2].map(|sdk| scope.spawn(move || exercise(cluster, sdk)));
-        scope.spawn(|| exercise(cluster, PYTHON).check_endpoints_removed_with_provider());
-        scope.spawn(|| python::maintainer_and_wrapper(cluster));
+        let java = [JAVA_3_1, JAVA_3_2].map(|sdk| scope.spawn(move || run_cases(cluster, sdk)));
+        scope.spawn(|| run_cases(cluster, PYTHON).check_endpoints_removed_with_provider());
+        scope.spawn(|| python::check_maintainer_and_wrapper(cluster));
         java.map(|thread| thread.join().expect("the cases of a Java client"))
     });
 
-    // Only the Java clients are tested across a restart, because Python re-registers only every 30
-    // s.
+    // Only Java is tested across a restart, because Python re-registers only every 30 s.
     let before = java.each_ref().map(|clients| clients.publisher(cluster).expect("a publisher"));
-    nodes.nodes[PROVIDERS].kill();
-    nodes.nodes[PROVIDERS].start_again();
+    nodes.nodes[PROVIDER_NODE].kill();
+    nodes.nodes[PROVIDER_NODE].start_again();
     for (mut clients, before) in java.into_iter().zip(before) {
         until("a new connection registers the endpoint", || {
             clients.publisher(cluster).is_some_and(|publisher| publisher != before)

@@ -3,11 +3,13 @@
 //!
 //! Set `NACRE_AVAILABILITY` for a longer run (`docs/instance-availability.md`).
 
-use crate::sdk::judge::{Instance, SdkDriver, set};
+use crate::sdk::judge::{Instance, SdkDriver, instance_set};
 use nacre_client::{Client, Profile, ServiceName};
 use nacre_testkit::testbed::endpoint::{Endpoint, HTTP_PORT};
 use nacre_testkit::testbed::network::Link;
-use nacre_testkit::testbed::{DEADLINE, POLL_INTERVAL, Testbed, throughout, wait_for, wait_until};
+use nacre_testkit::testbed::{
+    DEADLINE, POLL_INTERVAL, Testbed, assert_throughout, wait_for, wait_until,
+};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -96,10 +98,10 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     let (should_stop, started_at) = (AtomicBool::new(false), Instant::now());
     let (mut losses, acknowledged) = thread::scope(|scope| {
         let stop = StopOnDrop(&should_stop);
-        let watchers = endpoints
-            .each_ref()
-            .map(|item| scope.spawn(|| watch(item, &services, started_at, &should_stop)));
-        let writer = scope.spawn(|| write(&endpoints, &should_stop));
+        let watchers = endpoints.each_ref().map(|item| {
+            scope.spawn(|| watch_for_losses(item, &services, started_at, &should_stop))
+        });
+        let writer = scope.spawn(|| run_writer(&endpoints, &should_stop));
         let cpus = thread::available_parallelism().expect("the number of CPUs").get();
         for _ in 0..plan.busy_threads * cpus {
             scope.spawn(|| {
@@ -129,7 +131,7 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
 }
 
 fn disrupt(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
-    let pause = |period| throughout(period, || {});
+    let pause = |period| assert_throughout(period, || {});
     let report = |bed: &Testbed, what: &str| {
         let series = "nacre_connections{module=\"naming\"}";
         let clients = NODES.map(|node| bed[node].endpoint().metric(series).unwrap_or_default());
@@ -186,7 +188,7 @@ fn subscribe(sdk: &str, servers: &str, services: &[String]) -> SdkDriver {
     driver.call_ok("connect", json!({"server": servers}));
     for service in services {
         driver.subscribe(service);
-        driver.query_until(service, &set(&[&provider_instance()]));
+        driver.query_until(service, &instance_set(&[&provider_instance()]));
     }
     driver
 }
@@ -196,13 +198,13 @@ fn wait_all_listed(endpoints: &[Endpoint], services: &[String]) {
         endpoints.iter().flat_map(|node| services.iter().map(move |s| (node, s)))
     {
         let what = format!("{} to list {service}", endpoint.ip());
-        wait_until(&what, || endpoint.instances(&format!("{GROUP}@@{service}")) == Ok(1));
+        wait_until(&what, || endpoint.instance_count(&format!("{GROUP}@@{service}")) == Ok(1));
     }
 }
 
 /// Subscribes to all services on one node, and resubscribes after each restart. Returns a message
 /// for each list received without a healthy instance. Unlike an SDK, this client filters no pushes.
-fn watch(
+fn watch_for_losses(
     node: &Endpoint,
     services: &[String],
     started_at: Instant,
@@ -239,7 +241,7 @@ fn watch(
 }
 
 /// Publishes new configs through each node in turn. Returns the data ids of those acknowledged.
-fn write(endpoints: &[Endpoint], should_stop: &AtomicBool) -> Vec<String> {
+fn run_writer(endpoints: &[Endpoint], should_stop: &AtomicBool) -> Vec<String> {
     let mut acknowledged = Vec::new();
     for (number, endpoint) in endpoints.iter().cycle().enumerate() {
         if should_stop.load(Ordering::Relaxed) {

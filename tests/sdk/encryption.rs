@@ -11,12 +11,11 @@ use nacre_testkit::server::{Directory, Server};
 
 const SDK: &str = "java-3.1.1";
 const DATA_ID: &str = "cipher-aes-app.yaml";
-/// Contains UTF-8 characters of one to four bytes. Its length is not a multiple of the cipher block
-/// size.
+/// Has UTF-8 characters of one to four bytes, and does not fill its last cipher block.
 const SECRET: &str = "password: \"größer 你 \u{1F600}\"\n";
 
 /// Compiles the plugin and registers it as Java's service loader expects it.
-fn plugin() -> Directory {
+fn build_plugin() -> Directory {
     let directory = Directory::new("encryption-plugin");
     let services = directory.path().join("META-INF/services");
     fs::create_dir_all(&services).expect("make a directory");
@@ -46,7 +45,7 @@ fn encrypted_configs_round_trip_between_http_and_java() {
     if !has_sdk(SDK) {
         return;
     }
-    let (server, plugin) = (Server::start(), plugin());
+    let (server, plugin) = (Server::start(), build_plugin());
     let mut with_plugin = SdkDriver::connect_config_with_plugin(SDK, &server, plugin.path());
     let mut without_plugin = SdkDriver::connect_config(SDK, &server);
 

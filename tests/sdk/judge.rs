@@ -73,7 +73,7 @@ impl Instance {
     }
 }
 
-pub fn set(instances: &[&Instance]) -> Instances {
+pub fn instance_set(instances: &[&Instance]) -> Instances {
     instances.iter().map(|instance| (*instance).clone()).collect()
 }
 
@@ -81,7 +81,7 @@ fn hosts(value: &Value) -> Instances {
     value.as_array().into_iter().flatten().map(Instance::from_json).collect()
 }
 
-fn healths(value: &Value) -> Vec<bool> {
+fn health_flags(value: &Value) -> Vec<bool> {
     let hosts = value.as_array().into_iter().flatten();
     hosts.map(|host| host["healthy"].as_bool().unwrap_or_default()).collect()
 }
@@ -118,13 +118,12 @@ impl SdkDriver {
     /// Starts the SDK and connects it to `server` with credentials.
     pub fn connect_as(sdk: &str, server: &Server, username: &str, password: &str) -> Self {
         let mut driver = Self::start(sdk);
-        driver.join(server, username, password);
+        driver.add_client(server, username, password);
         driver
     }
 
-    /// Creates another client in the same process, connected to `server`. The earlier client keeps
-    /// running.
-    pub fn join(&mut self, server: &Server, username: &str, password: &str) {
+    /// Connects another client in the same process to `server`. The earlier one keeps running.
+    pub fn add_client(&mut self, server: &Server, username: &str, password: &str) {
         let server = server.address();
         let login = json!({"server": server, "username": username, "password": password});
         self.call_ok("connect", login);
@@ -219,11 +218,11 @@ impl SdkDriver {
         service: &str,
         instance: &Instance,
     ) -> Result<Value, String> {
-        self.call("register", persistent(service, instance))
+        self.call("register", persistent_request(service, instance))
     }
 
     pub fn deregister_persistent(&mut self, service: &str, instance: &Instance) {
-        self.call_ok("deregister", persistent(service, instance));
+        self.call_ok("deregister", persistent_request(service, instance));
     }
 
     pub fn register_batch(&mut self, service: &str, instances: &Instances) {
@@ -293,7 +292,7 @@ impl SdkDriver {
         let what = format!("healthy {expected:?} of {service}");
         self.wait_event(
             &what,
-            |push| is_push_of(service, push).then(|| healths(&push["hosts"])),
+            |push| is_push_of(service, push).then(|| health_flags(&push["hosts"])),
             &expected,
         );
     }
@@ -397,7 +396,7 @@ fn instance_request(service: &str, instance: &Instance) -> Value {
     request
 }
 
-fn persistent(service: &str, instance: &Instance) -> Value {
+fn persistent_request(service: &str, instance: &Instance) -> Value {
     let mut request = instance_request(service, instance);
     request["persistent"] = true.into();
     request

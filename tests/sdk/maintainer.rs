@@ -1,5 +1,4 @@
-//! nacos-maintainer-client: calls every method of its config, naming and core services and checks
-//! the responses.
+//! Calls every method of nacos-maintainer-client's config, naming and core services.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -10,7 +9,7 @@ use serde_json::json;
 use nacre_testkit::server::{Directory, Server};
 
 /// Time limit in seconds, passed to `timeout`. A normal run takes only a few seconds.
-const SECONDS_MAX: &str = "120";
+const TIMEOUT_SECONDS: &str = "120";
 
 pub fn every_method_works(sdk: &str) {
     let server = Server::start();
@@ -30,7 +29,7 @@ pub fn every_method_works(sdk: &str) {
     let home = Directory::new(sdk);
     let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk).join("run");
     let output = Command::new("timeout")
-        .arg(SECONDS_MAX)
+        .arg(TIMEOUT_SECONDS)
         .arg(run)
         .arg(server.address())
         .current_dir(home.path())

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::judge::{Instance, Instances, SdkDriver, set};
+use crate::sdk::judge::{Instance, Instances, SdkDriver, instance_set};
 use nacre_testkit::server::Server;
 
 /// Number of attempts in [`queries_right_after_subscribe`]. The hang it guards against occurred in
@@ -24,10 +24,10 @@ pub fn registers_and_is_found(sdk: &str) {
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
 
     provider.register("orders", &first);
-    assert_eq!(consumer.query("orders"), set(&[&first]));
-    assert_eq!(consumer.select("orders"), set(&[&first]));
+    assert_eq!(consumer.query("orders"), instance_set(&[&first]));
+    assert_eq!(consumer.select("orders"), instance_set(&[&first]));
     consumer.register("payments", &second);
-    assert_eq!(provider.query("payments"), set(&[&second]));
+    assert_eq!(provider.query("payments"), instance_set(&[&second]));
 
     let page = json!({"group": "JUDGED", "page": 1, "size": 10});
     match consumer.call("list_services", page) {
@@ -53,8 +53,8 @@ pub fn registers_a_batch_and_replaces_it(sdk: &str) {
     let mut provider = SdkDriver::connect(sdk, &server);
     let mut consumer = SdkDriver::connect(sdk, &server);
     let kept = Instance::new(2, "two");
-    let first = set(&[&Instance::new(1, "one"), &kept]);
-    let second = set(&[&kept, &Instance::new(3, "three"), &Instance::new(4, "four")]);
+    let first = instance_set(&[&Instance::new(1, "one"), &kept]);
+    let second = instance_set(&[&kept, &Instance::new(3, "three"), &Instance::new(4, "four")]);
 
     provider.register_batch("orders", &first);
     assert_eq!(consumer.query("orders"), first);
@@ -62,8 +62,7 @@ pub fn registers_a_batch_and_replaces_it(sdk: &str) {
     consumer.query_until("orders", &second);
 }
 
-/// A listener gets the new list when an instance is added, changed and removed, and also when the
-/// last one is removed.
+/// A listener gets the new list when an instance is added, changed or removed, even the last.
 pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -73,13 +72,13 @@ pub fn is_notified_of_add_change_and_removal(sdk: &str) {
 
     consumer.subscribe("orders");
     provider.register("orders", &before);
-    consumer.wait_push("orders", &set(&[&before]));
+    consumer.wait_push("orders", &instance_set(&[&before]));
     provider.register("orders", &after);
-    consumer.wait_push("orders", &set(&[&after]));
+    consumer.wait_push("orders", &instance_set(&[&after]));
     consumer.register("orders", &own);
-    consumer.wait_push("orders", &set(&[&after, &own]));
+    consumer.wait_push("orders", &instance_set(&[&after, &own]));
     provider.deregister("orders", &after);
-    consumer.wait_push("orders", &set(&[&own]));
+    consumer.wait_push("orders", &instance_set(&[&own]));
     consumer.deregister("orders", &own);
     consumer.wait_push("orders", &Instances::new());
 }
@@ -95,7 +94,7 @@ pub fn queries_right_after_subscribe(sdk: &str) {
         let mut consumer = SdkDriver::connect(sdk, &server);
         consumer.subscribe("orders");
         for _ in 0..3 {
-            assert_eq!(consumer.query("orders"), set(&[&instance]));
+            assert_eq!(consumer.query("orders"), instance_set(&[&instance]));
         }
     }
 }
@@ -110,17 +109,16 @@ pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     unsubscriber.subscribe("orders");
     provider.subscribe("orders");
     provider.register("orders", &first);
-    unsubscriber.wait_push("orders", &set(&[&first]));
+    unsubscriber.wait_push("orders", &instance_set(&[&first]));
     unsubscriber.unsubscribe("orders");
     unsubscriber.take_pushes("orders");
 
-    // Pushes on a connection are ordered, so once the push for `fence` has arrived, any earlier
-    // push for `orders` would have too.
+    // Pushes are ordered, so any push for `orders` would arrive before the one for `fence`.
     unsubscriber.subscribe("fence");
     provider.register("orders", &second);
-    provider.wait_push("orders", &set(&[&second]));
+    provider.wait_push("orders", &instance_set(&[&second]));
     provider.register("fence", &first);
-    unsubscriber.wait_push("fence", &set(&[&first]));
+    unsubscriber.wait_push("fence", &instance_set(&[&first]));
     let pushes = unsubscriber.take_pushes("orders");
     assert!(pushes.is_empty(), "told after it unsubscribed: {pushes:?}");
 }
@@ -134,15 +132,14 @@ pub fn is_removed_on_disconnect(sdk: &str) {
 
     consumer.subscribe("orders");
     provider.register("orders", &instance);
-    consumer.wait_push("orders", &set(&[&instance]));
+    consumer.wait_push("orders", &instance_set(&[&instance]));
     drop(provider);
     consumer.wait_push("orders", &Instances::new());
 }
 
-/// After a kill and an immediate restart of the server, the SDK restores its registrations and
-/// subscriptions by itself.
+/// After a server crash and restart, the SDK restores its registrations and subscriptions.
 pub fn redoes_after_restart(sdk: &str) {
-    redoes(sdk, |_| ());
+    check_redo(sdk, |_| ());
 }
 
 /// Like [`redoes_after_restart`], but the server stays down until the SDK has noticed. Python
@@ -150,20 +147,20 @@ pub fn redoes_after_restart(sdk: &str) {
 /// connection as success. So it misses a restart between two of its checks, 5 s apart, until the
 /// application's next call.
 pub fn redoes_after_an_outage_it_noticed(sdk: &str) {
-    redoes(sdk, SdkDriver::wait_for_outage);
+    check_redo(sdk, SdkDriver::wait_for_outage);
 }
 
-fn redoes(sdk: &str, while_down: fn(&mut SdkDriver)) {
+fn check_redo(sdk: &str, while_down: fn(&mut SdkDriver)) {
     let mut server = Server::start();
     let mut survivor = SdkDriver::connect(sdk, &server);
     let single = Instance::new(1, "single");
-    let batch = set(&[&Instance::new(2, "one of a batch"), &Instance::new(3, "another")]);
+    let batch = instance_set(&[&Instance::new(2, "one of a batch"), &Instance::new(3, "another")]);
     let newcomer = Instance::new(4, "after the restart");
 
     survivor.register("orders", &single);
     survivor.register_batch("payments", &batch);
     survivor.subscribe("orders");
-    survivor.wait_push("orders", &set(&[&single]));
+    survivor.wait_push("orders", &instance_set(&[&single]));
 
     server.kill();
     while_down(&mut survivor);
@@ -171,10 +168,10 @@ fn redoes(sdk: &str, while_down: fn(&mut SdkDriver)) {
 
     // Query with a new client, so that the result cannot come from a cache.
     let mut new_client = SdkDriver::connect(sdk, &server);
-    new_client.query_until("orders", &set(&[&single]));
+    new_client.query_until("orders", &instance_set(&[&single]));
     new_client.query_until("payments", &batch);
     new_client.register("orders", &newcomer);
-    survivor.wait_push("orders", &set(&[&single, &newcomer]));
+    survivor.wait_push("orders", &instance_set(&[&single, &newcomer]));
 }
 
 /// The Rust SDK writes a call's headers and body separately and leaves Nagle's algorithm on: unless

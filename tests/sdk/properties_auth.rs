@@ -16,8 +16,7 @@ const RENEWED_TTL_S: u32 = 20;
 const LONG_TTL_S: u32 = 18_000;
 /// The retry interval. More frequent logins would be throttled as password guessing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Recovery timeout. The Java SDK checks every 5 s whether to log in again, the Rust SDK every 30
-/// s. After a rejected request, Java waits 60 s.
+/// Java retries its login every 5 s, or 60 s after a rejected request; Rust every 30 s.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(100);
 
 const NAME: &str = "judge";
@@ -40,13 +39,12 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
 
     let auth = AuthServer::start(SHORT_TTL_S);
     auth.request_ok("POST", "permission", PERMISSION);
-    driver.join(&auth.server, NAME, PASSWORD);
+    driver.add_client(&auth.server, NAME, PASSWORD);
     until(sdk, "works with its right", || driver.try_register("orders", &instance).is_ok());
     auth.set_password("another-one");
     let wrong = r#"nacre_passwords_total{outcome="wrong"}"#;
     if sdk.starts_with("java") {
-        // After a rejection Java waits a minute, so the test sends no request until Java has tried
-        // to log in.
+        // Java waits a minute after a rejection, so send no request until it has tried to log in.
         until(sdk, "logs in again", || auth.metric(wrong) > 0.0);
         auth.set_password(PASSWORD);
         let right = r#"nacre_passwords_total{outcome="right"}"#;
@@ -125,8 +123,7 @@ impl AuthServer {
         list["hosts"].as_array().is_some_and(|hosts| !hosts.is_empty())
     }
 
-    /// Sends a request as the administrator and returns the status and body. Logs in each time,
-    /// because tokens are short-lived.
+    /// Sends a request as the administrator. Logs in each time, because tokens are short-lived.
     fn request(&self, method: &str, target: &str) -> (u16, String) {
         const LOGIN: &str = "/nacos/v3/auth/user/login?username=nacos&password=mayor";
         let mut token = Value::Null;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::judge::{Instance, SdkDriver, set};
+use crate::sdk::judge::{Instance, SdkDriver, instance_set};
 use nacre_testkit::nodes::Nodes;
 
 /// Longest time until an SDK works again after the node it used was killed.
@@ -25,7 +25,7 @@ pub fn survives_the_loss_of_each_node(sdk: &str) {
     let first = Instance::new(1, "before");
     provider.register("orders", &first);
     consumer.subscribe("orders");
-    consumer.query_until("orders", &set(&[&first]));
+    consumer.query_until("orders", &instance_set(&[&first]));
     for victim in 0..3 {
         nodes.nodes[victim].kill();
         let word = format!("without node {victim}");
@@ -34,7 +34,7 @@ pub fn survives_the_loss_of_each_node(sdk: &str) {
         while let Err(error) = provider.try_register("orders", &instance) {
             assert!(Instant::now() < deadline, "{sdk} cannot register elsewhere: {error}");
         }
-        consumer.query_until("orders", &set(&[&instance]));
+        consumer.query_until("orders", &instance_set(&[&instance]));
         provider.publish_with_retry("kept", &word);
         consumer.get_until("kept", &word);
         nodes.nodes[victim].start_again();

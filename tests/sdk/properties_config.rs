@@ -1,5 +1,4 @@
-//! Properties that must hold for every SDK's config client. Each function is one test with its own
-//! server.
+//! Properties of every SDK's config client. Each function is one test with its own server.
 
 use std::time::{Duration, Instant};
 
@@ -18,8 +17,7 @@ const OTHER_IP: &str = "192.0.2.77";
 /// Timeout for listeners to register. The Rust SDK resends its listeners only every 60 s.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Whether the SDK notifies listeners when a config is created or removed. The Rust SDK does not,
-/// on any server.
+/// Whether the SDK notifies listeners of created and removed configs. The Rust SDK never does.
 fn notifies_create_and_remove(sdk: &str) -> bool {
     !is_rust(sdk)
 }
@@ -65,8 +63,7 @@ pub fn run_on(sdk: &str, mut server: Server) {
     clients.run_lifecycle(&server, "second-life", 3);
 }
 
-/// Java clients send their metrics when an operator requests them. The request is repeated if none
-/// responds within a second.
+/// Checks that a Java client reports its metrics on request. Retries until it responds.
 fn check_client_metrics(server: &Server, address: &str) {
     let path = format!("/nacos/v3/admin/cs/metrics/ip?ip={address}");
     let deadline = Instant::now() + LISTEN_TIMEOUT;
@@ -119,8 +116,7 @@ impl Clients {
         assert_eq!(writer.get(data_id), None);
     }
 
-    /// Only the listed address sees the beta content, and it gets the regular content again when
-    /// the beta ends.
+    /// Only the listed address sees the beta content, and only until the beta ends.
     fn check_beta(&mut self, server: &Server, data_id: &str) {
         let Self { writer, listener, .. } = self;
         let other = other_client(server);
@@ -144,8 +140,7 @@ impl Clients {
     }
 }
 
-/// A fuzzy watch reports configs that exist, are created and are removed, and changes after a
-/// crash.
+/// A fuzzy watch reports existing, created and removed configs, also after a server crash.
 pub fn watches_patterns(sdk: &str) {
     let mut server = Server::start();
     let mut writer = SdkDriver::connect_config(sdk, &server);
@@ -198,8 +193,7 @@ pub fn accepts_both_default_namespace_names(v3: &str) {
     v3.wait_content("shared", Some("again"));
 }
 
-/// Waits until the server has this many listeners: SDKs send their listens with a delay, Go up to 5
-/// s late.
+/// Waits until the server has this many listeners. SDKs register them late, Go by up to 5 s.
 fn wait_for_listeners(server: &Server, expected: u64) {
     let deadline = Instant::now() + LISTEN_TIMEOUT;
     loop {

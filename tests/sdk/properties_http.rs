@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Instance, Instances, SdkDriver, set};
+use crate::sdk::judge::{GROUP, Instance, Instances, SdkDriver, instance_set};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::Server;
 
@@ -26,12 +26,12 @@ pub fn registers_and_is_found(sdk: &str) {
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
 
     provider.register("orders", &first);
-    assert_eq!(consumer.query("orders"), set(&[&first]));
-    assert_eq!(consumer.select("orders"), set(&[&first]));
+    assert_eq!(consumer.query("orders"), instance_set(&[&first]));
+    assert_eq!(consumer.select("orders"), instance_set(&[&first]));
     provider.register("orders", &second);
-    assert_eq!(consumer.query("orders"), set(&[&first, &second]));
+    assert_eq!(consumer.query("orders"), instance_set(&[&first, &second]));
     provider.deregister("orders", &first);
-    consumer.query_until("orders", &set(&[&second]));
+    consumer.query_until("orders", &instance_set(&[&second]));
 }
 
 pub fn is_notified_of_add_change_and_removal(sdk: &str) {
@@ -43,17 +43,16 @@ pub fn is_notified_of_add_change_and_removal(sdk: &str) {
 
     consumer.subscribe("orders");
     provider.register("orders", &lasting);
-    consumer.wait_push("orders", &set(&[&lasting]));
+    consumer.wait_push("orders", &instance_set(&[&lasting]));
     provider.register("orders", &before);
-    consumer.wait_push("orders", &set(&[&lasting, &before]));
+    consumer.wait_push("orders", &instance_set(&[&lasting, &before]));
     provider.register("orders", &after);
-    consumer.wait_push("orders", &set(&[&lasting, &after]));
+    consumer.wait_push("orders", &instance_set(&[&lasting, &after]));
     provider.deregister("orders", &after);
-    consumer.wait_push("orders", &set(&[&lasting]));
+    consumer.wait_push("orders", &instance_set(&[&lasting]));
 }
 
-/// The SDK requests UDP pushes and acknowledges them, so changes arrive between its polls, which
-/// are 10 s apart.
+/// The SDK requests and acknowledges UDP pushes, so changes arrive between its 10 s polls.
 pub fn is_notified_by_datagram(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -62,7 +61,7 @@ pub fn is_notified_by_datagram(sdk: &str) {
 
     consumer.subscribe("orders");
     provider.register("orders", &first);
-    consumer.wait_push("orders", &set(&[&first]));
+    consumer.wait_push("orders", &instance_set(&[&first]));
     let series = r#"nacre_datagrams_total{outcome="acknowledged"}"#;
     let acknowledged = || metric(&server, series).unwrap_or_default();
     let deadline = Instant::now() + nacre_testkit::wait::WAIT;
@@ -82,13 +81,12 @@ pub fn stays_healthy_with_heartbeats(sdk: &str) {
     let registered = Instant::now();
     let mut consumer = SdkDriver::connect(sdk, &server);
     while registered.elapsed() < HEARTBEAT_DURATION {
-        assert_eq!(consumer.select("orders"), set(&[&instance]));
+        assert_eq!(consumer.select("orders"), instance_set(&[&instance]));
         std::thread::sleep(Duration::from_millis(200));
     }
 }
 
-/// A dead client sends no more heartbeats: its instance becomes unhealthy and is then removed,
-/// after Nacos' timeouts.
+/// A dead client's instance becomes unhealthy and is then removed, after Nacos' timeouts.
 pub fn expires_without_heartbeats(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -98,7 +96,7 @@ pub fn expires_without_heartbeats(sdk: &str) {
     consumer.register("orders", &lasting);
     let registered = Instant::now();
     provider.register("orders", &instance);
-    assert_eq!(consumer.select("orders"), set(&[&instance, &lasting]));
+    assert_eq!(consumer.select("orders"), instance_set(&[&instance, &lasting]));
     drop(provider);
     let killed = Instant::now();
     let until = |consumer: &mut SdkDriver, expected: &Instances, healthy: bool| {
@@ -112,9 +110,13 @@ pub fn expires_without_heartbeats(sdk: &str) {
             std::thread::sleep(Duration::from_millis(100));
         }
     };
-    let unhealthy = until(&mut consumer, &set(&[&lasting]), true);
-    assert_eq!(consumer.query("orders"), set(&[&instance, &lasting]), "unhealthy, not gone");
-    let gone = until(&mut consumer, &set(&[&lasting]), false);
+    let unhealthy = until(&mut consumer, &instance_set(&[&lasting]), true);
+    assert_eq!(
+        consumer.query("orders"),
+        instance_set(&[&instance, &lasting]),
+        "unhealthy, not gone"
+    );
+    let gone = until(&mut consumer, &instance_set(&[&lasting]), false);
     // The last heartbeat was after the registration and before the kill.
     for (seen, after) in [(unhealthy, UNHEALTHY_AFTER), (gone, REMOVED_AFTER)] {
         let (registered, killed) = seen;
@@ -122,8 +124,7 @@ pub fn expires_without_heartbeats(sdk: &str) {
     }
 }
 
-/// Tests publish, get, listen (by long polling) and remove, and that gRPC clients see the same
-/// configs.
+/// Tests publish, get, long-poll listen and remove, and that gRPC clients see the same configs.
 pub fn config_operations_work(sdk: &str) {
     let server = Server::start();
     let mut writer = SdkDriver::connect_config(sdk, &server);
@@ -179,5 +180,5 @@ pub fn redoes_after_restart(sdk: &str) {
     server.start_again();
     // Query with a new client, so that the result cannot come from a cache.
     let mut new_client = SdkDriver::connect(sdk, &server);
-    new_client.query_until("orders", &set(&[&instance]));
+    new_client.query_until("orders", &instance_set(&[&instance]));
 }

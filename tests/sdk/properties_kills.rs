@@ -1,5 +1,4 @@
-//! Properties that must hold for the newest release of every SDK: its clients continue to work
-//! while their server is started, killed and restarted.
+//! The newest release of every SDK must keep working while its server is killed and restarted.
 
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};
@@ -8,11 +7,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Instance, SdkDriver, is_rust, set};
+use crate::sdk::judge::{GROUP, Instance, SdkDriver, instance_set, is_rust};
 use nacre_testkit::server::Server;
 
-/// Default number of kills, overridden by `NACRE_SDK_KILLS`. Recovery from each takes up to half a
-/// minute (Python).
+/// Number of kills, unless `NACRE_SDK_KILLS` is set. Each takes Python up to 30 s to recover.
 const KILLS: u32 = 2;
 /// Longest time from the server being ready to the last failed call: SDKs must have reconnected by
 /// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
@@ -40,7 +38,7 @@ pub fn survives_server_kills(sdk: &str) {
         let (started_tx, started_rx) = channel();
         let ready = OnceLock::new();
         let (failed_for, connected_after) = thread::scope(|scope| {
-            let work = scope.spawn(|| work(&mut worker, started_tx, &ready));
+            let work = scope.spawn(|| call_until_stable(&mut worker, started_tx, &ready));
             started_rx.recv().expect("the worker's first calls succeed");
             server.kill();
             let address = server.address();
@@ -52,7 +50,7 @@ pub fn survives_server_kills(sdk: &str) {
         let word = format!("after kill {kill}");
         let instance = Instance::new(1, &word);
         worker.register("orders", &instance);
-        listener.wait_push("orders", &set(&[&instance]));
+        listener.wait_push("orders", &instance_set(&[&instance]));
         worker.publish("shared", &word);
         // Rust resends its listeners only every 60 s; `properties_config` covers that.
         if !is_rust(sdk) {
@@ -75,7 +73,11 @@ fn connect(sdk: &str, server: &Server) -> SdkDriver {
 
 /// Makes calls until the server is ready and none has failed for `STABLE_PERIOD`. Returns the time
 /// from readiness to the last failure.
-fn work(worker: &mut SdkDriver, started_tx: Sender<()>, ready: &OnceLock<Instant>) -> Duration {
+fn call_until_stable(
+    worker: &mut SdkDriver,
+    started_tx: Sender<()>,
+    ready: &OnceLock<Instant>,
+) -> Duration {
     let mut failed_for = Duration::ZERO;
     let mut last_failure = None;
     for number in 0.. {

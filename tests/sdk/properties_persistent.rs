@@ -1,7 +1,7 @@
 //! Persistent instances as SDKs use them, Java over gRPC and Go over HTTP (`naming.md` 3.3, 17),
 //! and changes that an operator makes to instances of both kinds (`naming.md` 10, 11).
 
-use crate::sdk::judge::{Instance, Instances, SdkDriver, set};
+use crate::sdk::judge::{Instance, Instances, SdkDriver, instance_set};
 use crate::sdk::properties_auth::until;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::send_ok;
@@ -11,8 +11,7 @@ use nacre_testkit::server::Server;
 /// The service under test, as a v1 query parameter.
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
-/// Persistent instances stay visible after their client exits and after a server crash, until they
-/// are deregistered.
+/// Persistent instances survive their client's exit and a server crash, until deregistered.
 pub fn outlive_client_and_crash(sdk: &str) {
     let mut server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -20,18 +19,18 @@ pub fn outlive_client_and_crash(sdk: &str) {
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
     consumer.subscribe("orders");
     provider.register_persistent("orders", &first).expect("the first of its service");
-    consumer.wait_push("orders", &set(&[&first]));
+    consumer.wait_push("orders", &instance_set(&[&first]));
     drop(provider);
     consumer.register_persistent("orders", &second).expect("the second");
-    consumer.wait_push("orders", &set(&[&first, &second]));
+    consumer.wait_push("orders", &instance_set(&[&first, &second]));
     server.kill();
     server.start_again();
     let mut witness = SdkDriver::connect(sdk, &server);
-    witness.query_until("orders", &set(&[&first, &second]));
+    witness.query_until("orders", &instance_set(&[&first, &second]));
     let emptied = consumer.take_pushes("orders").iter().any(Instances::is_empty);
     assert!(!emptied, "nobody is told an empty list because the server went away");
     witness.deregister_persistent("orders", &first);
-    consumer.wait_push("orders", &set(&[&second]));
+    consumer.wait_push("orders", &instance_set(&[&second]));
 }
 
 /// A service rejects instances of the other kind (ephemeral or persistent), with Nacos' message.
@@ -70,26 +69,24 @@ pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     server.kill();
     server.start_again();
     let mut witness = SdkDriver::connect(sdk, &server);
-    assert_eq!(witness.query("orders"), set(&[&instance]), "unhealthy, not gone");
+    assert_eq!(witness.query("orders"), instance_set(&[&instance]), "unhealthy, not gone");
     assert_eq!(witness.select("orders"), Instances::new());
     witness.subscribe("orders");
     witness.wait_health("orders", false);
     port.set_open(true);
     witness.wait_health("orders", true);
-    assert_eq!(witness.select("orders"), set(&[&instance]));
+    assert_eq!(witness.select("orders"), instance_set(&[&instance]));
 }
 
-/// HTTP checks: an instance becomes unhealthy after enough consecutive failures, and healthy after
-/// as many successes.
+/// HTTP checks: consecutive failures make an instance unhealthy, and as many successes healthy.
 pub fn http_checks_change_health_both_ways(sdk: &str) {
     let (peer, open) = (StatusServer::start(200), Port::open());
     let server = Server::start();
     shorten_check_interval(&server);
     let mut driver = SdkDriver::connect(sdk, &server);
     driver.register_persistent("orders", &Instance::local(peer.port())).expect("the first");
-    // Configuring a cluster gives the service a protection threshold, and without a healthy
-    // instance all would be reported as healthy (`naming.md` 5.2). So a second instance stays
-    // healthy.
+    // Configuring a cluster gives the service a protection threshold, under which all instances
+    // are reported healthy if none is (`naming.md` 5.2). So keep a second instance healthy.
     let open = open.number();
     let other = format!("{ORDERS}&ip=127.0.0.1&port={open}&clusterName=other&ephemeral=false");
     request_ok(&server, "POST", &format!("/v1/ns/instance?{other}"));
@@ -121,28 +118,28 @@ pub fn metadata_written_later_overrides(sdk: &str) {
         };
         driver.subscribe(service);
         register(&mut driver, "client");
-        driver.wait_push(service, &set(&[&Instance::new(1, "client")]));
+        driver.wait_push(service, &instance_set(&[&Instance::new(1, "client")]));
         let named = format!("serviceName={service}&groupName=JUDGED");
         let one = format!("{named}&ip=192.0.2.1&port=8000&ephemeral={}", !persistent);
         let write = |method: &str, path: &str| request_ok(&server, method, path);
         write("PUT", &format!("/v1/ns/instance?{one}&metadata=word=operator"));
         let mut expected = Instance::new(1, "operator");
-        driver.wait_push(service, &set(&[&expected]));
+        driver.wait_push(service, &instance_set(&[&expected]));
         let batch = |version: &str| format!("/{version}/ns/instance/metadata/batch?{named}");
         write("PUT", &format!("{}&metadata=%7B%22first%22:%221%22%7D", batch("v1")));
         expected.insert("first", "1");
-        driver.wait_push(service, &set(&[&expected]));
+        driver.wait_push(service, &instance_set(&[&expected]));
         write("PUT", &format!("{}&metadata=%7B%22later%22:%222%22%7D", batch("v2")));
         expected.insert("later", "2");
-        driver.wait_push(service, &set(&[&expected]));
+        driver.wait_push(service, &instance_set(&[&expected]));
         register(&mut driver, "client again");
         write("DELETE", &format!("{}&metadata=%7B%22first%22:%22%22%7D", batch("v1")));
         expected.remove("first");
-        driver.wait_push(service, &set(&[&expected]));
+        driver.wait_push(service, &instance_set(&[&expected]));
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=false&metadata=word=operator"));
         driver.wait_push(service, &Instances::new());
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=true&metadata=word=operator"));
-        driver.wait_push(service, &set(&[&Instance::new(1, "operator")]));
+        driver.wait_push(service, &instance_set(&[&Instance::new(1, "operator")]));
     }
 }
 

@@ -1,6 +1,6 @@
 //! SDKs that use TLS, on a server that requires client certificates.
 
-use crate::sdk::judge::{Instance, SdkDriver, set};
+use crate::sdk::judge::{Instance, SdkDriver, instance_set};
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::server::Server;
 use serde_json::json;
@@ -43,17 +43,16 @@ pub fn speaks_tls(sdk: &str) {
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
     provider.register("orders", &first);
     consumer.subscribe("orders");
-    consumer.wait_push("orders", &set(&[&first]));
+    consumer.wait_push("orders", &instance_set(&[&first]));
     server.kill();
     server.start_again();
-    consumer.query_until("orders", &set(&[&first]));
-    // The consumer's list may be cached from before the crash, so the provider may not have
-    // reconnected yet.
+    consumer.query_until("orders", &instance_set(&[&first]));
+    // The consumer's list may be a stale cache, so the provider may not have reconnected yet.
     let deadline = Instant::now() + RECONNECT_TIMEOUT;
     while let Err(error) = provider.try_register("orders", &first) {
         assert!(Instant::now() < deadline, "{sdk} does not come back: {error}");
     }
     provider.deregister("orders", &first);
     provider.register("orders", &second);
-    consumer.wait_push("orders", &set(&[&second]));
+    consumer.wait_push("orders", &instance_set(&[&second]));
 }

@@ -1,6 +1,6 @@
 //! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
 
-use crate::sdk::judge::{Instance, SdkDriver, set};
+use crate::sdk::judge::{Instance, SdkDriver, instance_set};
 use nacre_testkit::prepared::{has_sdk, has_tool, run};
 use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::json;
@@ -95,9 +95,9 @@ fn check_clients(proxy: &Proxy) {
     consumer.subscribe("orders");
     let first = Instance::new(1, "first");
     provider.register("orders", &first);
-    consumer.wait_push("orders", &set(&[&first]));
+    consumer.wait_push("orders", &instance_set(&[&first]));
     drop(provider);
-    consumer.wait_push("orders", &set(&[]));
+    consumer.wait_push("orders", &instance_set(&[]));
     let second = r#"{"service": {"name": "orders"}, "instance": {"ip": "10.0.0.2", "port": 80}}"#;
     proxy.call("RegisterInstance", second);
     proxy.call("RenewLease", second);

@@ -1,5 +1,4 @@
-//! Checks that the pages, sections and headings cited in source and documents exist, as do link
-//! targets.
+//! Checks that cited pages, sections and headings, and link targets, exist.
 //!
 //! A citation is the name of a page, then numbers of its sections (`naming.md` 6.2, 8 and 9 to 11)
 //! or a heading (`architecture.md`, "Time in wheels"). On the pages of docs/wire "section 4" is one
@@ -11,10 +10,10 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 /// The directory of the pages that are cited by name alone.
-const PAGES: &str = "docs";
+const DOCS_DIR: &str = "docs";
 
 /// Pages whose sections have numbers and cite each other.
-const WIRE: &str = "docs/wire";
+const WIRE_DIR: &str = "docs/wire";
 
 const SKILL_FILE: &str = "SKILL.md";
 
@@ -40,7 +39,7 @@ impl Page {
                 continue;
             }
             let heading = heading.trim().replace('`', "");
-            page.numbers.extend(number(&heading).map(|(number, _)| number.to_owned()));
+            page.numbers.extend(split_number(&heading).map(|(number, _)| number.to_owned()));
             page.anchors.insert(anchor(&heading));
             page.headings.insert(heading);
         }
@@ -60,7 +59,7 @@ fn anchor(heading: &str) -> String {
 }
 
 /// Splits a leading section number from the rest of a text.
-fn number(text: &str) -> Option<(&str, &str)> {
+fn split_number(text: &str) -> Option<(&str, &str)> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let end = text.find(|c| !is_number(c)).unwrap_or(text.len());
     let number = text[..end].trim_end_matches('.');
@@ -72,18 +71,18 @@ fn number(text: &str) -> Option<(&str, &str)> {
 /// The leading section numbers of a text, such as ` 4, 6.2 and 8 to 10`.
 fn numbers(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
-    let mut next = text.strip_prefix(' ').and_then(number);
+    let mut next = text.strip_prefix(' ').and_then(split_number);
     while let Some((current, rest)) = next {
         found.push(current);
         let more =
             [", ", " and ", " to "].iter().find_map(|separator| rest.strip_prefix(separator));
-        next = more.and_then(number);
+        next = more.and_then(split_number);
     }
     found
 }
 
 /// Joins lines and strips comment markers, because a citation may wrap anywhere.
-fn joined(path: &Path, text: &str) -> String {
+fn join_lines(path: &Path, text: &str) -> String {
     let is_page = path.extension().is_some_and(|extension| extension == "md");
     let marks: &[&str] = if is_page { &[] } else { &["//!", "///", "//", "#", "*"] };
     let mut out = String::with_capacity(text.len());
@@ -162,7 +161,7 @@ impl TextFiles {
 
 /// Resolves a page name cited in a file: next to the file, from the root, or in `docs`. Only the
 /// pages of docs/wire have numbered sections, so a citation with a number prefers them.
-fn find<'p>(
+fn find_page<'p>(
     pages: &'p BTreeMap<&Path, Page>,
     citing: &Path,
     name: &str,
@@ -170,14 +169,14 @@ fn find<'p>(
 ) -> Option<&'p Page> {
     let sibling = normalize(&citing.parent().unwrap_or(Path::new("")).join(name));
     let at = |path: &Path| pages.get(path);
-    let is_document = |path: &&&Path| path.starts_with(PAGES) && path.ends_with(name);
+    let is_document = |path: &&&Path| path.starts_with(DOCS_DIR) && path.ends_with(name);
     let in_docs = || pages.keys().find(is_document).and_then(|path| pages.get(path));
-    let numbered = at(&Path::new(WIRE).join(name)).filter(|_| !numbers(rest).is_empty());
+    let numbered = at(&Path::new(WIRE_DIR).join(name)).filter(|_| !numbers(rest).is_empty());
     numbered.or_else(|| at(&sibling)).or_else(|| at(Path::new(name))).or_else(in_docs)
 }
 
 /// Returns the sections and the heading cited in `rest` that do not exist in the page.
-fn missing(page: &Page, rest: &str) -> Vec<String> {
+fn missing_sections(page: &Page, rest: &str) -> Vec<String> {
     let sections = numbers(rest).into_iter().filter(|number| !page.numbers.contains(*number));
     let heading = rest.strip_prefix(", \"").and_then(|rest| rest.split_once('"'));
     let heading = heading.filter(|(heading, _)| !page.headings.contains(*heading));
@@ -191,14 +190,14 @@ fn cited_pages_and_sections_exist() {
     let pages = texts.pages();
     let (mut violations, mut count) = (Vec::new(), 0);
     for (path, text) in &texts.0 {
-        let text = joined(path, text);
-        let own = pages.get(path.as_path()).filter(|_| path.starts_with(WIRE));
+        let text = join_lines(path, text);
+        let own = pages.get(path.as_path()).filter(|_| path.starts_with(WIRE_DIR));
         let here = ["section", "sections"].into_iter().flat_map(|word| {
             text.split(word).skip(1).filter_map(move |rest| Some((own?, word, rest)))
         });
         let mut all: Vec<(&Page, &str, &str)> = here.collect();
         for (name, rest) in citations(&text) {
-            match find(&pages, path, name, rest) {
+            match find_page(&pages, path, name, rest) {
                 Some(page) => all.push((page, name, rest)),
                 // These name files inside skills and agent specs, not documentation pages.
                 None if name.ends_with(SKILL_FILE) || path.starts_with("tests/ai") => {}
@@ -207,7 +206,7 @@ fn cited_pages_and_sections_exist() {
         }
         for (page, name, rest) in all {
             count += numbers(rest).len();
-            let missing = missing(page, rest).into_iter();
+            let missing = missing_sections(page, rest).into_iter();
             violations.extend(missing.map(|what| format!("{}: {name} {what}", path.display())));
         }
     }

@@ -85,13 +85,14 @@ fn read_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
                 at += read.max(1);
                 // Skips an alias.
                 if let Some(alias) = text[at..].strip_prefix(" as ") {
-                    let name = alias.find(|char: char| !is_name(char)).unwrap_or(alias.len());
+                    let name =
+                        alias.find(|char: char| !is_identifier_char(char)).unwrap_or(alias.len());
                     at += " as ".len() + name;
                 }
             }
             return at + 1;
         }
-        let name = rest.find(|char: char| !is_name(char)).unwrap_or(rest.len());
+        let name = rest.find(|char: char| !is_identifier_char(char)).unwrap_or(rest.len());
         if name > 0 && &rest[..name] != "self" {
             path.push(rest[..name].to_owned());
         }
@@ -104,7 +105,7 @@ fn read_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
     }
 }
 
-fn is_name(char: char) -> bool {
+fn is_identifier_char(char: char) -> bool {
     char.is_alphanumeric() || char == '_'
 }
 
@@ -116,7 +117,7 @@ fn paths(module: &Path, text: &str) -> Vec<Path> {
     for start in ["crate::", "super::"] {
         for (at, _) in code.match_indices(start) {
             let before = code[..at].chars().next_back();
-            if before.is_some_and(|char| is_name(char) || char == ':') {
+            if before.is_some_and(|char| is_identifier_char(char) || char == ':') {
                 continue;
             }
             let mut paths = Vec::new();
@@ -137,7 +138,7 @@ fn paths(module: &Path, text: &str) -> Vec<Path> {
 fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
     let inner: Vec<_> =
         crates(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();
-    let is_own = |source: &Source| !source.within(&inner) && !source.path.ends_with("/build.rs");
+    let is_own = |source: &Source| !source.is_under(&inner) && !source.path.ends_with("/build.rs");
     let to_module = |source: &Source| {
         let path = source.path.strip_prefix(root)?.strip_prefix('/')?.strip_suffix(".rs")?;
         let path: Path = path.split('/').map(str::to_owned).collect();
@@ -145,7 +146,7 @@ fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
         let is_test =
             path.iter().any(|name| name == "tests" || name == "fixture" || name == "model");
         let is_shipped = !is_test && !["lib", "main", "sim"].contains(&first) && is_own(source);
-        is_shipped.then(|| (path, source.shipped().to_owned()))
+        is_shipped.then(|| (path, source.non_test_code().to_owned()))
     };
     sources.iter().filter_map(to_module).collect()
 }

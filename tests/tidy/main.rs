@@ -59,14 +59,14 @@ impl Source {
     }
 
     /// The non-test code: everything above the file's `mod tests`.
-    fn shipped(&self) -> &str {
+    fn non_test_code(&self) -> &str {
         match self.text.find("#[cfg(test)]\nmod tests {") {
             Some(at) => &self.text[..at],
             None => &self.text,
         }
     }
 
-    fn within(&self, dirs: &[&str]) -> bool {
+    fn is_under(&self, dirs: &[&str]) -> bool {
         dirs.iter().any(|dir| {
             self.path == *dir
                 || self.path.starts_with(&format!("{dir}/"))
@@ -120,7 +120,7 @@ fn unsafe_is_used_only_where_allowed() {
             let is_block = text.contains("unsafe {")
                 || text.contains("unsafe fn")
                 || text.contains("unsafe impl");
-            if is_block && !source.within(UNSAFE_PATHS) && !source.is_test() {
+            if is_block && !source.is_under(UNSAFE_PATHS) && !source.is_test() {
                 violations.push(format!("{}:{}", source.path, line + 1));
             }
         }
@@ -132,8 +132,8 @@ fn unsafe_is_used_only_where_allowed() {
 fn transport_does_not_refer_to_nacos() {
     let words = ["nacos", "InstanceRequest", "ServiceKey", "nacre_proto"];
     let mut violations = Vec::new();
-    for source in sources().iter().filter(|source| source.within(TRANSPORT_PATHS)) {
-        for (line, text) in code_lines(source.shipped()) {
+    for source in sources().iter().filter(|source| source.is_under(TRANSPORT_PATHS)) {
+        for (line, text) in code_lines(source.non_test_code()) {
             if words.iter().any(|word| text.contains(word) || text.to_lowercase().contains("nacos"))
             {
                 violations.push(format!("{}:{} {}", source.path, line + 1, text.trim()));
@@ -150,7 +150,7 @@ fn transport_does_not_refer_to_nacos() {
 fn shards_does_no_io() {
     let mut violations = Vec::new();
     for source in sources().iter().filter(|source| source.path.starts_with("shards/src")) {
-        for (line, text) in code_lines(source.shipped()) {
+        for (line, text) in code_lines(source.non_test_code()) {
             if let Some(word) = FORBIDDEN_IN_SHARDS.iter().find(|word| text.contains(**word)) {
                 violations.push(format!("{}:{} {word}", source.path, line + 1));
             }
@@ -164,7 +164,7 @@ fn shards_does_no_io() {
 fn log_statements_name_their_target() {
     let mut violations = Vec::new();
     for source in sources().iter().filter(|it| it.path.starts_with("src/") && !it.is_test()) {
-        let text = source.shipped();
+        let text = source.non_test_code();
         for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
             for (at, _) in text.match_indices(level) {
                 let is_log =

@@ -1,5 +1,4 @@
-//! Checks that the file tables in READMEs name existing files, and that stated versions are
-//! current.
+//! Checks that the file tables in READMEs name existing files, and that versions are current.
 
 use super::{assert_no_violations, root};
 use std::fs;
@@ -18,7 +17,7 @@ fn collect_readmes(dir: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// The names in the first cells of the tables that list files or directories.
-fn listed(text: &str) -> Vec<String> {
+fn listed_files(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut is_list = false;
     for line in text.lines() {
@@ -65,7 +64,7 @@ fn readme_tables_name_existing_files() {
     for page in &found {
         let dir = page.parent().expect("a file has a folder");
         let text = fs::read_to_string(page).expect("a page");
-        let names = listed(&text).into_iter().filter(|name| !entry_exists(dir, name));
+        let names = listed_files(&text).into_iter().filter(|name| !entry_exists(dir, name));
         violations.extend(names.map(|name| format!("{}: {name}", page.display())));
     }
     assert!(found.len() > 20, "the walk found too few pages");

@@ -15,7 +15,7 @@ fn get(server: &Server, path: &str) -> Value {
 }
 
 /// Runs a tool that prints JSON on its first line.
-fn output(tool: &str, arguments: &[&str]) -> Value {
+fn run_json_tool(tool: &str, arguments: &[&str]) -> Value {
     let (has_succeeded, text) = run(tool, arguments);
     assert!(has_succeeded, "{tool}: {text}");
     text.lines().next().and_then(|line| line.parse().ok()).expect(&text)
@@ -61,7 +61,7 @@ fn nacos_mcp_router_lists_servers_and_publishes_their_tools() {
         "notes": {"url": null, "tools": ["published"]},
         "com.example/maps": {"url": "http://127.0.0.1:81/", "tools": ["published"]},
     });
-    assert_eq!(output("mcprouter", &[&address, &home.path().to_string_lossy()]), expected);
+    assert_eq!(run_json_tool("mcprouter", &[&address, &home.path().to_string_lossy()]), expected);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn the_registry_api_conforms_to_the_official_schema() {
     create_mcp_servers(&server);
     for (path, count) in [("", 2), ("/local%2Fnotes/versions", 1)] {
         let url = format!("http://127.0.0.1:{port}/v0.1/servers{path}");
-        assert_eq!(output("mcpregistry", &[&url]), count);
+        assert_eq!(run_json_tool("mcpregistry", &[&url]), count);
     }
 }
 
@@ -106,7 +106,7 @@ fn a2a_sdk_0_3_and_1_0_read_old_and_new_agent_cards() {
         let served = get(&server, &format!("a2a?agentName={}", card["name"].as_str().unwrap()));
         for sdk in ["a2a03", "a2a1"] {
             let expected = json!({"url": url, "headers": headers});
-            assert_eq!(output(sdk, &[&served.to_string()]), expected, "{sdk}: {served}");
+            assert_eq!(run_json_tool(sdk, &[&served.to_string()]), expected, "{sdk}: {served}");
         }
     }
 }

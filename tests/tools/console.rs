@@ -4,7 +4,7 @@
 use crate::tools::{has_tool, run};
 use nacre_testkit::server::binary;
 
-fn journeys(area: &str) {
+fn run_browser_tests(area: &str) {
     if !has_tool("browser") {
         return;
     }
@@ -14,45 +14,45 @@ fn journeys(area: &str) {
 
 #[test]
 fn overview_search_and_outage_handling_work() {
-    journeys("shell");
+    run_browser_tests("shell");
 }
 
 #[test]
 fn console_login_and_sessions_work() {
-    journeys("login");
+    run_browser_tests("login");
 }
 
 #[test]
 fn users_roles_and_namespaces_can_be_managed() {
-    journeys("admin");
+    run_browser_tests("admin");
 }
 
 #[test]
 fn console_manages_configs() {
-    journeys("configs");
+    run_browser_tests("configs");
 }
 
 #[test]
 fn console_manages_services() {
-    journeys("naming");
+    run_browser_tests("naming");
 }
 
 #[test]
-fn clients() {
-    journeys("clients");
+fn console_shows_clients() {
+    run_browser_tests("clients");
 }
 
 #[test]
 fn console_manages_rate_limits() {
-    journeys("limits");
+    run_browser_tests("limits");
 }
 
 #[test]
 fn console_manages_the_ai_registry() {
-    journeys("ai");
+    run_browser_tests("ai");
 }
 
 #[test]
 fn console_manages_locks() {
-    journeys("locks");
+    run_browser_tests("locks");
 }

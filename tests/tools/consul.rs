@@ -21,7 +21,7 @@ fn start() -> Server {
 }
 
 /// Registers, updates or deregisters a persistent instance.
-fn change(server: &Server, method: &str, service: &str, port: u16, more: &[(&str, &str)]) {
+fn change_instance(server: &Server, method: &str, service: &str, port: u16, more: &[(&str, &str)]) {
     let port = port.to_string();
     let address = [("serviceName", service), ("ip", "127.0.0.1"), ("port", &port)];
     let common = [("ephemeral", "false"), ("username", "nacos"), ("password", "first-secret")];
@@ -29,7 +29,7 @@ fn change(server: &Server, method: &str, service: &str, port: u16, more: &[(&str
     request(server, method, "/nacos/v1/ns/instance").query(&fields).send_ok();
 }
 
-fn backend(text: &'static str) -> u16 {
+fn start_backend(text: &'static str) -> u16 {
     MockServer::start(move |request| request.respond(200, text)).port()
 }
 
@@ -44,9 +44,9 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
         let rule = "Host(`shop.test`)";
         let metadata = json!({"traefik.enable": "true", "traefik.http.routers.shop.rule": rule});
         let metadata = [("metadata", &*metadata.to_string())];
-        let (blue, green) = (backend("blue"), backend("green"));
-        change(&server, "POST", "orders", blue, &metadata);
-        change(&server, "POST", "hidden", blue, &[]);
+        let (blue, green) = (start_backend("blue"), start_backend("green"));
+        change_instance(&server, "POST", "orders", blue, &metadata);
+        change_instance(&server, "POST", "hidden", blue, &[]);
         let provider = [
             &format!("endpoint.address={}", server.address()),
             &format!("endpoint.token={TOKEN}"),
@@ -68,13 +68,19 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
         };
         serves("shop.test", &["blue"]);
         assert_eq!(get("hidden").expect("a response").status, 404);
-        change(&server, "POST", "orders", green, &metadata);
+        change_instance(&server, "POST", "orders", green, &metadata);
         serves("shop.test", &["blue", "green"]);
-        change(&server, "PUT", "orders", blue, &[metadata[0], ("enabled", "false")]);
+        change_instance(&server, "PUT", "orders", blue, &[metadata[0], ("enabled", "false")]);
         serves("shop.test", &["green"]);
-        change(&server, "POST", "pay@@billing", blue, &[("metadata", "traefik.enable=true")]);
+        change_instance(
+            &server,
+            "POST",
+            "pay@@billing",
+            blue,
+            &[("metadata", "traefik.enable=true")],
+        );
         serves("pay-billing", &["blue"]);
-        change(&server, "DELETE", "orders", green, &[]);
+        change_instance(&server, "DELETE", "orders", green, &[]);
         serves("shop.test", &[]);
     }
 }
@@ -85,9 +91,9 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
     if !has_tool("prometheusfull") {
         return;
     }
-    let (server, exporter) = (start(), backend("orders_total 7\n"));
-    change(&server, "POST", "orders", exporter, &[("metadata", "tags=metrics,zone=east")]);
-    change(&server, "POST", "untagged", exporter, &[]);
+    let (server, exporter) = (start(), start_backend("orders_total 7\n"));
+    change_instance(&server, "POST", "orders", exporter, &[("metadata", "tags=metrics,zone=east")]);
+    change_instance(&server, "POST", "untagged", exporter, &[]);
     let discovery = json!({
         "server": server.address(), "token": TOKEN, "tags": ["metrics"], "refresh_interval": "1s",
     });
@@ -104,8 +110,8 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
         until(labels, || !prometheus.query(&format!("orders_total{{{labels}}} == 7")).is_empty());
     };
     has_sample(r#"service="orders",zone="east",dc="public""#);
-    change(&server, "POST", "billing", exporter, &[("metadata", "tags=metrics")]);
-    change(&server, "DELETE", "orders", exporter, &[]);
+    change_instance(&server, "POST", "billing", exporter, &[("metadata", "tags=metrics")]);
+    change_instance(&server, "DELETE", "orders", exporter, &[]);
     has_sample(r#"service="billing""#);
     until("only billing is a target", || {
         let targets = prometheus.api("/api/v1/targets")["activeTargets"].take();

@@ -60,7 +60,7 @@ fn post(server: &Server, target: &str) {
 }
 
 /// The requests that the server has counted for a route.
-fn requests(server: &Server, route: &str) -> f64 {
+fn request_count(server: &Server, route: &str) -> f64 {
     let page = get_text(server.http_port(), "/metrics").expect("the metrics");
     let lines = page.lines().filter(|line| line.contains("_count{") && line.contains(route));
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
@@ -104,7 +104,7 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
     let registers = json!({"selfRegister": true, "selfDeregister": true});
     let killed = start(50_002, registers.clone());
     all_resolve(&mut callers, Ok("127.0.0.1:50002"));
-    let queries = || requests(&server, "/v1/health/service/");
+    let queries = || request_count(&server, "/v1/health/service/");
     until("a resolution from the cache", || {
         let before = queries();
         assert_eq!(callers[1].call("resolve orders"), Ok(json!("127.0.0.1:50002")));
@@ -117,7 +117,7 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
     all_resolve(&mut callers, Ok("127.0.0.1:50003"));
     restarted.close();
     all_resolve(&mut callers, Err("no healthy services"));
-    let watches = requests(&server, "/v1/health/state/any");
+    let watches = request_count(&server, "/v1/health/state/any");
     assert!((2.0..50.0).contains(&watches), "{watches} blocking queries for a few changes");
 }
 

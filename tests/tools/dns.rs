@@ -61,7 +61,7 @@ fn until(mut query: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> Str
 }
 
 /// Sorts the lines, because the order of records varies.
-fn sorted(output: &str) -> Vec<&str> {
+fn sorted_lines(output: &str) -> Vec<&str> {
     let mut lines: Vec<_> = output.lines().collect();
     lines.sort_unstable();
     lines
@@ -76,10 +76,10 @@ fn dig_resolves_services_without_warnings() {
     node.register("Order.Service", "10.0.0.1");
     node.register("Order.Service", "10.0.0.2");
     let short = || node.dig(&["+short", "order-service.nacos"]);
-    until(short, |output| sorted(output) == ["10.0.0.1", "10.0.0.2"]);
+    until(short, |output| sorted_lines(output) == ["10.0.0.1", "10.0.0.2"]);
     let srv = node.dig(&["+short", "SRV", "_http._tcp.order-service.DEFAULT_GROUP.public.nacos"]);
     let expected = ["0 100 8080 10.0.0.1.nacos.", "0 100 8080 10.0.0.2.nacos."];
-    assert_eq!(sorted(&srv), expected);
+    assert_eq!(sorted_lines(&srv), expected);
     assert_eq!(node.dig(&["+short", "10.0.0.2.nacos"]), "10.0.0.2\n");
     let new = node.dig(&["nobody.nacos"]);
     assert!(new.contains("SERVFAIL") && new.contains("EDE: 14 (Not Ready)"), "{new}");

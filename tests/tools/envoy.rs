@@ -29,7 +29,7 @@ pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
 }
 
 /// Starts an HTTP server with a fixed response, which runs until the test ends.
-fn backend() -> u16 {
+fn start_backend() -> u16 {
     MockServer::start(|request| request.respond(200, "fine")).port()
 }
 
@@ -215,7 +215,7 @@ fn check_serves_during_changes(api: &str) {
         return;
     }
     let mut server = Server::start();
-    let [first, second, third] = [backend(), backend(), backend()];
+    let [first, second, third] = [start_backend(), start_backend(), start_backend()];
     instance(&server, "POST", first, "");
     let envoy = Envoy::start(&server, api);
     envoy.wait_for_endpoints(&[(first, 1, "")]);

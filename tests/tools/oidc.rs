@@ -35,11 +35,11 @@ impl Provider {
         let stdin = child.stdin.take().expect("a pipe");
         let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
         let mut provider = Self { child, stdin, stdout, issuer: String::new() };
-        provider.issuer = provider.line();
+        provider.issuer = provider.read_line();
         Some(provider)
     }
 
-    fn line(&mut self) -> String {
+    fn read_line(&mut self) -> String {
         let mut line = String::new();
         self.stdout.read_line(&mut line).expect("an answer of the provider");
         line.trim().to_owned()
@@ -47,11 +47,11 @@ impl Provider {
 
     fn request(&mut self, command: &str) -> String {
         writeln!(self.stdin, "{command}").expect("the provider reads");
-        self.line()
+        self.read_line()
     }
 
     /// A server whose users come from this provider.
-    fn server(&self, more: &[String]) -> Server {
+    fn start_server(&self, more: &[String]) -> Server {
         let file: Vec<String> = [
             "nacos.core.auth.enabled=true".to_owned(),
             "nacos.core.auth.system.type=oidc".to_owned(),
@@ -97,7 +97,7 @@ const INVALID: &str = "Code: 401, Message: token invalid!.";
 #[test]
 fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     let Some(mut provider) = Provider::start() else { return };
-    let server = provider.server(&["nacre.auth.oidc.clock-skew=0".to_owned()]);
+    let server = provider.start_server(&["nacre.auth.oidc.clock-skew=0".to_owned()]);
     let client = Client::connect(server.grpc_address(), Profile::module("config"));
     let client = client.expect("connect");
     let row = "role=reader&resource=dev:*:*&action=r";
@@ -131,8 +131,7 @@ fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     });
     assert!(has_expired, "{seen}");
 
-    // Key rotation: tokens signed with the new keys are accepted within seconds, and those with the
-    // old keys no longer are.
+    // After a key rotation, only tokens signed with the new keys are accepted, within seconds.
     assert_eq!(provider.request("rotate"), "done");
     let newer = provider.request("token reader");
     let is_accepted = (0..POLLS_MAX).any(|_| {
@@ -152,7 +151,7 @@ fn users_log_in_to_the_console_through_the_provider() {
         return;
     }
     let Some(provider) = Provider::start() else { return };
-    let server = provider.server(&[]);
+    let server = provider.start_server(&[]);
     let address = format!("http://{}/nacos", server.address());
     let (is_ok, output) = run("browser", &["--url", &address, "login/single sign-on"]);
     assert!(is_ok, "{output}\n{}", server.log_tail());

@@ -89,7 +89,7 @@ pub struct Prometheus {
 
 impl Prometheus {
     /// Scrapes the nodes, and discovers the instances that are registered on the first one.
-    fn scraping(nodes: &[Server]) -> Self {
+    fn start_scraping(nodes: &[Server]) -> Self {
         let targets: Vec<_> = nodes.iter().map(Server::address).collect();
         let address = &targets[0];
         let text = format!(
@@ -160,7 +160,7 @@ impl Drop for Prometheus {
 }
 
 /// Every query of the dashboard, with its variables filled in.
-fn queries() -> Vec<String> {
+fn dashboard_queries() -> Vec<String> {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/grafana/nacre.json");
     let text = fs::read_to_string(file).expect("the dashboard");
     let dashboard: Value = serde_json::from_str(&text).expect("JSON");
@@ -187,9 +187,9 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let target_instance = [("app.kubernetes.io/name", "shop"), ("1st-label", "x")];
     let target_instance = instance("127.0.0.1", server.http_port(), &target_instance);
     client.register(&ServiceName::public("itself"), &target_instance).expect("register");
-    let prometheus = Prometheus::scraping(&cluster.nodes);
+    let prometheus = Prometheus::start_scraping(&cluster.nodes);
     let deadline = Instant::now() + WAIT;
-    let mut empty = queries();
+    let mut empty = dashboard_queries();
     assert!(empty.len() > 50, "{}", empty.len());
     empty.extend(alerts::selectors());
     // Each node has its own series of backups in the shared directory.

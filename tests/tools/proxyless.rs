@@ -53,7 +53,7 @@ impl Client {
         Self { child, lines, latest: VecDeque::new() }
     }
 
-    fn line(&mut self) -> String {
+    fn read_line(&mut self) -> String {
         if let Ok(line) = self.lines.recv_timeout(WAIT) {
             return line;
         }
@@ -69,7 +69,7 @@ impl Client {
     }
 
     fn read_response(&mut self) {
-        let port = self.line().parse().expect("a port");
+        let port = self.read_line().parse().expect("a port");
         self.latest.truncate(RECENT_RESPONSES - 1);
         self.latest.push_front(port);
     }
@@ -89,7 +89,7 @@ impl Client {
     }
 
     /// Returns the fraction of the next `WEIGHT_SAMPLES` responses that come from this server.
-    fn share(&mut self, port: u16) -> f64 {
+    fn response_share(&mut self, port: u16) -> f64 {
         let mut hits = 0;
         for _ in 0..WEIGHT_SAMPLES {
             self.read_response();
@@ -112,7 +112,7 @@ fn check_discovery(tool: &str, script: &[&str]) {
     }
     let mut server = Server::start();
     let mut client = Client::start(&server, tool, script);
-    let ports = client.line();
+    let ports = client.read_line();
     let ports: Vec<u16> = ports.split(' ').map(|port| port.parse().expect("a port")).collect();
     let [first, second, third] = ports[..] else { panic!("{ports:?}") };
     instance(&server, "POST", first, "");
@@ -120,7 +120,7 @@ fn check_discovery(tool: &str, script: &[&str]) {
     client.wait_for_servers(&[first]);
     instance(&server, "POST", second, "&weight=3");
     client.wait_for_servers(&[first, second]);
-    let share = client.share(second);
+    let share = client.response_share(second);
     assert!((0.6..0.9).contains(&share), "{share} of the calls for 3 of 4 parts of the weight");
     instance(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
     instance(&server, "POST", third, "&metadata=zone%3Db");

@@ -1,7 +1,7 @@
 //! Traefik's file provider reads a directory that the agent writes.
 
 use crate::tools::has_tool;
-use nacre_testkit::agent::Home;
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::{self, get_text};
 use nacre_testkit::server::{Server, free_port};
@@ -21,7 +21,7 @@ fn traefik_routes_to_a_group_and_never_loads_a_rejected_config() {
         return;
     }
     let (server, backend, port) = (Server::start(), StatusServer::start(200), free_port());
-    let home = Home::new(&server.address());
+    let home = AgentEnv::new(&server.address());
     let publish = |path: &str| {
         let router = format!("{{rule: 'Path(`/{path}`)', service: orders}}");
         let content = format!("http: {{routers: {{{path}: {router}}}}}");

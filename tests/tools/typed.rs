@@ -171,7 +171,7 @@ fn check_survives_restart(mut client: Command) {
 }
 
 /// Runs an example with the modules that protoc generates from its schema.
-fn python_example(schema: &str, script: &str) {
+fn check_python_example(schema: &str, script: &str) {
     if !has_tool("grpcio") {
         return;
     }
@@ -186,12 +186,12 @@ fn python_example(schema: &str, script: &str) {
 
 #[test]
 fn python_example_survives_a_server_restart() {
-    python_example("nacre/naming/v1/naming.proto", "client.py");
+    check_python_example("nacre/naming/v1/naming.proto", "client.py");
 }
 
 #[test]
 fn python_payload_example_survives_a_restart() {
-    python_example("nacos_grpc_service.proto", "payload.py");
+    check_python_example("nacos_grpc_service.proto", "payload.py");
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn node_example_survives_a_server_restart() {
 }
 
 /// Runs an example that `prepare` has compiled.
-fn compiled_example(tool: &str) {
+fn check_compiled_example(tool: &str) {
     if has_tool(tool) {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         check_survives_restart(Command::new(root.join("target/tools").join(tool)));
@@ -215,18 +215,18 @@ fn compiled_example(tool: &str) {
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn go_example_survives_a_server_restart() {
-    compiled_example("grpcgo");
+    check_compiled_example("grpcgo");
 }
 
 #[test]
 fn java_example_survives_a_server_restart() {
-    compiled_example("grpcjava");
+    check_compiled_example("grpcjava");
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn rust_example_survives_a_server_restart() {
-    compiled_example("grpcrust");
+    check_compiled_example("grpcrust");
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! HTTP/2 attacks on one connection: the server ends it within a second, memory stays bounded, a
 //! counter names the reason, and other clients are served meanwhile.
 //!
-//! How many frames of each class are accepted is tested in `tests/http2/abuse.rs`; this tests the
-//! whole process.
+//! This tests the whole process; `tests/http2/abuse.rs` tests the limit for each frame type.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -18,14 +17,11 @@ use std::time::{Duration, Instant};
 
 /// The maximum time from the first hostile frame to the end of the connection.
 const REACTION_MAX: Duration = Duration::from_secs(1);
-/// Number of attacks before memory is measured. They trigger the one-time allocation of each core's
-/// receive buffers.
+/// Attacks before memory is measured, so that each core has allocated its receive buffers.
 const WARMUP_ATTACKS: usize = 4;
-/// Number of measured attacks. Only the fastest must meet `REACTION_MAX`, because the machine may
-/// be busy.
+/// Measured attacks. Only the fastest must meet `REACTION_MAX`, because the machine may be busy.
 const ATTACKS: usize = 4;
-/// Growth of resident memory allowed for all measured attacks together: the allocator alone varies
-/// by 1 MiB on a busy machine.
+/// Memory growth allowed over all measured attacks; the allocator alone varies by 1 MiB under load.
 const GROWTH_BYTES_MAX: u64 = 2 << 20;
 /// Interval at which a client with a closed window sends requests.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,7 +30,7 @@ const CHUNK_FRAMES: u32 = 200;
 /// The test fails if the server accepts this many frames without closing the connection.
 const FRAMES_MAX: u32 = 2_000_000;
 
-fn closed_by(reason: &str) -> String {
+fn closed_series(reason: &str) -> String {
     format!("nacre_http2_closed_total{{reason=\"{reason}\"}}")
 }
 
@@ -43,18 +39,18 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     // Use two shards, so that the warm-up reaches the buffers of all of them.
     let server = Server::start_with(&["-D", "nacre.shards=2"]);
     let honest = HonestClient::start(&server);
-    let alone = honest.p99_until(Duration::from_millis(500));
+    let alone = honest.p99_latency(Duration::from_millis(500));
     let attack = |_| time_until_closed(&server, opening, &flood);
     let mut after: Vec<_> = (0..WARMUP_ATTACKS).map(attack).collect();
     let before = server.anonymous_bytes();
     after.extend((0..ATTACKS).map(attack));
     let growth = server.anonymous_bytes().saturating_sub(before);
-    let attacked = honest.p99_until(Duration::ZERO);
+    let attacked = honest.p99_latency(Duration::ZERO);
     println!("{reasons:?}: ended after {after:?}, {growth} bytes; p99 {alone:?} -> {attacked:?}");
     assert!(after.iter().min().unwrap() <= &REACTION_MAX, "{after:?}");
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     until("the counter names the reason", || {
-        reasons.iter().map(|reason| metric(&server, &closed_by(reason))).sum::<f64>()
+        reasons.iter().map(|reason| metric(&server, &closed_series(reason))).sum::<f64>()
             >= (WARMUP_ATTACKS + ATTACKS) as f64
     });
 }
@@ -112,9 +108,8 @@ impl HonestClient {
         Self { stopped, latencies, thread: Some(thread) }
     }
 
-    /// The 99th percentile of the latencies since the last call, plus those during the next
-    /// `extra`.
-    fn p99_until(&self, extra: Duration) -> Duration {
+    /// The 99th percentile of the latencies from the previous call until `extra` from now.
+    fn p99_latency(&self, extra: Duration) -> Duration {
         let deadline = Instant::now() + extra;
         let mut all = vec![self.latencies.recv_timeout(WAIT).expect("it goes on")];
         while Instant::now() < deadline {
@@ -141,7 +136,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Builds the HEADERS frame of a call, without END_STREAM.
-fn open_call(stream: u32) -> Vec<u8> {
+fn call_headers(stream: u32) -> Vec<u8> {
     frame(kind::HEADERS, flag::END_HEADERS, stream, &header_block("/Request/request"))
 }
 
@@ -153,7 +148,7 @@ fn stream_id(number: u32) -> u32 {
 fn rapid_reset_closes_the_connection() {
     attack(&["reset_flood"], &[], |number| {
         let stream = stream_id(number);
-        [open_call(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
+        [call_headers(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
     });
 }
 
@@ -161,7 +156,7 @@ fn rapid_reset_closes_the_connection() {
 fn resets_provoked_by_zero_window_update_close_the_connection() {
     attack(&["provoked_resets"], &[], |number| {
         let stream = stream_id(number);
-        [open_call(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
+        [call_headers(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
     });
 }
 
@@ -170,7 +165,7 @@ fn resets_provoked_by_window_overflow_close_the_connection() {
     attack(&["provoked_resets"], &[], |number| {
         let stream = stream_id(number);
         let most = 0x7fff_ffffu32.to_be_bytes();
-        [open_call(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
+        [call_headers(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
     });
 }
 
@@ -188,7 +183,7 @@ fn resets_provoked_by_data_after_end_stream_close_the_connection() {
 fn resets_provoked_by_invalid_priority_close_the_connection() {
     attack(&["provoked_resets", "frame_size_error"], &[], |number| {
         let stream = stream_id(number);
-        [open_call(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
+        [call_headers(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
     });
 }
 
@@ -249,7 +244,7 @@ fn window_update_flood_closes_the_connection() {
 
 #[test]
 fn empty_data_flood_closes_the_connection() {
-    attack(&["empty_data_flood"], &open_call(1), |_| frame(kind::DATA, 0, 1, b""));
+    attack(&["empty_data_flood"], &call_headers(1), |_| frame(kind::DATA, 0, 1, b""));
 }
 
 #[test]
@@ -287,7 +282,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
         stream += 2;
         std::thread::sleep(REQUEST_INTERVAL);
     }
-    until_metric(&server, &closed_by("too_slow"), 1.0);
+    until_metric(&server, &closed_series("too_slow"), 1.0);
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
     assert_eq!(metric(&server, r#"nacre_connections_closed_total{reason="protocol"}"#), 0.0);
     healthy.health_check().unwrap();
@@ -299,10 +294,10 @@ fn half_open_sockets_block_no_client_and_time_out() {
     let server = Server::start();
     let (mut silent, mut honest) = (Vec::new(), None);
     until("a client is served before the silent sockets time out", || {
-        let timed_out = metric(&server, &closed_by("preface_timeout"));
+        let timed_out = metric(&server, &closed_series("preface_timeout"));
         silent = (0..SOCKETS).map(|_| TcpStream::connect(server.grpc_address()).unwrap()).collect();
         honest.insert(client(&server)).health_check().unwrap();
-        metric(&server, &closed_by("preface_timeout")) == timed_out
+        metric(&server, &closed_series("preface_timeout")) == timed_out
     });
     for mut socket in silent {
         socket.set_read_timeout(Some(WAIT)).unwrap();
@@ -313,7 +308,7 @@ fn half_open_sockets_block_no_client_and_time_out() {
             response.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || response.len() > 9
         );
     }
-    until_metric(&server, &closed_by("preface_timeout"), SOCKETS as f64);
+    until_metric(&server, &closed_series("preface_timeout"), SOCKETS as f64);
     honest.expect("a client").health_check().unwrap();
 }
 
@@ -325,7 +320,7 @@ fn non_http2_connection_is_closed_immediately() {
         peer.send(bytes).unwrap();
         peer.expect_close(WAIT).unwrap();
     }
-    until_metric(&server, &closed_by("bad_preface"), 2.0);
+    until_metric(&server, &closed_series("bad_preface"), 2.0);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Encryption of the data directory with a key from a key service (Kubernetes' KMS v2).
 
-use crate::wire::instances_file::{listed, register_and_save};
+use crate::wire::instances_file::{listed_addresses, register_and_save};
 use crate::wire::scheduled_backups as scheduled;
 use crate::wire::support::*;
 use crate::wire::tool::*;
@@ -21,8 +21,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// Must not appear on disk in plaintext.
 const SECRET: &str = "a-very-secret-password";
 
-/// A mock KMS whose keys are numbers. It "encrypts" by adding the key, which is enough to
-/// distinguish the ciphertexts of different keys.
+/// A mock KMS that "encrypts" by adding a numeric key, so ciphertexts of different keys differ.
 struct MockKms {
     socket: PathBuf,
     key: Arc<AtomicU8>,
@@ -99,14 +98,14 @@ fn leaking_files(dir: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
     found
 }
 
-const CONFIG: &str = "/nacos/v1/cs/configs?dataId=db&group=G";
+const CONFIG_PATH: &str = "/nacos/v1/cs/configs?dataId=db&group=G";
 
 fn publish(server: &Server) {
-    send_ok(server, "POST", &format!("{CONFIG}&content={SECRET}"));
+    send_ok(server, "POST", &format!("{CONFIG_PATH}&content={SECRET}"));
 }
 
 fn serves_secret(server: &Server) -> bool {
-    send(server, "GET", CONFIG).text() == SECRET
+    send(server, "GET", CONFIG_PATH).text() == SECRET
 }
 
 #[test]
@@ -125,8 +124,7 @@ fn directory_and_backup_contain_no_plaintext() {
     service.key.store(2, Ordering::SeqCst);
     until_metric(&server, "nacre_data_key_checks_total{outcome=\"renewed\"}", 1.0);
     assert!(envelope().contains("key-2"));
-    // While the KMS is down, the running node keeps serving, and operations that need the KMS fail
-    // with the reason.
+    // While the KMS is down, the node keeps serving; operations that need it fail with the reason.
     service.server = None;
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?dataId=x&group=G&content={SECRET}2"));
     assert!(serves_secret(&server));
@@ -137,16 +135,14 @@ fn directory_and_backup_contain_no_plaintext() {
     assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     assert_eq!(leaking_files(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     tool(&dir, &["verify"]).assert_exit(2, "key service");
-    // Once the KMS is back, everything works again. The setting is no longer needed: the envelope
-    // names the KMS.
+    // Once the KMS is back, everything works, even without the setting: `data.key` names the KMS.
     service.listen();
     tool(&dir, &["verify"]).assert_exit(0, "fine");
     tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
     server.start_again();
     assert!(serves_secret(&server));
     server.terminate();
-    // The backup is decrypted with its own key, and restored into an encrypted or a plaintext
-    // directory.
+    // The backup has its own key, and can be restored into an encrypted or a plaintext directory.
     for (name, settings, flag, is_plaintext) in [
         ("configured", &*setting, None, false),
         ("unconfigured", "", None, false),
@@ -237,7 +233,7 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     let scratch = scratch("at-rest-scheduled");
     let mut service = MockKms::start(scratch.path());
     let backups = scratch.path().join("backups");
-    let mut server = scheduled::start(&backups, 1, &["-D", &service.setting()]);
+    let mut server = scheduled::start_with_backups(&backups, 1, &["-D", &service.setting()]);
     publish(&server);
     scheduled::wait_for_backups(&server, 2);
     // If the KMS is unavailable, the backup fails instead of being written in plaintext.
@@ -247,7 +243,8 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     server.terminate();
     assert_eq!(leaking_files(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     service.listen();
-    let (newest, target) = (scheduled::list(&backups).pop().unwrap(), scratch.path().join("new"));
+    let (newest, target) =
+        (scheduled::list_backups(&backups).pop().unwrap(), scratch.path().join("new"));
     tool(&target, &["restore", newest.to_str().unwrap()]).expect_ok();
     tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
 }
@@ -261,7 +258,7 @@ fn plaintext_directory_is_encrypted_at_startup() {
         crate::wire::auth::post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(response.status, 200, "{}", response.text());
     let token = crate::wire::auth::log_in(&server, "nacos", "first-secret");
-    let path = format!("{CONFIG}&content={SECRET}");
+    let path = format!("{CONFIG_PATH}&content={SECRET}");
     assert_eq!(crate::wire::auth::send(&server, "POST", &path, "", &token).status, 200);
     let dir = data(&server);
     until("the key of tokens is copied", || dir.join("token.key").exists());
@@ -270,12 +267,12 @@ fn plaintext_directory_is_encrypted_at_startup() {
     assert!(!leaking_files(&dir, &[SECRET.as_bytes()]).is_empty());
     server.add_arguments(&["-D", &service.setting()]);
     server.start_again();
-    let read = crate::wire::auth::send(&server, "GET", CONFIG, "", &token);
+    let read = crate::wire::auth::send(&server, "GET", CONFIG_PATH, "", &token);
     assert_eq!(read.text(), SECRET, "also with the token of before");
     server.kill();
     assert_eq!(leaking_files(&dir, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
     server.start_again();
-    assert_eq!(crate::wire::auth::send(&server, "GET", CONFIG, "", &token).text(), SECRET);
+    assert_eq!(crate::wire::auth::send(&server, "GET", CONFIG_PATH, "", &token).text(), SECRET);
 }
 
 #[test]
@@ -297,7 +294,11 @@ fn appended_instances_are_encrypted_and_loaded() {
     server.kill();
     server.add_arguments(&["-D", &kms.setting()]);
     server.start_again();
-    assert_eq!(listed(&server, SECRET), ["127.0.1.1:80"], "the plaintext file is converted");
+    assert_eq!(
+        listed_addresses(&server, SECRET),
+        ["127.0.1.1:80"],
+        "the plaintext file is converted"
+    );
     until_metric(&server, "nacre_instances_file_snapshots_total", 1.0);
     let written = metric(&server, "nacre_instances_file_written_bytes_total");
     let provider = client(&server);
@@ -306,5 +307,5 @@ fn appended_instances_are_encrypted_and_loaded() {
     server.kill();
     assert_eq!(leaking_files(&data(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
-    assert_eq!(listed(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
+    assert_eq!(listed_addresses(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
 }

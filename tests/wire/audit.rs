@@ -21,12 +21,12 @@ const TEXT_LOG: [&str; 2] = ["-D", "nacre.log=warn,nacre::audit=info"];
 const JSON_LOG: [&str; 4] = [TEXT_LOG[0], TEXT_LOG[1], "-D", "nacre.log.format=json"];
 
 /// Reads audit records from a JSON log. The server writes each record before it sends the response.
-struct Records<'a> {
+struct AuditReader<'a> {
     server: &'a Server,
     offset: usize,
 }
 
-impl<'a> Records<'a> {
+impl<'a> AuditReader<'a> {
     fn from_now(server: &'a Server) -> Self {
         Self { server, offset: server.log().len() }
     }
@@ -55,7 +55,7 @@ impl<'a> Records<'a> {
 }
 
 #[test]
-fn the_text_format_has_the_released_fields_and_the_peer_address() {
+fn text_format_keeps_its_fields_and_logs_the_peer_address() {
     let server = Server::start_with(&TEXT_LOG);
     send_ok(&server, "POST", &format!("{CONFIGS}&content=hidden"));
     send_ok(&server, "GET", CONFIGS);
@@ -80,7 +80,7 @@ fn the_text_format_has_the_released_fields_and_the_peer_address() {
 }
 
 /// Whether a route writes, according to the permission that it declares.
-fn writes(row: &Route, method: &str) -> bool {
+fn is_write(row: &Route, method: &str) -> bool {
     const OPEN: [&str; 4] = ["/login", "/admin", "/health/server", "/{cluster}"];
     let is_read = matches!(row.access, Some((Action::Read, _)));
     let is_open = OPEN.iter().any(|end| row.path.ends_with(end));
@@ -97,7 +97,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let proxy = ["-D", "nacre.http.trusted-proxies=127.0.0.1"];
     let auth = AuthServer::start_with(&[&JSON_LOG[..], &proxy].concat());
     let reader = auth.user("reader", "dev:*:*", "r");
-    let mut records = Records::from_now(&auth.server);
+    let mut records = AuditReader::from_now(&auth.server);
     let (mut http, mut checked) = (RawConnection::connect(&auth.server), 0);
     for (index, row) in rows_with_ai().iter().enumerate() {
         // Vary the client address, because a single one would hit the rate limit.
@@ -111,7 +111,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
                 let context = format!("{method} {} by {user}: {status} {entries:?}", row.path);
                 let is_heartbeat = row.path.ends_with("/beat") && user == "nacos";
                 let is_first_admin = row.path.ends_with("/admin");
-                if !(writes(row, method) || is_first_admin) || is_heartbeat {
+                if !(is_write(row, method) || is_first_admin) || is_heartbeat {
                     assert!(entries.is_empty(), "{context}");
                     continue;
                 }
@@ -131,11 +131,11 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
 #[test]
 fn every_consul_route_requires_credentials_and_records_denied_writes() {
     let auth = AuthServer::start_with(&[&JSON_LOG[..], &crate::wire::consul::ENABLED].concat());
-    let mut records = Records::from_now(&auth.server);
+    let mut records = AuditReader::from_now(&auth.server);
     for route in consul::routes() {
         let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
         assert_eq!(send(&auth.server, method, &path).status, 403, "{path}");
-        if writes(route, method) {
+        if is_write(route, method) {
             records.expect(&json!({"what": format!("PUT {}", route.path), "result": "denied"}));
         }
     }
@@ -144,7 +144,7 @@ fn every_consul_route_requires_credentials_and_records_denied_writes() {
 #[test]
 fn each_command_is_recorded_with_its_operation_and_object() {
     let server = Server::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&server);
+    let mut records = AuditReader::from_now(&server);
     let (config, service) = ("public:G:config/d", "public:DEFAULT_GROUP:naming/s");
     let instance = "v1/ns/instance?serviceName=s&ip=127.0.0.1&port=1&ephemeral=false";
     let permission = "v3/auth/permission?role=r&resource=x&action=r";
@@ -179,7 +179,7 @@ fn each_command_is_recorded_with_its_operation_and_object() {
 #[test]
 fn a_cross_site_write_is_recorded_as_denied() {
     let server = Server::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&server);
+    let mut records = AuditReader::from_now(&server);
     let headers = "Origin: http://other.example\r\nSec-Fetch-Site: cross-site\r\n";
     assert_eq!(send_with(&server, "DELETE", CONFIGS, headers, b"").status, 403);
     records.expect(&json!({"what": "DELETE /v1/cs/configs", "result": "denied"}));
@@ -191,7 +191,7 @@ fn an_import_has_a_record_for_each_config() {
     create_namespace(&server, "to");
     ["a", "b"].into_iter().for_each(|name| publish_ok(&server, "", name, "hidden", ""));
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
-    let mut records = Records::from_now(&server);
+    let mut records = AuditReader::from_now(&server);
     let path = format!("{ADMIN}/import?namespaceId=to");
     import(&server, &path, &file.body);
     let objects: Vec<_> = records.take().iter_mut().map(|record| record["object"].take()).collect();
@@ -205,7 +205,7 @@ fn sdk_writes_are_recorded_and_have_an_author() {
     let auth = AuthServer::start_with(&JSON_LOG);
     let (writer, reader) =
         (auth.user("writer", "dev:*:*", "rw"), auth.user("reader", "dev:*:*", "r"));
-    let mut records = Records::from_now(&auth.server);
+    let mut records = AuditReader::from_now(&auth.server);
     let config = json!({"tenant": "dev", "group": "G", "dataId": "d", "content": "hidden"});
     let instance = json!({
         "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
@@ -257,7 +257,8 @@ fn typed_writes_are_recorded() {
         RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
     let (auth, open) = (AuthServer::start_with(&JSON_LOG), Server::start_with(&JSON_LOG));
     let reader = auth.user("reader", "dev:*:*", "r");
-    let (mut records, mut anonymous) = (Records::from_now(&auth.server), Records::from_now(&open));
+    let (mut records, mut anonymous) =
+        (AuditReader::from_now(&auth.server), AuditReader::from_now(&open));
     for (path, message, object) in [
         ("/nacre.config.v1.ConfigService/PublishConfig", publish.encode_to_vec(), "dev:G:config/d"),
         (
@@ -278,7 +279,7 @@ fn typed_writes_are_recorded() {
 #[test]
 fn admin_socket_commands_are_recorded() {
     let server = Server::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&server);
+    let mut records = AuditReader::from_now(&server);
     let user = format!("uid:{}", rustix::process::geteuid().as_raw());
     tool_with(&data(&server), &["user", "add", "u"], "hidden-1\n").expect_ok();
     records.expect(&json!({"api": "admin", "user": user, "operation": "user.create"}));
@@ -290,7 +291,7 @@ fn admin_socket_commands_are_recorded() {
 #[test]
 fn disabling_the_audit_log_is_recorded() {
     let server = Server::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&server);
+    let mut records = AuditReader::from_now(&server);
     send_ok(&server, "PUT", "/nacos/v3/admin/core/ops/log?logName=nacre::audit&logLevel=OFF");
     records.expect(&json!({"object": "log/nacre::audit", "detail": "level=OFF"}));
 }
@@ -298,7 +299,7 @@ fn disabling_the_audit_log_is_recorded() {
 #[test]
 fn denied_write_flood_is_rate_limited_but_allowed_writes_are_recorded() {
     let auth = AuthServer::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&auth.server);
+    let mut records = AuditReader::from_now(&auth.server);
     let suppressed = r#"nacre_audit_records_total{outcome="suppressed"}"#;
     let (mut http, mut sent) = (RawConnection::connect(&auth.server), 0);
     until("records are suppressed", || {
@@ -317,7 +318,7 @@ fn denied_write_flood_is_rate_limited_but_allowed_writes_are_recorded() {
 #[test]
 fn logins_and_credential_baselines_are_not_recorded() {
     let auth = AuthServer::start_with(&JSON_LOG);
-    let mut records = Records::from_now(&auth.server);
+    let mut records = AuditReader::from_now(&auth.server);
     for path in ["/nacos/v1/auth/login", "/nacos/v3/auth/user/login"] {
         assert_eq!(auth.send("POST", path, "username=hidden&password=x", "").status, 403);
         assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);

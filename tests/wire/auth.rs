@@ -8,7 +8,7 @@ use nacre_testkit::http::{self, Response, send_with};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 
-pub const UNKNOWN: &str =
+pub const UNKNOWN_USER: &str =
     "Code: 401, Message: User not found! Please check user exist or password is right!.";
 pub const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 
@@ -97,8 +97,8 @@ fn grpc_and_http_enforce_permissions() {
     let publish = json!({"dataId": "d", "group": "G", "tenant": "dev", "content": "x"});
     let query = json!({"dataId": "d", "group": "G", "tenant": "dev"});
     for (headers, text) in [
-        (vec![], UNKNOWN),
-        (vec![("User-Agent", "Nacos-Server")], UNKNOWN),
+        (vec![], UNKNOWN_USER),
+        (vec![("User-Agent", "Nacos-Server")], UNKNOWN_USER),
         (vec![("accessToken", "forged")], "Code: 401, Message: token invalid!."),
         (vec![("accessToken", &*dev)], FORBIDDEN),
     ] {
@@ -117,7 +117,7 @@ fn grpc_and_http_enforce_permissions() {
     // HTTP enforces the same permissions.
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     assert_eq!(http::send(server, "GET", list).status, 403);
-    assert_eq!(http::send(server, "GET", list).json()["message"], UNKNOWN);
+    assert_eq!(http::send(server, "GET", list).json()["message"], UNKNOWN_USER);
     assert_eq!(send(server, "GET", list, "", &dev).status, 200);
     assert_eq!(http::send(server, "GET", &format!("{list}&accessToken={dev}")).status, 200);
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=dev&ip=192.0.2.9&port=1";
@@ -143,7 +143,10 @@ fn per_request_password_authenticates() {
         [("username", "nobody"), ("password", "dev-pw")],
     ] {
         let response = grpc(&client, "ServiceQueryRequest", &body, &wrong);
-        assert_eq!((&response["errorCode"], &response["message"]), (&403.into(), &UNKNOWN.into()));
+        assert_eq!(
+            (&response["errorCode"], &response["message"]),
+            (&403.into(), &UNKNOWN_USER.into())
+        );
     }
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     let with = |password| format!("{list}&username=dev&password={password}");
@@ -215,8 +218,7 @@ fn authentication_bypass_attempts_fail() {
     let first = "x-forwarded-for: 127.0.0.1\r\n";
     let response = send_with(server, "POST", "/nacos/v3/auth/user/admin", first, b"password=x");
     assert_eq!(response.status, 403);
-    // Requests that name a permitted resource in one parameter and another resource in a second
-    // one.
+    // Each request names a permitted resource in one parameter, and another one in a second.
     let bob = auth.user("bob", "dev:G:naming/mine", "r");
     for (query, status) in [
         ("serviceName=mine&groupName=G&namespaceId=dev", 200),
@@ -252,8 +254,7 @@ fn password_guessing_is_throttled() {
     assert!(is_throttled, "as many as one likes");
 }
 
-/// The signing key exists as soon as the server is ready, even if authentication was disabled
-/// before.
+/// The signing key exists once the server is ready, even if authentication was disabled before.
 #[test]
 fn ready_server_accepts_logins_immediately() {
     let home = Directory::new("first-login");
@@ -312,8 +313,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
         assert_eq!(poll(&record("prod"), token).status, 403);
     }
     assert_lasted(started_at.elapsed(), std::time::Duration::from_secs(2));
-    // A row id contains no namespace: the namespace of the row is authorized, not the `tenant`
-    // sent.
+    // A row id has no namespace, so the row's namespace is authorized, not the `tenant` sent.
     let list = "/nacos/v3/admin/cs/config/list?namespaceId=prod";
     let page = send(server, "GET", list, "", admin).json();
     let id = page["data"]["pageItems"][0]["id"].as_str().expect("an id").to_owned();

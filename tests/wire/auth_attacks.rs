@@ -1,7 +1,7 @@
 //! Regression tests for attacks that worked against other registries, and for the checklist in
 //! `auth.md` 15. See `tests/wire/README.md`.
 
-use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, grpc, post, send};
+use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, grpc, post, send};
 use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,36 +18,36 @@ const NACOS_DEFAULT_KEY: &str =
     "SecretKey012345678901234567890123456789012345678901234567890123456789";
 
 /// A token with any header and payload, signed with HMAC-SHA-256.
-pub fn forged(header: &str, payload: &str, key: &[u8]) -> String {
+pub fn forge_token(header: &str, payload: &str, key: &[u8]) -> String {
     let signed = format!("{}.{}", URL_SAFE_NO_PAD.encode(header), URL_SAFE_NO_PAD.encode(payload));
     let mac = Hmac::<Sha256>::new_from_slice(key).expect("any length");
     let signature = mac.chain_update(&signed).finalize().into_bytes();
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
-pub const HS256: &str = r#"{"alg":"HS256"}"#;
-pub const ADMINISTRATOR: &str = r#"{"sub":"nacos","exp":9999999999}"#;
+pub const HS256_HEADER: &str = r#"{"alg":"HS256"}"#;
+pub const ADMIN_CLAIMS: &str = r#"{"sub":"nacos","exp":9999999999}"#;
 
 fn is_denied(response: &Response) -> bool {
     response.status == 403
 }
 
-const LIST: &str = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
+const LIST_PATH: &str = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
 
 #[test]
 fn forged_tokens_are_rejected() {
     let auth = AuthServer::start();
     let parts: Vec<&str> = auth.admin.split('.').collect();
     let none = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
-    let payload = URL_SAFE_NO_PAD.encode(ADMINISTRATOR);
+    let payload = URL_SAFE_NO_PAD.encode(ADMIN_CLAIMS);
     let tokens = [
         format!("{none}.{payload}."),
         format!("{none}.{payload}.{}", parts[2]),
         format!("{none}.{payload}"),
-        forged(HS256, ADMINISTRATOR, NACOS_DEFAULT_KEY.as_bytes()),
-        forged(HS256, ADMINISTRATOR, b""),
-        forged(r#"{"alg":"HS256","kid":"/dev/null"}"#, ADMINISTRATOR, b""),
-        forged(r#"{"alg":"RS256"}"#, ADMINISTRATOR, b"key"),
+        forge_token(HS256_HEADER, ADMIN_CLAIMS, NACOS_DEFAULT_KEY.as_bytes()),
+        forge_token(HS256_HEADER, ADMIN_CLAIMS, b""),
+        forge_token(r#"{"alg":"HS256","kid":"/dev/null"}"#, ADMIN_CLAIMS, b""),
+        forge_token(r#"{"alg":"RS256"}"#, ADMIN_CLAIMS, b"key"),
         // Signatures: from another payload, truncated, too long, and missing.
         format!("{}.{payload}.{}", parts[0], parts[2]),
         format!("{}.{}.{}", parts[0], parts[1], &parts[2][..20]),
@@ -61,7 +61,7 @@ fn forged_tokens_are_rejected() {
     let client = client_as(&auth.server, Profile::module("config"));
     let body = json!({"tenant": "dev", "group": "G", "dataId": "d"});
     for token in &tokens {
-        let response = auth.send("GET", LIST, "", token);
+        let response = auth.send("GET", LIST_PATH, "", token);
         assert!(is_denied(&response), "{token}: {}", response.text());
         assert!(response.text().contains("Code: 401"), "{token}: {}", response.text());
         let bearer = format!("Bearer {token}");
@@ -70,7 +70,7 @@ fn forged_tokens_are_rejected() {
             assert_eq!(response["errorCode"], 403, "{token}: {response}");
         }
     }
-    assert_eq!(auth.send("GET", LIST, "", &auth.admin).status, 200);
+    assert_eq!(auth.send("GET", LIST_PATH, "", &auth.admin).status, 200);
 }
 
 #[test]
@@ -159,8 +159,7 @@ fn credentials_are_accepted_in_query_body_and_headers() {
     }
 }
 
-/// Signatures for commercial servers (`auth.md` 10) are ignored: they neither grant nor deny
-/// access.
+/// Signatures for commercial servers (`auth.md` 10) neither grant nor deny access.
 #[test]
 fn access_key_signatures_are_ignored() {
     let auth = AuthServer::start();
@@ -179,13 +178,14 @@ fn access_key_signatures_are_ignored() {
     let without_token = grpc(&client, "ServiceQueryRequest", &body, &spas);
     assert_eq!(
         (&without_token["errorCode"], &without_token["message"]),
-        (&403.into(), &UNKNOWN.into())
+        (&403.into(), &UNKNOWN_USER.into())
     );
     let with_token = [&spas[..], &[("accessToken", &auth.admin)]].concat();
     assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with_token)["resultCode"], 200);
     let lines: String = spas.map(|(name, value)| format!("{name}: {value}\r\n")).concat();
-    let get =
-        |lines: &str| RawConnection::connect(&auth.server).request_with("GET", LIST, lines, b"");
+    let get = |lines: &str| {
+        RawConnection::connect(&auth.server).request_with("GET", LIST_PATH, lines, b"")
+    };
     assert!(is_denied(&get(&lines)));
     assert_eq!(get(&format!("{lines}accessToken: {}\r\n", auth.admin)).status, 200);
 }
@@ -219,8 +219,7 @@ fn authentication_is_enabled_separately_for_each_api_scope() {
     }
 }
 
-/// CVE-2021-29441 and its bypasses, and headers that used to identify another server of the
-/// cluster.
+/// CVE-2021-29441 and its bypasses, and headers that once identified a cluster member.
 #[test]
 fn headers_and_path_spellings_do_not_bypass_authorization() {
     let auth = AuthServer::start();

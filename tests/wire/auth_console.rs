@@ -108,7 +108,6 @@ fn users_see_only_readable_namespaces() {
     assert_eq!(auth.namespace_ids(&auth.admin), ["public", "dev", "prod"]);
 }
 
-/// Cloning needs permission to read the source and to write the target.
 #[test]
 fn cloning_requires_permissions_on_both_namespaces() {
     let auth = AuthServer::start();

@@ -1,18 +1,18 @@
 //! Tests of LDAP authentication (`auth.md` 9) against a real, local `slapd`.
 
-use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN, log_in, post};
-use crate::wire::auth_outages::{arguments, hung_service, server_with_failpoint};
+use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, log_in, post};
+use crate::wire::auth_outages::{hung_service, server_with_failpoint, setting_args};
 use crate::wire::support::*;
 use nacre_testkit::server::{Directory, free_port};
 use std::fs;
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
-const BASE: &str = "dc=example,dc=org";
+const BASE_DN: &str = "dc=example,dc=org";
 pub const LOGIN: &str = "/nacos/v1/auth/users/login";
 
-/// The LDAP result code for users who are locked out: unwillingToPerform.
-const UNWILLING: u8 = 53;
+/// The LDAP result code for users who are locked out.
+const UNWILLING_TO_PERFORM: u8 = 53;
 
 /// Users in two subtrees, and one name that exists twice.
 const USERS_LDIF: &str = "\
@@ -84,7 +84,7 @@ impl Slapd {
         let root = USERS_LDIF.split("\n\n").next().expect("an entry");
         let referral = |(at, url)| {
             format!(
-                "\n\ndn: ou=r{at},{BASE}\nobjectClass: referral\nobjectClass: extensibleObject\n\
+                "\n\ndn: ou=r{at},{BASE_DN}\nobjectClass: referral\nobjectClass: extensibleObject\n\
                  ou: r{at}\nref: {url}"
             )
         };
@@ -103,12 +103,12 @@ impl Slapd {
             "include /etc/ldap/schema/core.schema\ninclude /etc/ldap/schema/cosine.schema\n\
              modulepath /usr/lib/ldap\nmoduleload back_mdb\nmoduleload retcode\n\
              pidfile {path}/pid\n{more}\
-             database mdb\nmaxsize 10485760\nsuffix \"{BASE}\"\nrootdn \"cn=admin,{BASE}\"\n\
+             database mdb\nmaxsize 10485760\nsuffix \"{BASE_DN}\"\nrootdn \"cn=admin,{BASE_DN}\"\n\
              rootpw reader\ndirectory {path}/data\n\
              access to attrs=userPassword by anonymous auth by * none\n\
              access to * by users read by anonymous auth\n\
-             overlay retcode\nretcode-parent \"ou=out,{BASE}\"\n\
-             retcode-item \"uid=locked\" {UNWILLING} op=bind\n"
+             overlay retcode\nretcode-parent \"ou=out,{BASE_DN}\"\n\
+             retcode-item \"uid=locked\" {UNWILLING_TO_PERFORM} op=bind\n"
         );
         let conf = home.path().join("slapd.conf");
         fs::write(&conf, settings).expect("write its settings");
@@ -157,13 +157,13 @@ impl Drop for Slapd {
     }
 }
 
-/// Settings of a server whose users are in this directory.
+/// Returns the server settings for authentication against the LDAP server at `url`.
 pub fn settings(url: &str) -> Vec<String> {
     vec![
         "nacos.core.auth.system.type=ldap".to_owned(),
         format!("nacos.core.auth.ldap.url={url}"),
-        format!("nacos.core.auth.ldap.basedc={BASE}"),
-        format!("nacos.core.auth.ldap.userDn=cn=admin,{BASE}"),
+        format!("nacos.core.auth.ldap.basedc={BASE_DN}"),
+        format!("nacos.core.auth.ldap.userDn=cn=admin,{BASE_DN}"),
         "nacos.core.auth.ldap.password=reader".to_owned(),
         "nacos.core.auth.ldap.case.sensitive=false".to_owned(),
     ]
@@ -219,7 +219,7 @@ fn ldap_users_log_in_alongside_local_users() {
     ] {
         let rejected = login(user, password);
         assert_eq!(rejected.status, 403, "{user}/{password}: {}", rejected.text());
-        assert!(rejected.text().contains(UNKNOWN), "{}", rejected.text());
+        assert!(rejected.text().contains(UNKNOWN_USER), "{}", rejected.text());
     }
     for (method, form) in
         [("POST", "username=LDAP_eve&password=x"), ("PUT", "username=LDAP_bob&newPassword=x")]
@@ -269,8 +269,7 @@ fn ldap_token_is_renewed_only_with_the_password() {
         let response = post(&auth.server, LOGIN, form, token).json();
         response["accessToken"].as_str().expect("a token").to_owned()
     };
-    // Two tokens of one user differ only in their expiry, so wait until a new login yields a later
-    // one.
+    // A user's tokens differ only in their expiry, so wait until a login yields a later one.
     let first = log_in(&auth.server, "bob", "bobs-own");
     until("a later expiry", || login("username=bob&password=bobs-own", &first) != first);
     assert_eq!(login("", &first), first);
@@ -282,7 +281,7 @@ fn logins_fail_over_to_the_next_server() {
     let Some(slapd) = Slapd::start() else { return };
     let (_hung, hung_port) = hung_service();
     let urls = [free_port(), hung_port, slapd.port].map(|port| format!("ldap://127.0.0.1:{port}"));
-    let auth = AuthServer::start_with(&arguments(&settings(&urls.join(" "))));
+    let auth = AuthServer::start_with(&setting_args(&settings(&urls.join(" "))));
     assert_eq!(login_status(&auth.server, "bob", "bobs-own"), 200);
     assert_eq!(login_status(&auth.server, "bob", "wrong"), 403);
     assert_eq!(auth.server.log_tail().matches("LDAP server is unavailable").count(), 2);
@@ -292,12 +291,12 @@ fn logins_fail_over_to_the_next_server() {
 fn nacos_2_0_user_dn_template_is_used_instead_of_a_search() {
     let Some(slapd) = Slapd::start() else { return };
     let mut settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
-    settings.insert(2, format!("nacos.core.auth.ldap.userdn=uid={{0}},{BASE}"));
-    let auth = AuthServer::start_with(&arguments(&settings[..3]));
+    settings.insert(2, format!("nacos.core.auth.ldap.userdn=uid={{0}},{BASE_DN}"));
+    let auth = AuthServer::start_with(&setting_args(&settings[..3]));
     assert_eq!(login_status(&auth.server, "twin", "twins"), 200);
     assert_eq!(login_status(&auth.server, "twin", "wrong"), 403);
     assert_eq!(login_status(&auth.server, "bob,ou=people", "bobs-own"), 403, "a name is escaped");
-    let searching = AuthServer::start_with(&arguments(&settings));
+    let searching = AuthServer::start_with(&setting_args(&settings));
     assert_eq!(login_status(&searching.server, "bob", "bobs-own"), 200);
     assert!(searching.server.log_tail().contains("ldap.userdn is ignored"));
 }

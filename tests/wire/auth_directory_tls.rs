@@ -13,8 +13,7 @@ use std::process::Command;
 struct TestCa(Directory);
 
 impl TestCa {
-    /// Creates a CA and a server certificate for `names`, in OpenSSL syntax: `IP:127.0.0.1`,
-    /// `DNS:localhost`.
+    /// Creates a CA and a server certificate for `names`, in OpenSSL syntax, e.g. `IP:127.0.0.1`.
     fn for_names(names: &str) -> Self {
         let home = Directory::new("authority");
         let ca = Self(home);
@@ -128,8 +127,7 @@ fn ldaps_requires_a_trusted_certificate() {
         (&other_name, Some(&ca), "a certificate for another name"),
     ] {
         let server = start_server(url, ca);
-        // A server without a signing key yet also rejects the login; only the log shows the
-        // difference.
+        // Check the log, because a server that has no signing key yet also rejects the login.
         until(case, || {
             assert_ne!(login(&server, "bobs-own").status, 200, "{case}");
             server.log_tail().contains("invalid peer certificate")
@@ -144,7 +142,7 @@ fn ldaps_requires_a_trusted_certificate() {
 const TLS_ONLY: &str = "security tls=1\n";
 
 #[test]
-fn start_tls_is_required_once_it_is_set() {
+fn start_tls_never_falls_back_to_plaintext() {
     let ca = TestCa::for_names("IP:127.0.0.1");
     let Some(slapd) = Slapd::start_with("ldap", &(ca.slapd_settings() + TLS_ONLY)) else {
         return;

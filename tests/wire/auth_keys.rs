@@ -1,8 +1,7 @@
-//! Token signing keys (`auth.md` 1, 4, 15): configured, generated, stored, changed at run time,
-//! rejected.
+//! Configuration, generation, storage and rotation of token signing keys (`auth.md` 1, 4, 15).
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, log_in, post};
-use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
+use crate::wire::auth_attacks::{ADMIN_CLAIMS, HS256_HEADER, forge_token};
 use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,14 +12,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-const KEY: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
+const KEY_SETTING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
 const LIST: &str = "/nacos/v1/ns/instance/list?serviceName=s";
 
 /// Writes the properties file of a data directory, replacing it atomically as editors do.
-fn write(home: &Directory, key: &str) {
+fn write_key(home: &Directory, key: &str) {
     let conf = home.path().join("data/conf");
     fs::create_dir_all(&conf).expect("make the folder");
-    let text = format!("nacos.core.auth.enabled=true\n{KEY}={key}\n");
+    let text = format!("nacos.core.auth.enabled=true\n{KEY_SETTING}={key}\n");
     fs::write(conf.join("new"), text).expect("write the settings");
     fs::rename(conf.join("new"), conf.join("application.properties")).expect("replace them");
 }
@@ -32,36 +31,35 @@ fn list(server: &Server, token: &str) -> Response {
 
 /// Returns true if the server rejected the token's signature. A validly signed token of an unknown
 /// user gets a permission error instead.
-fn is_unknown(response: &Response) -> bool {
+fn is_bad_token(response: &Response) -> bool {
     response.status == 403 && response.text().contains("Code: 401")
 }
 
 #[test]
 fn signing_key_is_rotated_at_run_time() {
     let keys = [b"the first key, of some 32 bytes!!", b"a second key, of the same length!"];
-    let tokens = keys.map(|key| forged(HS256, ADMINISTRATOR, key));
+    let tokens = keys.map(|key| forge_token(HS256_HEADER, ADMIN_CLAIMS, key));
     let home = Directory::new("token-keys");
-    write(&home, &STANDARD.encode(keys[0]));
+    write_key(&home, &STANDARD.encode(keys[0]));
     let server = Server::start_in(home.clone(), &[], &[]);
     let response = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(response.status, 200, "{}", response.text());
     // Every token signed with the key is valid, as among the servers of a Nacos cluster.
     assert_eq!(list(&server, &tokens[0]).status, 200);
-    assert!(is_unknown(&list(&server, &tokens[1])));
+    assert!(is_bad_token(&list(&server, &tokens[1])));
     let issued = log_in(&server, "nacos", "first-secret");
 
-    write(&home, &STANDARD.encode(keys[1]));
+    write_key(&home, &STANDARD.encode(keys[1]));
     until("another key", || list(&server, &tokens[1]).status == 200);
-    // Repeat to reach every core. Tokens that were verified before the rotation must be rejected
-    // too.
+    // Repeat to reach every core. Tokens verified before the rotation must be rejected too.
     for _ in 0..8 {
-        assert!(is_unknown(&list(&server, &tokens[0])) && is_unknown(&list(&server, &issued)));
+        assert!(is_bad_token(&list(&server, &tokens[0])) && is_bad_token(&list(&server, &issued)));
         assert_eq!(list(&server, &tokens[1]).status, 200);
     }
     until_metric(&server, r#"nacre_token_keys_total{outcome="taken"}"#, 1.0);
 
     for (index, bad) in ["c2hvcnQ=", "no Base64 at all!", ""].into_iter().enumerate() {
-        write(&home, bad);
+        write_key(&home, bad);
         let series = r#"nacre_token_keys_total{outcome="refused"}"#;
         until_metric(&server, series, index as f64 + 1.0);
         assert_eq!(list(&server, &tokens[1]).status, 200, "the key before it counts on");
@@ -82,22 +80,22 @@ fn generated_key_is_stored_with_owner_only_access() {
     let text = fs::read_to_string(&file).expect("the key");
     let key = STANDARD.decode(text.trim()).expect("Base64");
     assert!(key.len() >= 64 && key.iter().any(|byte| *byte != key[0]));
-    // Without the log there are no users, but the key is in its own file, so tokens stay valid.
+    // Removing the Raft log removes the users, but the key has its own file, so tokens still
+    // verify.
     let status = auth.server.terminate();
     assert!(status.success(), "{status}");
-    remove(&data.join("raft"));
+    remove_raft_log(&data.join("raft"));
     auth.server.start_again();
-    until("a key", || !is_unknown(&list(&auth.server, &auth.admin)));
+    until("a key", || !is_bad_token(&list(&auth.server, &auth.admin)));
     let response = list(&auth.server, &auth.admin);
     assert_eq!((response.status, &response.json()["message"]), (403, &FORBIDDEN.into()));
 }
 
-fn remove(dir: &Path) {
+fn remove_raft_log(dir: &Path) {
     fs::remove_dir_all(dir).expect("remove the log");
 }
 
-/// QVD-2023-6271: a server with a short or publicly known key does not start. An empty value counts
-/// as no key.
+/// QVD-2023-6271: a short or publicly known key prevents startup. An empty value means no key.
 #[test]
 fn weak_or_published_keys_prevent_startup() {
     let home = Directory::new("bad-keys");
@@ -110,10 +108,11 @@ fn weak_or_published_keys_prevent_startup() {
     ] {
         let mut command = Command::new(binary());
         command.args(["--host", "127.0.0.1", "--port", "1", "--data"]).arg(home.path());
-        let output = command.arg("-D").arg(format!("{KEY}={key}")).output().expect("run it");
+        let output =
+            command.arg("-D").arg(format!("{KEY_SETTING}={key}")).output().expect("run it");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success(), "{key}: {stderr}");
-        assert!(stderr.contains(KEY) && !stderr.contains(key), "{key}: {stderr}");
+        assert!(stderr.contains(KEY_SETTING) && !stderr.contains(key), "{key}: {stderr}");
     }
 }
 

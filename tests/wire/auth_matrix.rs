@@ -1,6 +1,4 @@
-//! Calls every gRPC request type and every HTTP route anonymously, with permissions on another
-//! namespace, read-only, read-write and as administrator, on a server that requires logins
-//! everywhere.
+//! Calls every gRPC request type and HTTP route as each kind of `Caller`, with logins required.
 //!
 //! Only the list of routes and their declared permissions come from the server, so that none can be
 //! forgotten. What each permission allows is restated here from `auth.md` 3.
@@ -57,7 +55,7 @@ fn is_allowed(caller: Caller, writes: bool) -> bool {
 
 /// Returns a request type's client module, a body for namespace `dev`, and whether it writes. Every
 /// new request type must be added here.
-fn grpc_row(kind: Kind) -> Option<(&'static str, Value, bool)> {
+fn grpc_case(kind: Kind) -> Option<(&'static str, Value, bool)> {
     let naming = json!({
         "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
         "subscribe": true, "pageNo": 1, "pageSize": 9,
@@ -106,7 +104,7 @@ fn every_grpc_request_checks_its_permission() {
         .map(|module| (module, client_as(&auth.server, Profile::module(module))));
     let mut checked = 0;
     for kind in Kind::ALL.into_iter().filter(|kind| kind.has_request()) {
-        let Some((module, body, writes)) = grpc_row(kind) else { continue };
+        let Some((module, body, writes)) = grpc_case(kind) else { continue };
         let name = kind.name();
         let (_, client) = clients.iter().find(|entry| entry.0 == module).expect("a module");
         for (caller, token) in &tokens {
@@ -125,8 +123,7 @@ fn every_grpc_request_checks_its_permission() {
     assert_eq!(health["resultCode"], 200, "{health}");
 }
 
-/// Routes that are open although logins are required: "login, first administrator, health, state,
-/// server list, and metrics without names in them".
+/// Routes without login: login, first administrator, health, state, server list, nameless metrics.
 fn is_open(path: &str) -> bool {
     const OPEN: [&str; 17] = [
         "/metrics",
@@ -203,7 +200,7 @@ fn needs_only_login(path: &str) -> bool {
 }
 
 /// Whether a caller must be allowed, derived from the permission that the route declares.
-fn expected(row: &Route, method: &str, caller: Caller) -> bool {
+fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     let is_own_password = ["/v1/auth", "/v1/auth/users", "/v3/auth/user"].contains(&row.path);
     if is_open(row.path) || caller == Caller::Administrator {
         return true;
@@ -235,11 +232,10 @@ fn is_denied(response: &Response) -> bool {
 const QUERY: &str = "namespaceId=dev&tenant=dev&targetNamespaceId=dev&group=G&groupName=G\
                      &serviceName=s&ip=192.0.2.1&port=1&Listening-Configs=d%02G%020%02dev%01";
 
-/// The parameters that a login requires.
-const LOGIN: &str = "&username=nacos&password=first-secret";
+const LOGIN_PARAMS: &str = "&username=nacos&password=first-secret";
 
 /// A short poll of one config: each polled config is authorized separately.
-const POLLED: &str = "&Listening-Configs=d%02G%02x%02dev%01";
+const POLL_PARAMS: &str = "&Listening-Configs=d%02G%02x%02dev%01";
 
 #[test]
 fn every_http_route_checks_its_permission() {
@@ -254,8 +250,8 @@ fn every_http_route_checks_its_permission() {
             for (caller, lines, http) in &mut connections {
                 checked += 1;
                 let more = match row.path {
-                    login if login.ends_with("/login") => LOGIN,
-                    "/v1/cs/configs/listener" => POLLED,
+                    login if login.ends_with("/login") => LOGIN_PARAMS,
+                    "/v1/cs/configs/listener" => POLL_PARAMS,
                     _ => "",
                 };
                 let target = format!("{}?{QUERY}{more}", row.path_with("/nacos"));
@@ -264,7 +260,7 @@ fn every_http_route_checks_its_permission() {
                     assert_eq!(response.status, 410, "{method} {target}: only nodes ask that");
                     continue;
                 }
-                let allowed = expected(row, method, *caller);
+                let allowed = should_allow(row, method, *caller);
                 let got = format!("{} {}", response.status, response.text_lossy());
                 assert_eq!(
                     !is_denied(&response),

@@ -1,5 +1,4 @@
-//! An LDAP server, identity provider or policy service that hangs or panics affects only the
-//! requests that need it.
+//! A hung or panicking LDAP, OIDC or policy service call affects only the requests that need it.
 
 use crate::wire::auth::{AuthServer, log_in, post, send};
 use crate::wire::auth_directory::{LOGIN, settings};
@@ -25,7 +24,7 @@ fn accept(listener: &TcpListener) -> TcpStream {
     accepted.expect("a connection").0
 }
 
-pub fn arguments(settings: &[String]) -> Vec<&str> {
+pub fn setting_args(settings: &[String]) -> Vec<&str> {
     settings.iter().flat_map(|setting| ["-D", setting]).collect()
 }
 
@@ -40,11 +39,11 @@ fn oidc_settings(port: u16) -> Vec<String> {
 
 /// A token with the header `{"alg":"RS256"}`, which needs the provider's keys.
 const PROVIDER_TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.e30.AAAA";
-const READ: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
+const CONFIG_PATH: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
 
 /// A node with authentication whose first operation of `component` panics.
 pub fn server_with_failpoint(component: &str, settings: &[String]) -> Server {
-    let arguments = [arguments(settings), vec!["-D", "nacos.core.auth.enabled=true"]].concat();
+    let arguments = [setting_args(settings), vec!["-D", "nacos.core.auth.enabled=true"]].concat();
     let environment = [("NACRE_FAILPOINT_PANIC", component)];
     let server = Server::start_in(Directory::new("server"), &arguments, &environment);
     assert_eq!(post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "").status, 200);
@@ -56,7 +55,7 @@ fn hung_ldap_server_does_not_block_local_logins() {
     let (listener, port) = hung_service();
     let mut settings = settings(&format!("ldap://127.0.0.1:{port}"));
     settings.push("nacos.core.auth.ldap.timeout=60000".to_owned());
-    let auth = AuthServer::start_with(&arguments(&settings));
+    let auth = AuthServer::start_with(&setting_args(&settings));
     let begin = |number| {
         let mut http = RawConnection::connect(&auth.server);
         http.begin("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
@@ -73,12 +72,13 @@ fn hung_ldap_server_does_not_block_local_logins() {
 
 #[test]
 fn local_passwords_are_throttled_while_the_directory_is_down() {
-    let auth =
-        AuthServer::start_with(&arguments(&settings(&format!("ldap://127.0.0.1:{}", free_port()))));
+    let auth = AuthServer::start_with(&setting_args(&settings(&format!(
+        "ldap://127.0.0.1:{}",
+        free_port()
+    ))));
     let guess =
         |number| post(&auth.server, LOGIN, &format!("username=nacos&password={number}"), "");
-    // Each 503 is delayed by a second, so guess concurrently. The passwords differ, because
-    // identical guesses count only once.
+    // Guess concurrently, as each 503 takes a second. Identical guesses would count only once.
     until("guessing is throttled", || {
         std::thread::scope(|scope| {
             let guesses = std::array::from_fn::<_, 16, _>(|at| scope.spawn(move || guess(at)));
@@ -91,10 +91,10 @@ fn local_passwords_are_throttled_while_the_directory_is_down() {
 #[test]
 fn a_hung_provider_times_out_and_local_logins_work() {
     let (listener, port) = hung_service();
-    let auth = AuthServer::start_with(&arguments(&oidc_settings(port)));
+    let auth = AuthServer::start_with(&setting_args(&oidc_settings(port)));
     let _request = accept(&listener);
     auth.user("local", "dev:*:*", "r");
-    assert_eq!(auth.send("GET", READ, "", PROVIDER_TOKEN).status, 503);
+    assert_eq!(auth.send("GET", CONFIG_PATH, "", PROVIDER_TOKEN).status, 503);
 }
 
 #[test]
@@ -115,10 +115,10 @@ fn a_panic_in_the_policy_client_denies_the_request() {
         &[address, "nacre.auth.ext-authz.namespaces=shop".to_owned()],
     );
     let admin = log_in(&server, "nacos", "first-secret");
-    assert_eq!(send(&server, "GET", READ, "", &admin).status, 503);
+    assert_eq!(send(&server, "GET", CONFIG_PATH, "", &admin).status, 503);
     assert!(server.log_tail().contains("internal error in policy"));
     until("a later request reaches the service", || {
-        assert_eq!(send(&server, "GET", READ, "", &admin).status, 503);
+        assert_eq!(send(&server, "GET", CONFIG_PATH, "", &admin).status, 503);
         listener.accept().is_ok()
     });
 }

@@ -28,7 +28,7 @@ fn a_reader_of_one_group_sees_no_other() {
 #[test]
 fn revocations_survive_backup_and_restore() {
     let node = Node::start(&[]);
-    let revoked = [node.user("bob", "dev:*:*", "r"), unbound_token("bob")];
+    let revoked = [node.create_user("bob", "dev:*:*", "r"), unbound_token("bob")];
     tool_with(&data(&node.server), &["user", "password", "bob"], "second-secret\n").expect_ok();
     let valid = node.login("bob", "second-secret");
     let home = Directory::new("restored");
@@ -46,7 +46,7 @@ fn revocations_survive_backup_and_restore() {
 fn unbound_tokens_setting_accepts_or_rejects_all_such_tokens() {
     for (setting, expected) in [("accept", true), ("reject", false)] {
         let node = Node::start(&["-D".to_owned(), format!("nacre.auth.unbound-tokens={setting}")]);
-        let bound = node.user("bob", "dev:*:*", "r");
+        let bound = node.create_user("bob", "dev:*:*", "r");
         assert_eq!(is_accepted(&node, &unbound_token("bob")), expected);
         node.admin_ok("PUT", "/v3/auth/user?username=bob&newPassword=second-secret");
         assert_eq!(is_accepted(&node, &unbound_token("bob")), expected);

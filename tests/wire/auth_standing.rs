@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 /// Number of reader connections per test.
 const CONNECTIONS: usize = 4;
-const PUSH: &str = "NotifySubscriberRequest";
-const NOTIFY: &str = "ConfigChangeNotifyRequest";
+const SERVICE_PUSH: &str = "NotifySubscriberRequest";
+const CONFIG_PUSH: &str = "ConfigChangeNotifyRequest";
 const NAMING_CHANGE: &str = "NamingFuzzyWatchChangeNotifyRequest";
 const CONFIG_CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
@@ -47,8 +47,10 @@ fn port_of(push: &Push) -> Option<i64> {
 }
 
 fn wait_for_port(client: &Client, port: i64) {
-    let is_match = |push: &Push| push.kind == PUSH && port_of(push) == Some(port);
-    client.wait_push(WAIT, PUSH, is_match).unwrap_or_else(|error| panic!("port {port}: {error}"));
+    let is_match = |push: &Push| push.kind == SERVICE_PUSH && port_of(push) == Some(port);
+    client
+        .wait_push(WAIT, SERVICE_PUSH, is_match)
+        .unwrap_or_else(|error| panic!("port {port}: {error}"));
 }
 
 fn wait_for_push(client: &Client, kind: &'static str) {
@@ -115,7 +117,7 @@ fn subscribers_are_notified_only_while_permitted() {
     fixture.set_read_permission(false);
     register(&writer, &fixture.writer, "s", 2);
     wait_for_port(&permitted, 2);
-    assert_no_push(&readers, &[PUSH]);
+    assert_no_push(&readers, &[SERVICE_PUSH]);
     let rejected = grpc(
         &readers[0],
         "SubscribeServiceRequest",
@@ -136,7 +138,7 @@ fn subscribers_are_notified_only_while_permitted() {
     assert_eq!(deleted.status, 200, "{}", deleted.text());
     register(&writer, &fixture.writer, "s", 4);
     wait_for_port(&permitted, 4);
-    assert_no_push(&readers, &[PUSH]);
+    assert_no_push(&readers, &[SERVICE_PUSH]);
     until_metric(&fixture.auth.server, "nacre_standing_withheld_total", 2.0 * CONNECTIONS as f64);
 }
 
@@ -151,8 +153,8 @@ fn listeners_are_notified_only_while_permitted() {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
     }
     publish(&writer, &fixture.writer, "d", "one");
-    readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
-    wait_for_push(&permitted, NOTIFY);
+    readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
+    wait_for_push(&permitted, CONFIG_PUSH);
     // Listen again, because the server otherwise repeats the notification.
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
@@ -161,18 +163,17 @@ fn listeners_are_notified_only_while_permitted() {
     fixture.set_read_permission(false);
     readers.iter().chain([&permitted]).for_each(|client| _ = client.drain_pushes());
     publish(&writer, &fixture.writer, "d", "two");
-    wait_for_push(&permitted, NOTIFY);
-    assert_no_push(&readers, &[NOTIFY]);
+    wait_for_push(&permitted, CONFIG_PUSH);
+    assert_no_push(&readers, &[CONFIG_PUSH]);
     assert_eq!(listen(&readers[0], &fixture.reader, "d", "")["errorCode"], 403);
 
     fixture.set_read_permission(true);
-    readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
+    readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
     publish(&writer, &fixture.writer, "d", "three");
-    readers.iter().for_each(|reader| wait_for_push(reader, NOTIFY));
+    readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
 }
 
-/// A long poll that is pending when the permission is revoked does not return later changes. The
-/// next poll is denied.
+/// After a revocation, a pending long poll returns no changes, and the next poll is denied.
 #[test]
 fn long_polls_are_notified_only_while_permitted() {
     let fixture = Fixture::start();

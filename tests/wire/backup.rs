@@ -1,5 +1,4 @@
-//! A backup is a consistent snapshot of a running node, and a node restored from it is a new node
-//! with the same contents.
+//! A backup is a consistent snapshot of a running node. Restoring it creates a new node.
 
 use crate::wire::support::*;
 use crate::wire::tool::*;
@@ -10,8 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// Number of concurrent writers. Each publishes numbered configs in order, and records its last
-/// number in a marker config.
+/// Each writer publishes numbered configs in order, and stores its last number in a marker config.
 const WRITERS: usize = 3;
 
 fn config_client(server: &Server) -> Client {
@@ -30,18 +28,18 @@ fn content(client: &Client, data_id: &str) -> Option<String> {
     response["content"].as_str().map(str::to_owned)
 }
 
-fn text(writer: usize, number: usize) -> String {
+fn content_for(writer: usize, number: usize) -> String {
     format!("{writer}-{number}-{}", "x".repeat(500))
 }
 
 /// Publishes until `stop` is set; `done` counts the acknowledged numbers.
-fn write(server: &Server, writer: usize, done: &AtomicUsize, stop: &AtomicBool) {
+fn run_writer(server: &Server, writer: usize, done: &AtomicUsize, stop: &AtomicBool) {
     let client = config_client(server);
     for number in 0.. {
         if stop.load(Ordering::SeqCst) {
             return;
         }
-        publish(&client, &format!("w{writer}-{number}"), &text(writer, number));
+        publish(&client, &format!("w{writer}-{number}"), &content_for(writer, number));
         publish(&client, &format!("last-{writer}"), &number.to_string());
         done.store(number + 1, Ordering::SeqCst);
     }
@@ -58,7 +56,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     let before = std::thread::scope(|scope| {
         for (writer, done) in done.iter().enumerate() {
             let (server, stop) = (&server, &stop);
-            scope.spawn(move || write(server, writer, done, stop));
+            scope.spawn(move || run_writer(server, writer, done, stop));
         }
         until("some are written", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
         let before = done.each_ref().map(|done| done.load(Ordering::SeqCst));
@@ -79,7 +77,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     for (writer, before) in before.into_iter().enumerate() {
         let restored_count = (0..).take_while(|number| {
             let found = content(&client, &format!("w{writer}-{number}"));
-            found.inspect(|found| assert_eq!(*found, text(writer, *number))).is_some()
+            found.inspect(|found| assert_eq!(*found, content_for(writer, *number))).is_some()
         });
         let restored_count = restored_count.count();
         assert!(
@@ -151,7 +149,7 @@ fn offline_backup_works_and_corruption_is_detected() {
     }
     restore(scratch.path(), &restored).assert_exit(2, "is not a backup");
     restore(&backup, &data).assert_exit(1, "is not empty");
-    // Directories that an operator has prepared may already exist.
+    // The target may already contain directories that an operator has prepared.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
     fs::create_dir(restored.join("lost+found")).expect("the root of a volume");
     // Leftovers of an interrupted restore may exist too.

@@ -23,10 +23,9 @@ const VALID_PARAMS: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9
                      &username=kept&newPassword=changed&password=changed&role=new&resource=x:*:*\
                      &action=r&entry=pushEnabled&value=false&ids=1&pageNo=1&pageSize=9&quota=7";
 
-/// Requests sent as raw bytes.
-pub struct Raw;
+pub struct RawRequest;
 
-impl Raw {
+impl RawRequest {
     /// Sends the bytes on a new connection and shuts down the sending direction.
     fn begin(server: &Server, bytes: &[u8]) -> RawConnection {
         let mut http = RawConnection::connect(server);
@@ -36,41 +35,41 @@ impl Raw {
     }
 
     /// Sends the bytes on a new connection and returns the response.
-    pub fn once(server: &Server, bytes: &[u8]) -> Option<Response> {
+    pub fn send(server: &Server, bytes: &[u8]) -> Option<Response> {
         Self::begin(server, bytes).response()
     }
 }
 
-fn form(name: &str, bytes: &[u8]) -> (String, Vec<u8>) {
+fn typed_body(name: &str, bytes: &[u8]) -> (String, Vec<u8>) {
     (name.to_owned(), bytes.to_vec())
 }
 
 /// Content types with bodies that are invalid for them.
-fn bodies() -> Vec<(String, Vec<u8>)> {
+fn malformed_bodies() -> Vec<(String, Vec<u8>)> {
     const FORM: &str = "application/x-www-form-urlencoded";
     const PARTS: &str = "multipart/form-data; boundary=x";
     let part = |at: usize| format!("--x\r\ncontent-disposition: form-data; name=p{at}\r\n\r\n\r\n");
     let many: String = (0..65).map(part).collect::<String>() + "--x--";
     vec![
-        form(FORM, b"x=%"),
-        form(FORM, b"x=%g0"),
-        form(FORM, b"x=\xff\xfe"),
-        form(FORM, b"x=\0"),
-        form("application/x-www-form-urlencoded;charset=GBK", b"\xc4\xe3=\xba\xc3"),
-        form(FORM, "&x=1".repeat(1_100).as_bytes()),
-        form(PARTS, b"no parts"),
-        form(PARTS, b""),
-        form(PARTS, b"--x\r\n\r\n\r\n--x--"),
-        form(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\nunfinished"),
-        form(PARTS, b"--y\r\ncontent-disposition: form-data; name=a\r\n\r\n1\r\n--y--"),
-        form(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\xff\r\n--x--"),
-        form(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\0\r\n--x--"),
-        form(PARTS, many.as_bytes()),
+        typed_body(FORM, b"x=%"),
+        typed_body(FORM, b"x=%g0"),
+        typed_body(FORM, b"x=\xff\xfe"),
+        typed_body(FORM, b"x=\0"),
+        typed_body("application/x-www-form-urlencoded;charset=GBK", b"\xc4\xe3=\xba\xc3"),
+        typed_body(FORM, "&x=1".repeat(1_100).as_bytes()),
+        typed_body(PARTS, b"no parts"),
+        typed_body(PARTS, b""),
+        typed_body(PARTS, b"--x\r\n\r\n\r\n--x--"),
+        typed_body(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\nunfinished"),
+        typed_body(PARTS, b"--y\r\ncontent-disposition: form-data; name=a\r\n\r\n1\r\n--y--"),
+        typed_body(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\xff\r\n--x--"),
+        typed_body(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\0\r\n--x--"),
+        typed_body(PARTS, many.as_bytes()),
     ]
 }
 
 /// Bodies with broken framing: header lines, and the bytes after the head.
-fn frames() -> Vec<(&'static str, Vec<u8>)> {
+fn badly_framed_bodies() -> Vec<(&'static str, Vec<u8>)> {
     const CHUNKED: &str = "transfer-encoding: chunked\r\n";
     vec![
         ("content-length: 10\r\n", b"abc".to_vec()),
@@ -108,12 +107,11 @@ fn takes_content(row: &Route, method: &str) -> bool {
     method == "POST" && is_config
 }
 
-/// Sends each bad body to each route, with a query that would succeed. Returns the requests that
-/// were wrongly accepted.
-pub fn walk_bodies(server: &Server) -> Vec<String> {
+/// Sends each bad body, with a valid query, to each route. Returns the wrongly accepted requests.
+pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     let mut accepted = Vec::new();
     let mut http = RawConnection::connect(server);
-    let (bodies, frames) = (bodies(), frames());
+    let (bodies, frames) = (malformed_bodies(), badly_framed_bodies());
     for row in rows_with_ai().iter().filter(|row| row.label != Label::Inner) {
         for method in methods(row.verb) {
             let target = format!("{}?{VALID_PARAMS}", row.path_with("/nacos"));
@@ -122,9 +120,9 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
             }
             let head =
                 |lines: &str| format!("{method} {target} HTTP/1.1\r\nhost: x\r\n{lines}\r\n");
-            let framed = frames
-                .iter()
-                .map(|(lines, body)| Raw::begin(server, &[head(lines).as_bytes(), body].concat()));
+            let framed = frames.iter().map(|(lines, body)| {
+                RawRequest::begin(server, &[head(lines).as_bytes(), body].concat())
+            });
             let framed: Vec<RawConnection> = framed.collect();
             for at in 0..bodies.len() {
                 let response = http.response().expect("an answer to each");
@@ -144,7 +142,7 @@ pub fn walk_bodies(server: &Server) -> Vec<String> {
             }
             if !takes_content(row, method) {
                 let announced = head(&format!("content-length: {LARGE_BYTES}\r\n"));
-                let response = Raw::once(server, announced.as_bytes());
+                let response = RawRequest::send(server, announced.as_bytes());
                 if response.as_ref().is_none_or(|response| response.status != 413) {
                     accepted.push(format!("{method} {} announced: {response:?}", row.path));
                 }
@@ -205,8 +203,7 @@ fn compressed_body_is_not_parsed_as_a_form() {
     }
 }
 
-/// An unparsable head gets a 400, 414 or 431 with the reason. The connection is closed, and nothing
-/// is executed.
+/// Such a request gets a 400, 414 or 431, is not executed, and its connection is closed.
 #[test]
 fn malformed_heads_are_rejected_with_the_reason() {
     let server = Server::start();
@@ -236,11 +233,12 @@ fn malformed_heads_are_rejected_with_the_reason() {
         ("invalid request method", "P\x7fST / HTTP/1.1\r\nhost: x\r\n\r\n".to_owned()),
         ("not HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_owned()),
     ] {
-        let response = Raw::once(&server, head.as_bytes()).unwrap_or_else(|| panic!("{reason}"));
+        let response =
+            RawRequest::send(&server, head.as_bytes()).unwrap_or_else(|| panic!("{reason}"));
         assert!(matches!(response.status, 400 | 414 | 431), "{reason}: {response:?}");
         assert!(response.text().contains(reason), "{reason}: {}", response.text());
     }
-    let half = Raw::once(&server, format!("{put} HTTP/1.1\r\nhost: x\r\n").as_bytes());
+    let half = RawRequest::send(&server, format!("{put} HTTP/1.1\r\nhost: x\r\n").as_bytes());
     assert!(half.is_none(), "{half:?}");
     let services = metric(&server, "nacre_services");
     assert_eq!(services, 0.0, "nothing was registered");

@@ -4,7 +4,7 @@
 //! The list of routes comes from the server, so that none can be forgotten. The invalid inputs, and
 //! the routes that have nothing to reject, are defined here.
 
-use crate::wire::bad_heads::{Raw, walk_bodies};
+use crate::wire::bad_heads::{RawRequest, send_bad_bodies};
 use crate::wire::support::*;
 use nacre_api::http_api::operation::Handler;
 use nacre_api::http_api::route::{Label, Route, Verb, Version};
@@ -19,11 +19,9 @@ use serde_json::Value;
 /// class. Leaking request heads or parameters would cost 100 times as much.
 const GROWTH_BYTES_MAX: u64 = 48 * 1024 * 1024;
 
-/// A kind of bad input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadInput {
-    /// No parameters.
-    Nothing,
+    NoParams,
     /// All parameters are present, but blank.
     Blank,
     /// Words in place of numbers, flags and structures; names are valid.
@@ -31,18 +29,17 @@ pub enum BadInput {
     /// Like `Words`, followed by the valid values: the first value counts.
     Repeated,
     /// Numbers that overflow every integer type.
-    Large,
+    Overflow,
     /// Numbers below their range.
     Negative,
-    /// Names with illegal characters.
-    Characters,
+    IllegalChars,
     /// Names of 2,000 characters.
-    Long,
+    LongNames,
     /// Malformed form encoding, which every route must reject.
-    Form,
+    MalformedForm,
 }
 
-const NUMBERS: [&str; 15] = [
+const NUMBER_PARAMS: [&str; 15] = [
     "port",
     "weight",
     "pageNo",
@@ -60,7 +57,7 @@ const NUMBERS: [&str; 15] = [
     "loaderFactor",
 ];
 
-const FLAGS: [&str; 13] = [
+const FLAG_PARAMS: [&str; 13] = [
     "healthy",
     "valid",
     "enabled",
@@ -76,20 +73,20 @@ const FLAGS: [&str; 13] = [
     "aggregation",
 ];
 
-const STRUCTURES: [&str; 7] =
+const STRUCTURED_PARAMS: [&str; 7] =
     ["metadata", "selector", "healthChecker", "instances", "beat", "Listening-Configs", "ips"];
 
 /// The names of the seeded objects.
-const NAMING: &str = "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
-/// The seeded config's name. Used only with GET: routes that write configs parse only names, so
-/// they would succeed.
-const CONFIG: &str = "dataId=seeded&group=DEFAULT_GROUP";
+const NAMING_PARAMS: &str =
+    "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
+/// The seeded config's name. GET only: writes parse nothing but names, so they would succeed.
+const CONFIG_PARAMS: &str = "dataId=seeded&group=DEFAULT_GROUP";
 /// Valid values for the other parameters.
 const VALID_PARAMS: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
                      &healthy=true&valid=true&ephemeral=true&enabled=false&metadata=a%3Db\
                      &useInstancePort4Check=true&nid=1&id=1&quota=7&ips=192.0.2.9:80";
 
-const NAMES: [&str; 22] = [
+const NAME_PARAMS: [&str; 22] = [
     "namespaceId",
     "tenant",
     "namespace",
@@ -114,41 +111,53 @@ const NAMES: [&str; 22] = [
     "tag",
 ];
 
-fn each(names: &[&str], value: &str) -> String {
+fn query_with(names: &[&str], value: &str) -> String {
     names.iter().map(|name| format!("&{name}={value}")).collect()
 }
 
 /// All kinds of bad input, as queries for this method.
-fn queries(method: &str) -> Vec<(BadInput, String)> {
+fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
     let named = match method {
-        "GET" => format!("{NAMING}&{CONFIG}"),
-        _ => NAMING.to_owned(),
+        "GET" => format!("{NAMING_PARAMS}&{CONFIG_PARAMS}"),
+        _ => NAMING_PARAMS.to_owned(),
     };
     let words = format!(
         "{named}{}{}{}&protectThreshold=NaN\
          &entry=pushCacheMillis&value=x",
-        each(&NUMBERS, "x"),
-        each(&FLAGS, "maybe"),
-        each(&STRUCTURES, "x")
+        query_with(&NUMBER_PARAMS, "x"),
+        query_with(&FLAG_PARAMS, "maybe"),
+        query_with(&STRUCTURED_PARAMS, "x")
     );
-    let numbers = |value| format!("{named}{}&entry=pushCacheMillis&value=x", each(&NUMBERS, value));
-    let all_names: Vec<&str> =
-        NAMES.into_iter().chain(NUMBERS).chain(FLAGS).chain(STRUCTURES).collect();
+    let numbers = |value| {
+        format!("{named}{}&entry=pushCacheMillis&value=x", query_with(&NUMBER_PARAMS, value))
+    };
+    let all_names: Vec<&str> = NAME_PARAMS
+        .into_iter()
+        .chain(NUMBER_PARAMS)
+        .chain(FLAG_PARAMS)
+        .chain(STRUCTURED_PARAMS)
+        .collect();
     let long = "x".repeat(2_000);
     let mut all = vec![
-        (BadInput::Nothing, String::new()),
-        (BadInput::Blank, each(&all_names, "%20")),
+        (BadInput::NoParams, String::new()),
+        (BadInput::Blank, query_with(&all_names, "%20")),
         (BadInput::Repeated, format!("{words}&{VALID_PARAMS}")),
         (BadInput::Words, words),
-        (BadInput::Large, numbers("99999999999999999999")),
+        (BadInput::Overflow, numbers("99999999999999999999")),
         (BadInput::Negative, numbers("-1")),
         (
-            BadInput::Characters,
-            format!("{VALID_PARAMS}{}&content=x", each(&NAMES, "a%20%2F%40%40%E4%BD%A0")),
+            BadInput::IllegalChars,
+            format!(
+                "{VALID_PARAMS}{}&content=x",
+                query_with(&NAME_PARAMS, "a%20%2F%40%40%E4%BD%A0")
+            ),
         ),
-        (BadInput::Long, format!("{VALID_PARAMS}{}&content=x", each(&NAMES, &long))),
+        (
+            BadInput::LongNames,
+            format!("{VALID_PARAMS}{}&content=x", query_with(&NAME_PARAMS, &long)),
+        ),
     ];
-    let valid = format!("{NAMING}&{CONFIG}&{VALID_PARAMS}&content=x");
+    let valid = format!("{NAMING_PARAMS}&{CONFIG_PARAMS}&{VALID_PARAMS}&content=x");
     for form in [
         format!("{valid}&x=%"),
         format!("{valid}&x=%4"),
@@ -158,14 +167,14 @@ fn queries(method: &str) -> Vec<(BadInput, String)> {
         format!("{valid}&x=a%00b"),
         format!("{valid}{}", "&x=1".repeat(1_100)),
     ] {
-        all.push((BadInput::Form, form));
+        all.push((BadInput::MalformedForm, form));
     }
     all
 }
 
 /// Whether a route may return 200, because this input is valid for it.
 fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
-    if input == BadInput::Form {
+    if input == BadInput::MalformedForm {
         return false;
     }
     let ends = |ends: &[&str]| ends.iter().any(|end| row.path.ends_with(end));
@@ -176,8 +185,8 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     if row.path.contains("/ai/") {
         let is_unpaged = ends(&["/capabilities", "/sources", "/resources/search"]);
         return method == "GET"
-            && !matches!(input, BadInput::Characters | BadInput::Long)
-            && (is_unpaged || matches!(input, BadInput::Nothing | BadInput::Blank));
+            && !matches!(input, BadInput::IllegalChars | BadInput::LongNames)
+            && (is_unpaged || matches!(input, BadInput::NoParams | BadInput::Blank));
     }
     // No client has connected from that address, so none is queried.
     if row.path.starts_with("/v1/cs/metrics/") && input == BadInput::Blank {
@@ -185,7 +194,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     }
     // No user or role has that name, so removing it changes nothing.
     if method == "DELETE" && row.path.contains("/auth") {
-        return input == BadInput::Characters;
+        return input == BadInput::IllegalChars;
     }
     let is_search = ends(&["/list", "/services", "/search", "/listener", "/listener/ip"])
         || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"]);
@@ -204,26 +213,27 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
             row.version() != Version::V3 || !is_paged(row.path) || row.path.contains("/auth/")
         }
         // Updating a service parses none of these numbers, and missing values have defaults.
-        BadInput::Large | BadInput::Negative
+        BadInput::Overflow | BadInput::Negative
             if method == "PUT" && row.path.ends_with("/service") =>
         {
             row.version() != Version::V1
         }
-        BadInput::Words | BadInput::Repeated | BadInput::Large | BadInput::Negative => {
+        BadInput::Words | BadInput::Repeated | BadInput::Overflow | BadInput::Negative => {
             let reads_numbers = row.path.contains("/history") || ends(&["/instance"]);
             method == "GET" && !reads_numbers && !is_paged(row.path)
         }
         // All parameters have defaults, and any name may be searched for.
         _ if ends(&["/namespace/check", "/namespace/exist"]) => true,
-        BadInput::Characters | BadInput::Long if method == "GET" && row.path.contains("/auth") => {
+        BadInput::IllegalChars | BadInput::LongNames
+            if method == "GET" && row.path.contains("/auth") =>
+        {
             true
         }
         _ => method == "GET" && is_search && !row.path.ends_with("/instance/list"),
     }
 }
 
-/// Returns true for routes that ignore the query: node-wide status and lists, and logins, because
-/// this server has authentication disabled.
+/// True for node-wide status and lists, and for logins (authentication is disabled here).
 fn ignores_query(path: &str, method: &str) -> bool {
     let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
     path.contains("/health/")
@@ -355,14 +365,13 @@ impl SeededServer {
     }
 }
 
-/// Sends each bad query to each route. Returns those that were not rejected, and the number of
-/// requests.
-fn walk_queries(server: &Server) -> (Vec<String>, usize) {
+/// Sends each bad query to each route. Returns the problems found, and the number of requests.
+fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
     let (mut problems, mut requests) = (Vec::new(), 0);
     let mut http = RawConnection::connect(server);
     for row in &rows_with_ai() {
         for method in methods(row.verb) {
-            let queries = queries(method);
+            let queries = bad_queries(method);
             requests += queries.len();
             for (_, query) in &queries {
                 http.begin(method, &format!("{}?{query}", row.path_with("/nacos")), "", b"");
@@ -403,14 +412,14 @@ fn assert_unchanged(before: &[String], after: &[String]) {
 fn every_route_rejects_every_kind_of_bad_input() {
     let seeded = SeededServer::new();
     let before = seeded.snapshot();
-    let (problems, requests) = walk_queries(&seeded.server);
+    let (problems, requests) = send_bad_queries(&seeded.server);
     assert!(problems.is_empty(), "{} of {requests}:\n{}", problems.len(), problems.join("\n"));
     assert!(requests > 200 * 15, "{requests}");
     assert_unchanged(&before, &seeded.snapshot());
     seeded.wait_for_release();
     let size = seeded.server.anonymous_bytes();
     let logged = stable_metric(&seeded.server, "nacre_store_commands_total");
-    let problems = walk_bodies(&seeded.server);
+    let problems = send_bad_bodies(&seeded.server);
     assert!(problems.is_empty(), "{}:\n{}", problems.len(), problems.join("\n"));
     assert_unchanged(&before, &seeded.snapshot());
     let commands = stable_metric(&seeded.server, "nacre_store_commands_total");
@@ -444,6 +453,7 @@ fn unsupported_methods_are_rejected_with_an_allow_header() {
         assert_eq!((options.status, options.body.len()), (200, 0), "OPTIONS {path}");
     }
     drop(http);
-    let connect = Raw::once(&server, b"CONNECT /nacos/v1/ns/instance HTTP/1.1\r\nhost: x\r\n\r\n");
+    let connect =
+        RawRequest::send(&server, b"CONNECT /nacos/v1/ns/instance HTTP/1.1\r\nhost: x\r\n\r\n");
     assert!(connect.is_none_or(|response| (400..502).contains(&response.status)));
 }

@@ -1,5 +1,4 @@
-//! Sends boundary values in every field of every API: each request gets a response, and nothing
-//! panics.
+//! Sends boundary values in every field of every API. Each must get a response, without a panic.
 //!
 //! The requests are generated, so new routes and fields are covered automatically: those of HTTP
 //! from the OpenAPI document of the route table, those of the typed API from the `.proto` files,
@@ -80,8 +79,7 @@ impl Values {
     }
 }
 
-/// Picks the first `always` values and two random others, or all values if `NACRE_BOUNDARY_ALL` is
-/// set.
+/// Picks the first `always` values and two random others; with `NACRE_BOUNDARY_ALL`, all values.
 fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
     if std::env::var_os("NACRE_BOUNDARY_ALL").is_some() {
         return values.to_vec();
@@ -92,7 +90,7 @@ fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
 }
 
 /// Runs `send` against a server with parameter validation enabled, and one with it disabled.
-fn against_both(send: impl Fn(&Server, &mut Values) -> usize, requests_min: usize) {
+fn run_with_checks_on_and_off(send: impl Fn(&Server, &mut Values) -> usize, requests_min: usize) {
     let mut values = Values::new();
     for is_checked in [true, false] {
         let setting = format!("nacos.core.param.check.enabled={is_checked}");

@@ -1,7 +1,7 @@
 //! Tests of `nacre check-config`. No setting or settings file may be ignored silently.
 
 use crate::wire::auth::{log_in, post};
-use crate::wire::auth_attacks::{ADMINISTRATOR, HS256, forged};
+use crate::wire::auth_attacks::{ADMIN_CLAIMS, HS256_HEADER, forge_token};
 use crate::wire::support::until;
 use nacre_testkit::certificates::Certificates;
 use nacre_testkit::http::send_with;
@@ -13,8 +13,8 @@ use std::process::{Command, Output};
 const TOKEN_KEY: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
 
 /// The key in the env files of nacos-docker, and its decoded bytes.
-const PUBLISHED: &str = "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=";
-const PUBLISHED_BYTES: &[u8] = b"ThisIsMyCustomSecretKey012345678";
+const WELL_KNOWN_KEY: &str = "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=";
+const WELL_KNOWN_KEY_BYTES: &[u8] = b"ThisIsMyCustomSecretKey012345678";
 
 const CLUSTER_SECRET: (&str, &str) = ("NACRE_CLUSTER_SECRET", "a secret of the cluster");
 
@@ -50,7 +50,7 @@ impl Home {
 }
 
 /// Asserts that a list of the report has an entry whose fields contain all these parts.
-fn assert_lists(report: &Value, list: &str, parts: &[&str]) {
+fn assert_entry(report: &Value, list: &str, parts: &[&str]) {
     let mut entries = report[list].as_array().expect("a list").iter().map(Value::to_string);
     let found = entries.any(|entry| parts.iter().all(|part| entry.contains(part)));
     assert!(found, "{list} lacks {parts:?}: {:#}", report[list]);
@@ -68,14 +68,14 @@ fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
     let report = home.report(&["--port", "2000"], &environment);
     assert_eq!(report["node"]["grpc"], "127.0.0.1:3000 (plaintext)");
     assert_eq!(report["node"]["storage"], "mysql at [::1]:3306, database n");
-    assert_lists(&report, "settings", &["nacos.server.main.port", "2000", "--port"]);
-    assert_lists(&report, "settings", &["db.user.0", "me", "environment variable DB_USER_0"]);
-    assert_lists(&report, "settings", &["db.password.0", "(not shown)", "properties line 4"]);
-    assert_lists(&report, "settings", &["nacre.stop.drain-ms", "10000", "default"]);
-    assert_lists(&report, "ignored", &["server.port", "overridden by --port", "line 1"]);
-    assert_lists(&report, "ignored", &["my.key", "unknown key"]);
-    assert_lists(&report, "ignored", &["identity.value", "only to Nacos"]);
-    assert_lists(&report, "warnings", &["db.password in JAVA_OPT"]);
+    assert_entry(&report, "settings", &["nacos.server.main.port", "2000", "--port"]);
+    assert_entry(&report, "settings", &["db.user.0", "me", "environment variable DB_USER_0"]);
+    assert_entry(&report, "settings", &["db.password.0", "(not shown)", "properties line 4"]);
+    assert_entry(&report, "settings", &["nacre.stop.drain-ms", "10000", "default"]);
+    assert_entry(&report, "ignored", &["server.port", "overridden by --port", "line 1"]);
+    assert_entry(&report, "ignored", &["my.key", "unknown key"]);
+    assert_entry(&report, "ignored", &["identity.value", "only to Nacos"]);
+    assert_entry(&report, "warnings", &["db.password in JAVA_OPT"]);
     let text = home.run(&["check-config"], &environment).stdout;
     let text = String::from_utf8_lossy(&text);
     assert!(text.contains("db.user.0 = me  [environment variable DB_USER_0]"), "{text}");
@@ -98,7 +98,7 @@ fn invalid_settings_fail_as_they_do_at_startup() {
         assert_eq!(start.stderr, check.stderr);
         let report: Value = serde_json::from_slice(&check.stdout).expect("JSON");
         assert_eq!(report["valid"], false);
-        assert_lists(&report, "errors", &[part]);
+        assert_entry(&report, "errors", &[part]);
     }
 }
 
@@ -129,7 +129,7 @@ fn settings_without_effect_cause_warnings() {
         ("server.port=1\r\nnacos.server.main.port=2", "server.port is set more than once"),
         ("nacre.http.hosts=a\\\nnacos.core.auth.enabled=true", "previous value: line 2"),
     ] {
-        assert_lists(&Home::with_properties(properties).report(&[], &[]), "warnings", &[warning]);
+        assert_entry(&Home::with_properties(properties).report(&[], &[]), "warnings", &[warning]);
     }
 }
 
@@ -147,7 +147,7 @@ fn files_that_only_nacos_reads_cause_warnings() {
     files.push(("data/conf/application.properties", "nacos.standalone=true"));
     let report = Home::new(&files).report(&[], &[]);
     for name in unread {
-        assert_lists(&report, "warnings", &[&format!("{name} is ignored")]);
+        assert_entry(&report, "warnings", &[&format!("{name} is ignored")]);
     }
     assert_eq!(report["warnings"].as_array().map(Vec::len), Some(unread.len()));
 }
@@ -166,8 +166,8 @@ fn tls_settings_from_the_nacos_guide_take_effect() {
     let properties = lines.map(|line| format!("nacos.remote.server.rpc.tls.{line}\n")).concat();
     let report = Home::with_properties(&properties).report(&[], &[]);
     assert_eq!(report["node"]["grpc"], "127.0.0.1:9848 (TLS)");
-    assert_lists(&report, "settings", &["mutualAuthEnable", "true"]);
-    assert_lists(&report, "settings", &["trustCollectionCertFile", &ca]);
+    assert_entry(&report, "settings", &["mutualAuthEnable", "true"]);
+    assert_entry(&report, "settings", &["trustCollectionCertFile", &ca]);
     assert_eq!(report["ignored"], Value::Array(Vec::new()));
 }
 
@@ -176,14 +176,14 @@ fn the_variables_of_nacos_images_are_used_or_reported() {
     let environment = [
         ("NACOS_SERVERS", "127.0.0.1:8848\n127.0.0.2:8848\n127.0.0.3:8848\n"),
         ("MEMBER_LIST", ""),
-        ("NACOS_AUTH_TOKEN", PUBLISHED),
+        ("NACOS_AUTH_TOKEN", WELL_KNOWN_KEY),
         ("PREFER_HOST_MODE", "hostname"),
         CLUSTER_SECRET,
     ];
     let report = Home::new(&[]).report(&["--host", "127.0.0.2"], &environment);
     assert_eq!(report["node"]["cluster"], "127.0.0.1:8848, 127.0.0.2:8848, 127.0.0.3:8848");
-    assert_lists(&report, "ignored", &["NACOS_AUTH_TOKEN", "publicly known"]);
-    assert_lists(&report, "ignored", &["PREFER_HOST_MODE"]);
+    assert_entry(&report, "ignored", &["NACOS_AUTH_TOKEN", "publicly known"]);
+    assert_entry(&report, "ignored", &["PREFER_HOST_MODE"]);
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
     let ports = [(); 3].map(|()| free_port());
     let members = ports.map(|port| format!("127.0.0.1:{port}")).join("\\n");
     let home = Home::with_properties(&format!(
-        "nacos.core.auth.enabled=true\n{TOKEN_KEY}={PUBLISHED}\nnacos.member.list={members}\n\
+        "nacos.core.auth.enabled=true\n{TOKEN_KEY}={WELL_KNOWN_KEY}\nnacos.member.list={members}\n\
          nacre.cluster.secret={}\nnacos.naming.data.warmup=true",
         CLUSTER_SECRET.1
     ));
@@ -209,12 +209,15 @@ fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
     let check = |nodes: &[Server]| {
         for node in nodes {
             until("the token is accepted", || status(node, &token) == 200);
-            assert_eq!(status(node, &forged(HS256, ADMINISTRATOR, PUBLISHED_BYTES)), 403);
+            assert_eq!(
+                status(node, &forge_token(HS256_HEADER, ADMIN_CLAIMS, WELL_KNOWN_KEY_BYTES)),
+                403
+            );
         }
     };
     check(&nodes);
     let log = nodes[0].log();
-    assert!(log.contains("was published") && !log.contains(PUBLISHED), "{log}");
+    assert!(log.contains("was published") && !log.contains(WELL_KNOWN_KEY), "{log}");
     assert!(log.contains("nacos.naming.data.warmup"), "{log}");
     nodes.iter_mut().for_each(Server::kill);
     nodes.iter_mut().for_each(Server::respawn);
@@ -238,10 +241,10 @@ fn plugin_keys_of_nacos_3_3_take_precedence() {
     let report =
         Home::with_properties(&(properties + "db.url.0=jdbc:mysql://old/n")).report(&[], &[]);
     assert_eq!(report["node"]["storage"], "mysql at new:3306, database n");
-    assert_lists(&report, "settings", &["db.user.0", "indexed"]);
-    assert_lists(&report, "settings", &["db.password.0", "(not shown)"]);
-    assert_lists(&report, "settings", &["control.manager.type", "line 6"]);
-    assert_lists(&report, "settings", &["fileformatcheck.enabled", "line 7"]);
+    assert_entry(&report, "settings", &["db.user.0", "indexed"]);
+    assert_entry(&report, "settings", &["db.password.0", "(not shown)"]);
+    assert_entry(&report, "settings", &["control.manager.type", "line 6"]);
+    assert_entry(&report, "settings", &["fileformatcheck.enabled", "line 7"]);
 }
 
 #[test]
@@ -256,7 +259,7 @@ fn variables_without_the_expected_effect_cause_warnings() {
         (postgres, ("TZ", "GMT+8")),
     ] {
         let report = Home::with_properties(properties).report(&[], &[variable]);
-        assert_lists(&report, "warnings", &[variable.0]);
+        assert_entry(&report, "warnings", &[variable.0]);
     }
 }
 

@@ -1,6 +1,5 @@
-//! HTTP queries about clients, and about what they publish and subscribe to (`http-api.md` 3.2, 5,
-//! 7.3; `naming.md` 2.1): connections, clients with heartbeats, polling clients, and persistent
-//! instances.
+//! HTTP queries about clients, their instances and their subscriptions (`http-api.md` 3.2, 5, 7.3;
+//! `naming.md` 2.1). Covers gRPC, heartbeat and polling clients, and persistent instances.
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -13,7 +12,7 @@ use std::net::UdpSocket;
 const V2: &str = "/nacos/v2/ns/client";
 const V3: &str = "/nacos/v3/admin/ns/client";
 
-fn data(server: &Server, path: &str) -> Value {
+fn get_data(server: &Server, path: &str) -> Value {
     let mut response = send_ok(server, "GET", path).json();
     assert_eq!(response["code"], 0, "{path}: {response}");
     response["data"].take()
@@ -23,7 +22,7 @@ fn rows(value: &Value) -> &Vec<Value> {
     value.as_array().unwrap_or_else(|| panic!("no list: {value}"))
 }
 
-fn has(list: &Value, id: &str) -> bool {
+fn contains_id(list: &Value, id: &str) -> bool {
     rows(list).iter().any(|row| *row == *id)
 }
 
@@ -32,7 +31,7 @@ fn id(client: &Client) -> String {
 }
 
 /// Polls a service with a UDP port for pushes. Returns the socket and its address.
-fn poller(server: &Server, service: &str) -> (UdpSocket, String) {
+fn start_poller(server: &Server, service: &str) -> (UdpSocket, String) {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let port = socket.local_addr().expect("an address").port();
     let path = format!("/nacos/v1/ns/instance/list?serviceName={service}&udpPort={port}");
@@ -50,16 +49,16 @@ fn every_kind_of_client_is_listed_and_described() {
     let v1 = "/nacos/v1/ns/instance?serviceName=cq_kinds";
     send_ok(&server, "POST", &format!("{v1}&ip=10.0.1.2&port=81"));
     send_ok(&server, "POST", &format!("{v1}_kept&ip=10.0.1.3&port=82&ephemeral=false"));
-    let (_socket, polls) = poller(&server, "cq_kinds");
+    let (_socket, polls) = start_poller(&server, "cq_kinds");
     for api in [V2, V3] {
-        let all = data(&server, &format!("{api}/list"));
+        let all = get_data(&server, &format!("{api}/list"));
         for id in [&id(&client), "10.0.1.2:81#true", "10.0.1.3:82#false", &format!("{polls}#true")]
         {
-            assert!(has(&all, id), "{id} in {all}");
+            assert!(contains_id(&all, id), "{id} in {all}");
         }
-        assert!(!has(&all, &id(&listener)), "no client of naming");
+        assert!(!contains_id(&all, &id(&listener)), "no client of naming");
     }
-    let detail = data(&server, &format!("{V3}?clientId={}", id(&client)));
+    let detail = get_data(&server, &format!("{V3}?clientId={}", id(&client)));
     assert_eq!(
         (&detail["clientType"], &detail["connectType"]),
         (&json!("connection"), &json!("GRPC"))
@@ -68,18 +67,18 @@ fn every_kind_of_client_is_listed_and_described() {
     assert_eq!(detail["clientPort"], client.local_addr().port());
     assert_eq!(detail["version"], Profile::default().version);
     assert!(detail["lastUpdatedTime"].as_u64().is_some_and(|ms| ms > 1_600_000_000_000));
-    let detail = data(&server, &format!("{V2}?clientId={}", id(&client)));
+    let detail = get_data(&server, &format!("{V2}?clientId={}", id(&client)));
     assert_eq!(detail["clientPort"], client.local_addr().port().to_string());
     for (client, ephemeral) in [("10.0.1.2:81", true), ("10.0.1.3:82", false)] {
         let id = format!("{client}%23{ephemeral}");
-        let detail = data(&server, &format!("{V2}?clientId={id}"));
+        let detail = get_data(&server, &format!("{V2}?clientId={id}"));
         assert_eq!(
             (&detail["clientType"], &detail["ephemeral"]),
             (&json!("ipPort"), &json!(ephemeral))
         );
         let (ip, port) = client.split_once(':').unwrap();
         assert_eq!((&detail["clientIp"], &detail["clientPort"]), (&json!(ip), &json!(port)));
-        let detail = data(&server, &format!("{V3}?clientId={id}"));
+        let detail = get_data(&server, &format!("{V3}?clientId={id}"));
         assert_eq!((&detail["clientType"], &detail["clientPort"]), (&json!("ipPort"), &json!(0)));
     }
     client.close().unwrap();
@@ -98,7 +97,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
         .unwrap();
     client.subscribe(&service("cq_followed"), "").unwrap();
     let id = id(&client);
-    let published = data(&server, &format!("{V3}/publish/list?clientId={id}"));
+    let published = get_data(&server, &format!("{V3}/publish/list?clientId={id}"));
     assert_eq!(rows(&published).len(), 21, "two of one batch");
     let first = json!({
         "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
@@ -108,14 +107,14 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
         "subscriberInfo": null,
     });
     assert_eq!(published[0], first);
-    let published = data(&server, &format!("{V2}/publish/list?clientId={id}"));
+    let published = get_data(&server, &format!("{V2}/publish/list?clientId={id}"));
     let first = json!({
         "namespace": "public", "group": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
         "registeredInstance": {"ip": "10.0.2.1", "port": 100, "cluster": "DEFAULT"},
     });
     assert_eq!((rows(&published).len(), &published[0]), (21, &first));
     let agent = Profile::default().version;
-    let subscribed = data(&server, &format!("{V2}/subscribe/list?clientId={id}"));
+    let subscribed = get_data(&server, &format!("{V2}/subscribe/list?clientId={id}"));
     let app = subscribed[0]["subscriberInfo"]["app"].clone();
     assert!(app.is_string());
     let expected = json!([{
@@ -123,21 +122,20 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
         "subscriberInfo": {"app": app, "agent": agent, "addr": "127.0.0.1"},
     }]);
     assert_eq!(subscribed, expected);
-    let subscribed = data(&server, &format!("{V3}/subscribe/list?clientId={id}"));
+    let subscribed = get_data(&server, &format!("{V3}/subscribe/list?clientId={id}"));
     let info = json!({"clientId": null, "appName": app, "agent": agent, "address": "127.0.0.1"});
     assert_eq!(subscribed[0]["subscriberInfo"], info);
-    // Also test HTTP clients: one with heartbeats, one with a persistent instance, and one that
-    // polls.
+    // Also test HTTP clients: heartbeating, persistent and polling.
     let v1 = "/nacos/v1/ns/instance?ip=10.0.2.9&port=9&serviceName=cq_of_address";
     send_ok(&server, "POST", v1);
     send_ok(&server, "POST", &format!("{v1}_2"));
     send_ok(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
-    let ephemeral = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
+    let ephemeral = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
     assert_eq!(rows(&ephemeral).len(), 2, "one client, whatever cores own its services");
-    let persistent = data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
+    let persistent = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
     assert_eq!(persistent[0]["serviceName"], "cq_of_address_kept");
-    let (_socket, polls) = poller(&server, "cq_polled");
-    let polled = data(&server, &format!("{V2}/subscribe/list?clientId={polls}%23true"));
+    let (_socket, polls) = start_poller(&server, "cq_polled");
+    let polled = get_data(&server, &format!("{V2}/subscribe/list?clientId={polls}%23true"));
     let info = json!({"app": "unknown", "agent": "Nacos-Java-Client:v1.4.8", "addr": polls});
     assert_eq!(
         (&polled[0]["serviceName"], &polled[0]["subscriberInfo"]),
@@ -157,9 +155,9 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
         .unwrap();
     second.subscribe(&name, "").unwrap();
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=10.0.3.4&port=80");
-    let (_socket, polls) = poller(&server, "cq_of_service");
+    let (_socket, polls) = start_poller(&server, "cq_of_service");
     let query = "serviceName=cq_of_service";
-    let published = data(&server, &format!("{V3}/service/publisher/list?{query}"));
+    let published = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));
     let expected = json!([
         {"clientId": id(&first), "ip": "10.0.3.1", "port": 80, "clusterName": "DEFAULT"},
         {"clientId": id(&second), "ip": "10.0.3.2", "port": 80, "clusterName": "DEFAULT"},
@@ -170,14 +168,14 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     let narrowed = format!("{V2}/service/publisher/list?{query}&ip=10.0.3.3&port=80");
     let one =
         json!([{"clientId": id(&second), "ip": "10.0.3.3", "port": 80, "cluster": "DEFAULT"}]);
-    assert_eq!(data(&server, &narrowed), one);
-    let subscribers = data(&server, &format!("{V2}/service/subscriber/list?{query}"));
+    assert_eq!(get_data(&server, &narrowed), one);
+    let subscribers = get_data(&server, &format!("{V2}/service/subscriber/list?{query}"));
     assert_eq!(rows(&subscribers).len(), 2, "{subscribers}");
     let port: u16 = polls.rsplit(':').next().unwrap().parse().unwrap();
     let narrowed = format!("{V2}/service/subscriber/list?{query}&ip=127.0.0.1&port={port}");
     let one = json!([{"clientId": format!("{polls}#true"), "ip": "127.0.0.1", "port": port}]);
-    assert_eq!(data(&server, &narrowed), one);
-    let subscribers = data(&server, &format!("{V3}/service/subscriber/list?{query}&port=0"));
+    assert_eq!(get_data(&server, &narrowed), one);
+    let subscribers = get_data(&server, &format!("{V3}/service/subscriber/list?{query}&port=0"));
     let agent = Profile::default().version;
     assert_eq!(
         (&subscribers[0]["clientId"], &subscribers[0]["agent"]),
@@ -186,17 +184,17 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     // A client that has left is not listed.
     second.close().unwrap();
     until("the second left", || {
-        let remaining = data(&server, &format!("{V3}/service/publisher/list?{query}"));
+        let remaining = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));
         rows(&remaining).len() == 2
     });
     let unknown = format!("{V3}/service/publisher/list?serviceName=cq_nobody");
-    assert_eq!(data(&server, &unknown), json!([]));
+    assert_eq!(get_data(&server, &unknown), json!([]));
     // A persistent instance belongs to a client that is named by its address.
     let persistent =
         "/nacos/v1/ns/instance?serviceName=cq_logged&ip=10.0.3.5&port=80&ephemeral=false";
     send_ok(&server, "POST", persistent);
     let published = format!("{V2}/service/publisher/list?serviceName=cq_logged&ephemeral=false");
-    assert_eq!(data(&server, &published)[0]["clientId"], "10.0.3.5:80#false");
+    assert_eq!(get_data(&server, &published)[0]["clientId"], "10.0.3.5:80#false");
     first.close().unwrap();
 }
 
@@ -217,7 +215,7 @@ fn subscribers_are_paginated() {
             client.subscribe(&service("cq_pages_more"), "a,b").unwrap();
         }
     }
-    let (_socket, polls) = poller(&server, "cq_pages");
+    let (_socket, polls) = start_poller(&server, "cq_pages");
     let base = "/nacos/v1/ns/service/subscribers?serviceName";
     let all = send_ok(&server, "GET", &format!("{base}=cq_pages")).json();
     // The search string is a substring of both service names, so both match.
@@ -236,7 +234,7 @@ fn subscribers_are_paginated() {
         let v3 = format!("{v3}/ns/service/subscribers?serviceName=cq_pages");
         let mut seen = 0;
         for page in 1..=4 {
-            let listing = data(&server, &format!("{v3}&pageNo={page}&pageSize=3"));
+            let listing = get_data(&server, &format!("{v3}&pageNo={page}&pageSize=3"));
             assert_eq!(
                 (&listing["totalCount"], &listing["pagesAvailable"]),
                 (&json!(6), &json!(2))
@@ -245,7 +243,7 @@ fn subscribers_are_paginated() {
         }
         assert_eq!(seen, 6, "each once");
     }
-    let console = data(&server, "/v3/console/ns/service/subscribers?serviceName=cq_pages_more");
+    let console = get_data(&server, "/v3/console/ns/service/subscribers?serviceName=cq_pages_more");
     let row = &console["pageItems"][0];
     assert_eq!((&row["groupName"], &row["port"]), (&json!("DEFAULT_GROUP"), &json!(0)));
     let elsewhere = send_ok(&server, "GET", &format!("{base}=cq_pages&namespaceId=other")).json();
@@ -255,8 +253,7 @@ fn subscribers_are_paginated() {
     }
 }
 
-/// A process may have several connections, on any cores. It counts as one subscriber of a service,
-/// except where connections are listed.
+/// Several connections of a process count as one subscriber, except in lists of connections.
 #[test]
 fn clients_of_one_process_are_one_subscriber() {
     let server = shared_server();
@@ -275,12 +272,13 @@ fn clients_of_one_process_are_one_subscriber() {
     assert_eq!((&second["count"], rows(&second["subscribers"]).len()), (&json!(2), 1));
     let count = |api: &str| {
         let path = format!("{api}/ns/service/subscribers?serviceName=cq_merged");
-        data(&server, &path)["totalCount"].clone()
+        get_data(&server, &path)["totalCount"].clone()
     };
     assert_eq!((count("/nacos/v3/admin"), count("/v3/console")), (json!(2), json!(5)));
     // Lists by client id show every connection.
     for api in [V2, V3] {
-        let each = data(&server, &format!("{api}/service/subscriber/list?serviceName=cq_merged"));
+        let each =
+            get_data(&server, &format!("{api}/service/subscriber/list?serviceName=cq_merged"));
         assert_eq!(rows(&each).len(), 5, "{each}");
     }
     for client in clients {
@@ -367,7 +365,7 @@ fn unknown_clients_get_404_and_missing_parameters_400() {
     let distro = "client/distro?ip=10.0.0.1&port=80";
     let address = json!(server.address());
     assert_eq!(
-        data(&server, &format!("/nacos/v3/admin/ns/{distro}"))["responsibleServer"],
+        get_data(&server, &format!("/nacos/v3/admin/ns/{distro}"))["responsibleServer"],
         address
     );
     let v1 = "/nacos/v1/ns/ops/distro/client?ip=10.0.0.1&port=80";

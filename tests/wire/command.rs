@@ -1,5 +1,4 @@
-//! The command line: settings that abort startup, and their error messages. Help, exit codes, files
-//! and signals are in `tests/command.rs`.
+//! Settings that abort startup. For help, exit codes, files and signals, see `tests/command.rs`.
 
 use nacre_testkit::server::{Directory, Server, binary};
 use std::process::{Command, Output};

@@ -7,16 +7,15 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 const NOTIFY: &str = "ConfigChangeNotifyRequest";
-const SYNC: &str = "ConfigFuzzyWatchSyncRequest";
-const CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
+const FUZZY_SYNC: &str = "ConfigFuzzyWatchSyncRequest";
+const FUZZY_CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
-/// Connects a client that identifies as the Java SDK's config module.
 fn config_client(server: &Server) -> Client {
     client_as(server, Profile::module("config"))
 }
 
 /// Connects a config client that reports `ip` as its address.
-fn client_at(server: &Server, ip: &str) -> Client {
+fn client_with_ip(server: &Server, ip: &str) -> Client {
     client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::module("config") })
 }
 
@@ -154,10 +153,9 @@ fn an_unacknowledged_notification_is_repeated() {
     assert!(listener.next_push(QUIET).is_err());
 }
 
-/// The tenants `""` and `public` are the same. Each client gets its own spelling back, also for a
-/// config that did not exist when it began to listen.
+/// The tenants `""` and `public` are the same. Also covers a config created after the listen.
 #[test]
-fn default_tenant_is_returned_in_each_clients_spelling() {
+fn default_tenant_is_returned_as_each_client_sent_it() {
     let server = shared_server();
     let writer = config_client(&server);
     let (blank, named) = (config_client(&server), config_client(&server));
@@ -197,7 +195,8 @@ fn cas_publish_requires_a_matching_md5() {
 fn beta_is_served_only_to_listed_addresses() {
     let server = shared_server();
     let writer = config_client(&server);
-    let (listed, other) = (client_at(&server, "192.0.2.77"), client_at(&server, "192.0.2.78"));
+    let (listed, other) =
+        (client_with_ip(&server, "192.0.2.77"), client_with_ip(&server, "192.0.2.78"));
     publish_ok(&writer, "beta", "formal");
     let md5 = query(&listed, "beta")["md5"].as_str().expect("md5").to_owned();
     listen(&listed, "beta", json!(""), &md5);
@@ -299,7 +298,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     assert_eq!(watch("WATCH"), 200);
     let mut names = Vec::new();
     for batch in 1..=3 {
-        let sync = next_push_body(&watcher, SYNC);
+        let sync = next_push_body(&watcher, FUZZY_SYNC);
         assert_eq!(sync["syncType"], "FUZZY_WATCH_INIT_NOTIFY");
         assert_eq!((&sync["currentBatch"], &sync["totalBatch"]), (&json!(batch), &json!(3)));
         let contexts = sync["contexts"].as_array().expect("contexts").clone();
@@ -309,11 +308,11 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), 45);
-    let finish = next_push_body(&watcher, SYNC);
+    let finish = next_push_body(&watcher, FUZZY_SYNC);
     assert_eq!(finish["syncType"], "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     assert_eq!((finish.get("contexts"), &finish["totalBatch"]), (None, &json!(0)));
     publish_ok(&writer, "fw-new", "1");
-    let change = next_push_body(&watcher, CHANGE);
+    let change = next_push_body(&watcher, FUZZY_CHANGE);
     assert_eq!(
         (&change["groupKey"], &change["changeType"]),
         (&json!("fw-new+G+public"), &json!("CONFIG_CHANGED"))
@@ -321,7 +320,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     publish_ok(&writer, "fw-new", "2");
     assert!(watcher.next_push(QUIET).is_err(), "content is no name");
     remove(&writer, "fw-new", None);
-    assert_eq!(next_push_body(&watcher, CHANGE)["changeType"], "DELETE_CONFIG");
+    assert_eq!(next_push_body(&watcher, FUZZY_CHANGE)["changeType"], "DELETE_CONFIG");
     assert_eq!(watch("CANCEL_WATCH"), 200);
     publish_ok(&writer, "fw-new", "3");
     assert!(watcher.next_push(QUIET).is_err());
@@ -338,7 +337,7 @@ fn acknowledged_configs_survive_kill_9() {
                 assert_eq!(content(&writer, &format!("kept-{number}")), Some(expected));
             }
             assert_eq!(content(&writer, "gone"), None);
-            assert_eq!(query(&client_at(&server, "192.0.2.9"), "gray")["beta"], true);
+            assert_eq!(query(&client_with_ip(&server, "192.0.2.9"), "gray")["beta"], true);
         }
         let beta = json!({"additionMap": {"betaIps": "192.0.2.9"}});
         assert_eq!(publish(&writer, "gray", &format!("{round}"), beta)["resultCode"], 200);

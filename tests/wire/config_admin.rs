@@ -22,7 +22,7 @@ fn get(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", path).json()
 }
 
-fn data(server: &Server, path: &str) -> Value {
+fn get_data(server: &Server, path: &str) -> Value {
     let response = get(server, path);
     assert_eq!(response["code"], 0, "{path}: {response}");
     response["data"].clone()
@@ -37,8 +37,7 @@ fn data_ids(page: &Value) -> Vec<&str> {
     items.iter().map(|item| item["dataId"].as_str().expect("a dataId")).collect()
 }
 
-/// The server requests metrics from each config client at an address and merges the responses. As
-/// in Nacos, a client that does not respond within a second is left out.
+/// As in Nacos, a client that does not respond within a second is left out.
 #[test]
 fn client_metrics_are_requested_and_merged() {
     const METRIC_REQUEST: &str = "ClientConfigMetricRequest";
@@ -64,7 +63,7 @@ fn client_metrics_are_requested_and_merged() {
     };
     let path = "metrics/ip?ip=203.0.113.7&dataId=d&groupName=G&namespaceId=n";
     std::thread::scope(|scope| {
-        let response = scope.spawn(|| data(&server, &format!("{ADMIN}/{path}")));
+        let response = scope.spawn(|| get_data(&server, &format!("{ADMIN}/{path}")));
         let keys = respond(&one, json!({"listenConfigSize": 3, "snapshotDir": "/x"}));
         let key = |kind: &str| json!({"type": kind, "key": "d+G+n"});
         assert_eq!(keys, json!([key("cacheData"), key("snapshotData")]));
@@ -80,7 +79,7 @@ fn client_metrics_are_requested_and_merged() {
         assert_eq!(response.join().expect("answered"), json!({"listenConfigSize": 4}));
     });
     assert!(naming.drain_pushes().is_empty(), "it has no such metrics");
-    assert_eq!(data(&server, &format!("{ADMIN}/metrics/cluster?ip=203.0.113.8")), json!({}));
+    assert_eq!(get_data(&server, &format!("{ADMIN}/metrics/cluster?ip=203.0.113.8")), json!({}));
     assert_eq!(status_and_code(&send(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
 }
 
@@ -111,7 +110,7 @@ fn lists_are_searched_and_paged() {
     assert_eq!(data_ids(&tagged), ["app-1", "app-4"]);
     let v3 = |query: &str| {
         let path = format!("{ADMIN}/config/list?namespaceId=lists&{query}");
-        data(&server, &path)
+        get_data(&server, &path)
     };
     let page = v3("dataId=app-1&group=G&groupName=G&search=accurate&pageNo=1&pageSize=10");
     let item = &page["pageItems"][0];
@@ -164,7 +163,7 @@ fn details_are_shown_and_configs_are_deleted_by_id() {
     for (prefix, batch) in [(ADMIN, "batch"), ("/v3/console/cs", "batchDelete")] {
         let path = format!("{prefix}/config?dataId=d1&groupName=G&namespaceId=details");
         publish_ok(&server, "details", "d1", "%7B%7D", more);
-        let detail = data(&server, &path);
+        let detail = get_data(&server, &path);
         let fields = ["content", "desc", "createUser", "type"].map(|key| detail[key].clone());
         assert_eq!(fields, [json!("{}"), json!("about"), json!("me"), json!("json")]);
         let id = detail["id"].as_str().expect("an id").to_owned();
@@ -173,14 +172,14 @@ fn details_are_shown_and_configs_are_deleted_by_id() {
         assert_eq!(removed.json()["data"], true);
         match prefix {
             ADMIN => assert_eq!(status_and_code(&send(&server, "GET", &path)), (404, 20_004)),
-            _ => assert_eq!(data(&server, &path), json!(null)),
+            _ => assert_eq!(get_data(&server, &path), json!(null)),
         }
     }
     let page = format!("{ADMIN}/config/list?namespaceId=details");
-    let id = data(&server, &page)["pageItems"][0]["id"].as_str().expect("an id").to_owned();
+    let id = get_data(&server, &page)["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     let removed = send_ok(&server, "DELETE", &format!("{CONFIGS}?delType=ids&ids={id}"));
     assert_eq!((&removed.json()["code"], &removed.json()["data"]), (&json!(200), &json!(true)));
-    assert_eq!(data(&server, &page)["totalCount"], 0);
+    assert_eq!(get_data(&server, &page)["totalCount"], 0);
     let wrong = format!("{ADMIN}/config/batch?ids=1,x");
     assert_eq!(status_and_code(&send(&server, "DELETE", &wrong)), (400, 20_002));
     let published = format!("{ADMIN}/config?dataId=d3&groupName=G&namespaceId=details&content=x");
@@ -210,7 +209,7 @@ fn betas_are_shown_and_stopped() {
             (&detail["betaIps"], &detail["content"]),
             (&json!("10.0.0.1"), &json!("for you"))
         );
-        let detail = data(&server, &format!("{ADMIN}/config/beta?{name}"));
+        let detail = get_data(&server, &format!("{ADMIN}/config/beta?{name}"));
         assert_eq!(detail["grayName"], "beta");
         let rule: Value = serde_json::from_str(detail["grayRule"].as_str().expect("text")).unwrap();
         let expected = json!({"type": "beta", "version": "1.0.0", "expr": "10.0.0.1",
@@ -239,7 +238,8 @@ fn history_records_previous_versions() {
     let namespace = "past";
     publish_ok(&server, namespace, "h", "one", "type=yaml&src_user=me");
     publish_ok(&server, namespace, "h", "two", "desc=second");
-    let id = data(&server, &format!("{ADMIN}/config?dataId=h&groupName=G&namespaceId={namespace}"));
+    let id =
+        get_data(&server, &format!("{ADMIN}/config?dataId=h&groupName=G&namespaceId={namespace}"));
     let id = id["id"].as_str().expect("an id").to_owned();
     send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=h&group=G&tenant={namespace}"));
     publish_ok(&server, namespace, "other", "x", "");
@@ -267,11 +267,11 @@ fn history_records_previous_versions() {
     assert_eq!((&extra["type"], extra.get("c_desc")), (&json!("yaml"), None));
 
     for api in ["/nacos/v2/cs/history", "/nacos/v3/admin/cs/history", "/v3/console/cs/history"] {
-        let rows = data(&server, &format!("{api}/list?{name}&pageNo=2&pageSize=2"));
+        let rows = get_data(&server, &format!("{api}/list?{name}&pageNo=2&pageSize=2"));
         assert_eq!((&rows["totalCount"], &rows["pagesAvailable"]), (&json!(3), &json!(2)));
         let nid = rows["pageItems"][0]["id"].as_str().expect("an id").to_owned();
-        assert_eq!(data(&server, &format!("{api}?nid={nid}&{name}"))["content"], "one");
-        let before = data(&server, &format!("{api}/previous?id={id}&{name}"));
+        assert_eq!(get_data(&server, &format!("{api}?nid={nid}&{name}"))["content"], "one");
+        let before = get_data(&server, &format!("{api}/previous?id={id}&{name}"));
         assert_eq!(before["content"], "two", "the newest row of that config's id");
         let missing = send(&server, "GET", &format!("{api}?nid=999999999&{name}"));
         let expected = if api.contains("/v2/") { (200, json!(0)) } else { (404, json!(20_004)) };
@@ -281,7 +281,7 @@ fn history_records_previous_versions() {
         let others =
             send(&server, "GET", &others).text().replace(&format!("= {nid}"), "= 999999999");
         assert_eq!(others, missing.text(), "another config's");
-        let configs = data(&server, &format!("{api}/configs?namespaceId={namespace}"));
+        let configs = get_data(&server, &format!("{api}/configs?namespaceId={namespace}"));
         assert_eq!(
             (configs[0]["dataId"].as_str(), configs.as_array().map(Vec::len)),
             (Some("other"), Some(1))
@@ -295,17 +295,17 @@ fn history_records_previous_versions() {
     // A gray release has its own rows, with its rule.
     publish_ok(&server, namespace, "other", "tagged", "tag=t1");
     let other = format!("dataId=other&groupName=G&namespaceId={namespace}");
-    let rows = data(&server, &format!("{ADMIN}/history/list?{other}"));
+    let rows = get_data(&server, &format!("{ADMIN}/history/list?{other}"));
     assert_eq!(rows["pageItems"][0]["publishType"], "gray");
     let nid = rows["pageItems"][0]["id"].as_str().expect("an id").to_owned();
-    let row = data(&server, &format!("{ADMIN}/history?nid={nid}&{other}"));
+    let row = get_data(&server, &format!("{ADMIN}/history?nid={nid}&{other}"));
     assert_eq!(row["grayName"], "tag_t1");
     assert!(row["extInfo"].as_str().is_some_and(|text| text.contains("gray_rule")), "{row}");
 }
 
 /// Covers both checkpointed history rows and rows that are only in the log.
 #[test]
-fn history_outlives_a_restart() {
+fn history_survives_a_restart() {
     let mut server = Server::start();
     publish_ok(&server, "", "h", "one", "");
     publish_ok(&server, "", "h", "tagged", "tag=t1");
@@ -314,7 +314,7 @@ fn history_outlives_a_restart() {
     server.start_again();
     publish_ok(&server, "", "h", "three", "");
     let path = format!("{ADMIN}/history/list?dataId=h&groupName=G");
-    let rows = data(&server, &path);
+    let rows = get_data(&server, &path);
     let rows: Vec<String> = rows["pageItems"]
         .as_array()
         .expect("rows")
@@ -323,7 +323,7 @@ fn history_outlives_a_restart() {
         .collect();
     let content = |nid: &String| {
         let path = format!("{ADMIN}/history?dataId=h&groupName=G&nid={nid}");
-        data(&server, &path)["content"].as_str().expect("content").to_owned()
+        get_data(&server, &path)["content"].as_str().expect("content").to_owned()
     };
     let contents: Vec<_> = rows.iter().map(content).collect();
     assert_eq!(
@@ -356,7 +356,7 @@ fn grpc_and_http_listeners_are_listed() {
     until("both are shown", || get(&server, &path)["lisentersGroupkeyStatus"] == expected);
     assert_eq!(get(&server, &path)["collectStatus"], 200);
     for api in [&format!("{ADMIN}/config/listener"), "/v3/console/cs/config/listener"] {
-        let listeners = data(&server, &format!("{api}?dataId=who-listens&groupName=G"));
+        let listeners = get_data(&server, &format!("{api}?dataId=who-listens&groupName=G"));
         assert_eq!(
             (&listeners["queryType"], &listeners["listenersStatus"]),
             (&json!("config"), &expected)
@@ -365,13 +365,13 @@ fn grpc_and_http_listeners_are_listed() {
     let path = "/nacos/v1/cs/listener?ip=192.0.2.99";
     assert_eq!(get(&server, path)["lisentersGroupkeyStatus"], json!({"who-listens+G": md5}));
     for api in [&format!("{ADMIN}/listener"), "/v3/console/cs/config/listener/ip"] {
-        let listeners = data(&server, &format!("{api}?ip=192.0.2.99"));
+        let listeners = get_data(&server, &format!("{api}?ip=192.0.2.99"));
         let expected = json!({"who-listens+G+public": md5});
         assert_eq!(
             (&listeners["queryType"], &listeners["listenersStatus"]),
             (&json!("ip"), &expected)
         );
-        let other = data(&server, &format!("{api}?ip=192.0.2.99&namespaceId=elsewhere"));
+        let other = get_data(&server, &format!("{api}?ip=192.0.2.99&namespaceId=elsewhere"));
         assert_eq!(other["listenersStatus"], json!({}));
     }
     send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=who-listens&group=G"));
@@ -392,7 +392,7 @@ fn quotas_are_set_and_shown() {
     assert_eq!(set.json()["data"], true);
     let admin = format!("{ADMIN}/capacity?namespaceId=quota");
     assert_eq!(send_ok(&server, "POST", &format!("{admin}&maxSize=9")).json()["data"], true);
-    assert_eq!(values(&data(&server, &admin)), [7, 1, 9, 10_000, 1_024]);
+    assert_eq!(values(&get_data(&server, &admin)), [7, 1, 9, 10_000, 1_024]);
     let bare = format!("{ADMIN}/capacity");
     assert_eq!(status_and_code(&send(&server, "GET", &bare)), (400, 10_000));
     assert_eq!(status_and_code(&send(&server, "POST", &admin)), (400, 10_000));
@@ -440,7 +440,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
     let renamed = format!("{v1}?namespace=space1&namespaceShowName=New&namespaceDesc=");
     assert_eq!(send_ok(&server, "PUT", &renamed).text(), "true");
     let v2 = "/nacos/v2/console/namespace";
-    assert_eq!(data(&server, &format!("{v2}?namespaceId=space1"))["namespaceShowName"], "New");
+    assert_eq!(get_data(&server, &format!("{v2}?namespaceId=space1"))["namespaceShowName"], "New");
     assert_eq!(send_ok(&server, "DELETE", &format!("{v1}?namespaceId=space1")).text(), "true");
     assert_eq!(
         status_and_code(&send(&server, "GET", &format!("{v2}?namespaceId=space1"))),
@@ -460,7 +460,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
         assert_eq!(status_and_code(&send(&server, "POST", &target("a%20b"))), (400, 22_000));
         assert_eq!(send_ok(&server, "PUT", &target("space2")).json()["data"], true);
         assert_eq!(status_and_code(&send(&server, "PUT", &target("space3"))), (404, 22_001));
-        let list = data(&server, &format!("{api}/list"));
+        let list = get_data(&server, &format!("{api}/list"));
         assert!(list.as_array().expect("a list").iter().any(|one| one["namespace"] == "space2"));
         assert_eq!(
             send_ok(&server, "DELETE", &format!("{api}?namespaceId=space2")).json()["data"],
@@ -472,19 +472,19 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
         );
     }
     // Without an id the server generates one.
-    let before = data(&server, &format!("{v2}/list")).as_array().map(Vec::len);
+    let before = get_data(&server, &format!("{v2}/list")).as_array().map(Vec::len);
     assert_eq!(
         send_ok(&server, "POST", &format!("{v1}?customNamespaceId=&namespaceName=made")).text(),
         "true"
     );
-    let list = data(&server, &format!("{v2}/list"));
+    let list = get_data(&server, &format!("{v2}/list"));
     assert_eq!(list.as_array().map(Vec::len), before.map(|count| count + 1));
     let check = "/nacos/v3/admin/core/namespace/check?namespaceId=";
-    assert_eq!(data(&server, &format!("{check}public")), 1);
-    assert_eq!(data(&server, &format!("{check}none")), 0);
+    assert_eq!(get_data(&server, &format!("{check}public")), 1);
+    assert_eq!(get_data(&server, &format!("{check}none")), 0);
     let exist = "/v3/console/core/namespace/exist?customNamespaceId=";
-    assert_eq!(data(&server, &format!("{exist}public")), true);
-    assert_eq!(data(&server, exist), false);
+    assert_eq!(get_data(&server, &format!("{exist}public")), true);
+    assert_eq!(get_data(&server, exist), false);
 }
 
 /// Needs its own server: the switches apply to all clients.
@@ -510,7 +510,7 @@ fn switches_published_over_grpc_apply_to_long_polls() {
     assert_eq!(send_ok(&server, "DELETE", path).text(), "true");
 }
 
-/// With the v1 variants and v2 switched off, the requests of 1.x SDKs still work.
+/// With the v1 admin variants and the v2 API disabled, requests from 1.x SDKs still work.
 #[test]
 fn compatibility_switches_disable_admin_routes_but_not_sdk_routes() {
     let off = ["admin", "console"]

@@ -1,4 +1,4 @@
-//! The atomic batch over HTTP and the typed API.
+//! Atomic batch writes of configs, over HTTP and the typed API.
 
 use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
@@ -12,7 +12,7 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const CONFIG: &str = "/nacos/v1/cs/configs?group=g&dataId=";
-const LIMIT: &str = r#"nacre_limit_reached_total{limit="config_batch"}"#;
+const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="config_batch"}"#;
 
 fn md5(content: &str) -> String {
     match content {
@@ -21,8 +21,7 @@ fn md5(content: &str) -> String {
     }
 }
 
-/// Builds a batch item. An empty `base` means that the config must not exist; an empty `content`
-/// deletes it.
+/// Builds a batch item. An empty `base` requires an absent config; an empty `content` deletes it.
 fn item(data_id: &str, base: &str, content: &str) -> Value {
     let action = if content.is_empty() { "delete" } else { "publish" };
     json!({
@@ -31,7 +30,7 @@ fn item(data_id: &str, base: &str, content: &str) -> Value {
     })
 }
 
-fn batch(server: &Server, query: &str, items: &[Value]) -> Response {
+fn send_batch(server: &Server, query: &str, items: &[Value]) -> Response {
     let target = format!("/nacos/v3/admin/cs/config/batch?{query}");
     let request = request(server, "POST", &target).header("content-type", "application/json");
     request.body(json!({ "items": items }).to_string()).send()
@@ -49,7 +48,7 @@ fn a_rejected_item_prevents_all_writes() {
         "-D",
         "nacre.quota.stored-bytes=*=10000",
     ]);
-    assert_eq!(batch(&server, "", &[item("a", "", "1"), item("b", "", "1")]).status, 200);
+    assert_eq!(send_batch(&server, "", &[item("a", "", "1"), item("b", "", "1")]).status, 200);
     let (half, mut internal) = ("1".repeat(6_000), item("x", "", "1"));
     internal["groupName"] = "nacre-ai-record".into();
     let too_many: Vec<_> = (0..BATCH_ITEMS_MAX).map(|it| item(&it.to_string(), "", "1")).collect();
@@ -74,15 +73,19 @@ fn a_rejected_item_prevents_all_writes() {
         ),
     ] {
         for query in ["dryRun=true", ""] {
-            let response = batch(&server, query, &[&[item("a", "1", "2")], &items[..]].concat());
+            let response =
+                send_batch(&server, query, &[&[item("a", "1", "2")], &items[..]].concat());
             assert!(response.status == status && response.text().contains(text), "{response:?}");
         }
     }
     for items in [too_many, vec![large("c"), large("d")]] {
-        assert_eq!(batch(&server, "", &[vec![item("a", "1", "2")], items].concat()).status, 413);
+        assert_eq!(
+            send_batch(&server, "", &[vec![item("a", "1", "2")], items].concat()).status,
+            413
+        );
     }
-    until_metric(&server, LIMIT, 2.0);
-    assert_eq!(batch(&server, "dryRun=true", &[item("a", "1", "2")]).status, 200);
+    until_metric(&server, LIMIT_METRIC, 2.0);
+    assert_eq!(send_batch(&server, "dryRun=true", &[item("a", "1", "2")]).status, 200);
     assert_eq!(content(&server, "a").as_deref(), Some("1"));
 }
 
@@ -90,7 +93,7 @@ fn a_rejected_item_prevents_all_writes() {
 fn each_item_is_handled_like_a_single_write() {
     let server = Server::start_with(&["-D", "nacre.log=warn,nacre::audit=info"]);
     let names = ["a", "b", "cipher-aes-c"];
-    assert_eq!(batch(&server, "", &names.map(|name| item(name, "", "1"))).status, 200);
+    assert_eq!(send_batch(&server, "", &names.map(|name| item(name, "", "1"))).status, 200);
     send_ok(&server, "POST", &format!("{CONFIG}b&tag=canary&content=gray"));
     let poll = request(&server, "POST", "/nacos/v1/cs/configs/listener");
     let listened = format!("a\u{2}g\u{2}{}\u{1}", md5("1"));
@@ -101,7 +104,7 @@ fn each_item_is_handled_like_a_single_write() {
         let listeners = "/nacos/v1/cs/configs/listener?group=g&dataId=a";
         until("the poll is held", || send_ok(&server, "GET", listeners).text().contains(&md5("1")));
         let items = [item("a", "1", "2"), item("b", "1", ""), item("cipher-aes-c", "1", "2")];
-        assert_eq!(batch(&server, "source=git", &items).status, 200);
+        assert_eq!(send_batch(&server, "source=git", &items).status, 200);
         assert!(changed.join().unwrap().text().starts_with("a%02g"));
     });
     let contents = ["a", "b", "b&tag=canary", "cipher-aes-c"].map(|name| content(&server, name));
@@ -147,7 +150,7 @@ fn typed_api_batch_write_is_atomic() {
     assert_eq!(call(vec![update(), write("", "b", "0", "")], false), aborted);
     assert_eq!(call(vec![update(), write("other", "b", "", "1")], false), invalid);
     assert_eq!(call(vec![update(); BATCH_ITEMS_MAX + 1], false), invalid);
-    until_metric(&server, LIMIT, 1.0);
+    until_metric(&server, LIMIT_METRIC, 1.0);
     for validate_only in [true, false] {
         let written = call(vec![update(), write("", "b", "2", "")], validate_only);
         assert_eq!(written, Ok(vec![md5("3"), String::new()]));

@@ -1,5 +1,4 @@
-//! Export, import with its three policies, and cloning of configs (`http-api.md` 2.2, `config.md`
-//! 14, 19).
+//! Export, import and cloning of configs (`http-api.md` 2.2; `config.md` 14, 19).
 
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
@@ -43,13 +42,13 @@ pub fn import(server: &Server, path: &str, file: &[u8]) -> Response {
     send_with(server, "POST", path, lines, &body)
 }
 
-pub fn report(response: &Response) -> (i64, Value) {
+pub fn code_and_data(response: &Response) -> (i64, Value) {
     assert_eq!(response.status, 200, "{}", response.text());
     let json = response.json();
     (json["code"].as_i64().expect("a code"), json["data"].clone())
 }
 
-pub fn named(data_id: &str) -> Value {
+pub fn config_key(data_id: &str) -> Value {
     json!({"dataId": data_id, "group": "G"})
 }
 
@@ -74,7 +73,7 @@ fn export_is_imported_with_each_conflict_policy() {
     assert!(name.ends_with(".zip") && file.body.starts_with(b"PK"), "{name}");
 
     let path = |policy: &str| format!("{ADMIN}/import?namespaceId=files-to&policy={policy}");
-    let result = report(&import(&server, &path("ABORT"), &file.body));
+    let result = code_and_data(&import(&server, &path("ABORT"), &file.body));
     assert_eq!(result, (0, json!({"succCount": 3, "skipCount": 0})));
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("\u{4f60}"));
     let imported = detail(&server, "files-to", "a.yaml");
@@ -87,23 +86,21 @@ fn export_is_imported_with_each_conflict_policy() {
         send_ok(&server, "DELETE", &path);
     }
     publish_ok(&server, "files-to", "b", "changed", "");
-    let aborted = report(&import(&server, &path("ABORT"), &file.body));
-    let expected = json!({"succCount": 1, "skipCount": 1, "failData": [named("b")],
-                          "skipData": [named("c")]});
+    let aborted = code_and_data(&import(&server, &path("ABORT"), &file.body));
+    let expected = json!({"succCount": 1, "skipCount": 1, "failData": [config_key("b")],
+                          "skipData": [config_key("c")]});
     assert_eq!(aborted, (0, expected));
     assert_eq!(content(&server, "files-to", "c"), None, "what was before is kept, no more");
-    let skipped = report(&import(&server, &path("SKIP"), &file.body));
-    let expected =
-        json!({"succCount": 1, "skipCount": 2, "skipData": [named("a.yaml"), named("b")]});
+    let skipped = code_and_data(&import(&server, &path("SKIP"), &file.body));
+    let expected = json!({"succCount": 1, "skipCount": 2, "skipData": [config_key("a.yaml"), config_key("b")]});
     assert_eq!(skipped, (0, expected));
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("changed"));
-    let all = report(&import(&server, &path("OVERWRITE"), &file.body));
+    let all = code_and_data(&import(&server, &path("OVERWRITE"), &file.body));
     assert_eq!(all, (0, json!({"succCount": 3, "skipCount": 0})));
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("\u{4f60}"));
 }
 
-/// A large export of barely compressible text is streamed in chunks while it is produced, and the
-/// server's memory does not grow by its size.
+/// The content is barely compressible, and the server's memory must not grow by the export's size.
 #[test]
 fn large_export_is_streamed_and_can_be_imported() {
     let server = Server::start();
@@ -129,12 +126,11 @@ fn large_export_is_streamed_and_can_be_imported() {
     assert_eq!(file.header("transfer-encoding"), Some("chunked"));
     assert_eq!(file.header("content-length"), None);
     assert!(file.body.len() > 2_000_000, "{}", file.body.len());
-    // The limit allows for the current chunk, the zip library's buffers, and pages that the
-    // allocator retains briefly.
+    // Allow for the current chunk, the zip library's buffers, and pages the allocator retains.
     let grown = server.anonymous_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "{grown} bytes");
     let path = format!("{ADMIN}/import?namespaceId=files-long-to&policy=ABORT");
-    let result = report(&import(&server, &path, &file.body));
+    let result = code_and_data(&import(&server, &path, &file.body));
     assert_eq!(result, (0, json!({"succCount": 60, "skipCount": 0})));
     let last = self::content(&server, "files-long-to", "long-59");
     assert!(last.as_deref() == Some(&*content));
@@ -152,8 +148,7 @@ fn large_export_is_streamed_and_can_be_imported() {
 fn slow_export_readers_do_not_block_searches() {
     let server = Server::start_with(&["--cores", "0"]);
     create_namespace(&server, "files-slow");
-    // Random content that, even compressed to three quarters, exceeds the socket buffer of a client
-    // that does not read.
+    // Even compressed to 75 %, this content overflows the socket buffer of a stalled client.
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut state = 7_u64;
     let mut letter = || {
@@ -175,7 +170,7 @@ fn slow_export_readers_do_not_block_searches() {
     let message = "Too many concurrent exports, please try again later.";
     assert_eq!((rejected.status, &rejected.json()["data"]), (503, &message.into()));
     until_metric(&server, r#"nacre_limit_reached_total{limit="exports"}"#, 1.0);
-    // Content searches also run off the core, but have their own permits.
+    // Content searches also run on background threads, but have their own permits.
     for _ in 0..6 {
         let search = format!("{ADMIN}/list?pageNo=1&pageSize=9&search=blur&configDetail=nobody");
         assert_eq!(send(&server, "GET", &search).status, 200);
@@ -199,14 +194,14 @@ fn v1_and_console_routes_export_and_import() {
     let v2 = send_ok(&server, "GET", &format!("{CONFIGS}?exportV2=true&tenant=files-v1&dataId=a*"));
     let to = format!("{CONFIGS}?import=true&namespace=files-v1-to&policy=OVERWRITE");
     assert_eq!(
-        report(&import(&server, &to, &v2.body)),
+        code_and_data(&import(&server, &to, &v2.body)),
         (200, json!({"succCount": 1, "skipCount": 0}))
     );
     let imported = detail(&server, "files-v1-to", "a.yaml");
     assert_eq!((&imported["configTags"], &imported["type"]), (&json!("x,y"), &json!("yaml")));
     let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&tenant=files-v1"));
     assert_eq!(
-        report(&import(&server, &to, &old.body)),
+        code_and_data(&import(&server, &to, &old.body)),
         (200, json!({"succCount": 2, "skipCount": 0}))
     );
     assert_eq!(detail(&server, "files-v1-to", "a.yaml")["appName"], "shop");
@@ -215,15 +210,15 @@ fn v1_and_console_routes_export_and_import() {
     let path = format!("/v3/console/cs/config/export2?namespaceId=files-v1&ids={ids}");
     let one = send_ok(&server, "GET", &path);
     let to = "/v3/console/cs/config/import?namespaceId=files-v1-to&policy=SKIP";
-    let expected = json!({"succCount": 0, "skipCount": 1, "skipData": [named("b")]});
-    assert_eq!(report(&import(&server, to, &one.body)), (0, expected));
+    let expected = json!({"succCount": 0, "skipCount": 1, "skipData": [config_key("b")]});
+    assert_eq!(code_and_data(&import(&server, to, &one.body)), (0, expected));
 }
 
 #[test]
 fn invalid_files_are_rejected_with_their_codes() {
     let server = shared_server();
     let path = format!("{ADMIN}/import?namespaceId=public");
-    let code = |path: &str, file: &[u8]| report(&import(&server, path, file)).0;
+    let code = |path: &str, file: &[u8]| code_and_data(&import(&server, path, file)).0;
     assert_eq!(code(&path, b"nonsense"), 100_004);
     assert_eq!(code(&path, b""), 100_005);
     assert_eq!(code(&format!("{ADMIN}/import?namespaceId=nowhere"), b"x"), 22_001);
@@ -258,17 +253,17 @@ fn configs_are_cloned() {
     let v1 = format!("{CONFIGS}?clone=true&tenant=clone-to&policy=ABORT");
     let body = json!([{"cfgId": id("a"), "dataId": "", "group": ""},
                       {"cfgId": id("b"), "dataId": "b2", "group": "G"}]);
-    assert_eq!(report(&post(&v1, &body)), (200, json!({"succCount": 2, "skipCount": 0})));
+    assert_eq!(code_and_data(&post(&v1, &body)), (200, json!({"succCount": 2, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "b2").as_deref(), Some("two"));
     let cloned = detail(&server, "clone-to", "a");
     assert_eq!((&cloned["type"], &cloned["desc"]), (&json!("json"), &json!("about")));
     let admin = format!("{ADMIN}/clone?namespaceId=clone-to&policy=SKIP");
     let body = json!([{"configId": id("a"), "targetDataId": "a", "targetGroupName": "G"}]);
-    let expected = json!({"succCount": 0, "skipCount": 1, "skipData": [named("a")]});
-    assert_eq!(report(&post(&admin, &body)), (0, expected));
+    let expected = json!({"succCount": 0, "skipCount": 1, "skipData": [config_key("a")]});
+    assert_eq!(code_and_data(&post(&admin, &body)), (0, expected));
     let console = "/v3/console/cs/config/clone?targetNamespaceId=clone-to&policy=OVERWRITE";
     let body = json!([{"cfgId": id("b"), "dataId": "a", "group": null}]);
-    assert_eq!(report(&post(console, &body)), (0, json!({"succCount": 1, "skipCount": 0})));
+    assert_eq!(code_and_data(&post(console, &body)), (0, json!({"succCount": 1, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "a").as_deref(), Some("two"));
     let md5 = |data_id| detail(&server, "clone-from", data_id)["md5"].take();
     let reviewed = |target: &str, source_md5: Value, cas_md5: Value| {
@@ -278,11 +273,15 @@ fn configs_are_cloned() {
     };
     assert_eq!(reviewed("a", md5("b"), md5("b")).status, 409, "the source has changed");
     for (target, cas, count) in [("a", "a", 0), ("deleted", "b", 0), ("a", "b", 1)] {
-        assert_eq!(report(&reviewed(target, md5("a"), md5(cas))).1["succCount"], count, "{target}");
+        assert_eq!(
+            code_and_data(&reviewed(target, md5("a"), md5(cas))).1["succCount"],
+            count,
+            "{target}"
+        );
     }
-    assert_eq!(report(&post(&admin, &json!([]))).0, 100_006);
-    assert_eq!(report(&post(&admin, &json!([{"configId": 999_999_999}]))).0, 100_005);
+    assert_eq!(code_and_data(&post(&admin, &json!([]))).0, 100_006);
+    assert_eq!(code_and_data(&post(&admin, &json!([{"configId": 999_999_999}]))).0, 100_005);
     let nowhere = format!("{ADMIN}/clone?namespaceId=nowhere");
-    assert_eq!(report(&post(&nowhere, &body)).0, 22_001);
+    assert_eq!(code_and_data(&post(&nowhere, &body)).0, 22_001);
     assert_eq!(post(&admin, &json!({"not": "a list"})).status, 400);
 }

@@ -1,5 +1,4 @@
-//! Configs over HTTP (`http-api.md` 2, 5, 6; `config.md` 16, 19): publish, read, poll, remove, and
-//! the same configs over gRPC.
+//! Publishing, reading, polling and removing configs over HTTP (`http-api.md`, `config.md`).
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
@@ -12,7 +11,7 @@ use std::time::{Duration, Instant};
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 const FORM: &str = "content-type: application/x-www-form-urlencoded;charset=GBK\r\n";
 const POLL: &str = "/nacos/v1/cs/configs/listener";
-const MD5_OF_V1: &str = "c32ab5951a0460cb3dd1724bdc4f00f2";
+const SAMPLE_MD5: &str = "c32ab5951a0460cb3dd1724bdc4f00f2";
 
 fn target(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
@@ -20,11 +19,11 @@ fn target(data_id: &str, more: &str) -> String {
 
 /// Publishes as the Java SDK 1.4.8 does: all parameters in the body, with a trailing `&`.
 fn publish(server: &Server, data_id: &str, content: &str, more: &str) -> Response {
-    let body = format!("dataId={data_id}&content={}&group=G&{more}&", escaped(content));
+    let body = format!("dataId={data_id}&content={}&group=G&{more}&", percent_encode(content));
     send_with(server, "POST", CONFIGS, FORM, body.as_bytes())
 }
 
-fn escaped(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02X}")).collect()
 }
 
@@ -43,7 +42,7 @@ fn content(server: &Server, data_id: &str) -> Option<String> {
 }
 
 /// An encoded record of `Listening-Configs`; `tenant` includes its separator, or is empty.
-fn record(data_id: &str, md5: &str, tenant: &str) -> String {
+fn poll_record(data_id: &str, md5: &str, tenant: &str) -> String {
     format!("{data_id}%02G%02{md5}{tenant}%01")
 }
 
@@ -60,8 +59,8 @@ fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
     http
 }
 
-const LONG: &str = "Long-Pulling-Timeout: 30000\r\n";
-const LONG_POLLS: &str = "nacre_config_long_polls";
+const LONG_POLL: &str = "Long-Pulling-Timeout: 30000\r\n";
+const LONG_POLLS_GAUGE: &str = "nacre_config_long_polls";
 
 fn poll_once(server: &Server, records: &str, headers: &str) -> Response {
     send_poll(server, records, headers).response().expect("an answer")
@@ -81,7 +80,7 @@ fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     let found = send_ok(&server, "GET", &target("http_life", "&tenant="));
     assert_eq!(found.text(), "a: v1 \u{e9}\n");
     for (name, value) in [
-        ("content-md5", MD5_OF_V1),
+        ("content-md5", SAMPLE_MD5),
         ("config-type", "yaml"),
         ("content-type", "text/plain;charset=UTF-8"),
         ("encrypted-data-key", ""),
@@ -106,8 +105,7 @@ fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     }
 }
 
-/// Python sends everything in the query, without a body, on a new connection each time; npm sends
-/// blanks for missing values.
+/// Python sends all parameters in the query, without a body; npm sends blanks for missing values.
 #[test]
 fn python_and_npm_request_styles_are_accepted() {
     let server = shared_server();
@@ -200,29 +198,30 @@ fn gray_releases_match_by_address_and_tag() {
 fn long_poll_returns_immediately_or_on_change() {
     let server = shared_server();
     publish_ok(&server, "http_poll", "a: v1 \u{e9}\n");
-    let stale = poll_once(&server, &record("http_poll", "0", ""), LONG);
+    let stale = poll_once(&server, &poll_record("http_poll", "0", ""), LONG_POLL);
     assert_eq!((stale.status, stale.text()), (200, "http_poll%02G%01\n"));
     assert_eq!(stale.header("pragma"), Some("no-cache"));
     // The tenant is returned as it was sent; names may be encoded twice.
-    let named = poll_once(&server, &record("http_poll", "0", "%02public"), LONG);
+    let named = poll_once(&server, &poll_record("http_poll", "0", "%02public"), LONG_POLL);
     assert_eq!(named.text(), "http_poll%02G%02public%01\n");
-    let twice = poll_once(&server, &record("http_poll", "0", "").replace('%', "%25"), LONG);
+    let twice =
+        poll_once(&server, &poll_record("http_poll", "0", "").replace('%', "%25"), LONG_POLL);
     assert_eq!(twice.text(), "http_poll%02G%01\n");
-    let current = record("http_poll", MD5_OF_V1, "%02");
-    let first = format!("{LONG}Long-Pulling-Timeout-No-Hangup: true\r\n");
+    let current = poll_record("http_poll", SAMPLE_MD5, "%02");
+    let first = format!("{LONG_POLL}Long-Pulling-Timeout-No-Hangup: true\r\n");
     let first = poll_once(&server, &current, &first);
     assert_eq!((first.status, first.text()), (200, ""));
 
-    let pending = format!("{current}{}", record("http_poll_2", "", ""));
-    let mut pending = send_poll(&server, &pending, LONG);
-    until_metric(&server, LONG_POLLS, 1.0);
+    let pending = format!("{current}{}", poll_record("http_poll_2", "", ""));
+    let mut pending = send_poll(&server, &pending, LONG_POLL);
+    until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     publish_ok(&server, "http_poll_2", "new");
     let response = pending.response().expect("told");
     assert_eq!(response.text(), "http_poll_2%02G%01\n", "that one and no other");
     // The connection stays usable.
     assert_eq!(pending.request("GET", &target("http_poll_2", "")).text(), "new");
-    let mut pending = send_poll(&server, &current, LONG);
-    until_metric(&server, LONG_POLLS, 1.0);
+    let mut pending = send_poll(&server, &current, LONG_POLL);
+    until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     send_ok(&server, "DELETE", &target("http_poll", ""));
     assert_eq!(pending.response().expect("told").text(), "http_poll%02G%01\n", "gone is a change");
 }
@@ -232,13 +231,13 @@ fn long_poll_returns_immediately_or_on_change() {
 fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     let mut server = Server::start();
     let started_at = Instant::now();
-    let nothing = record("http_quiet", "", "");
+    let nothing = poll_record("http_quiet", "", "");
     let mut shortest = send_poll(&server, &nothing, "Long-Pulling-Timeout: 1\r\n");
-    let disconnected = send_poll(&server, &nothing, LONG);
-    let mut stopped = send_poll(&server, &nothing, LONG);
-    until_metric(&server, LONG_POLLS, 3.0);
+    let disconnected = send_poll(&server, &nothing, LONG_POLL);
+    let mut stopped = send_poll(&server, &nothing, LONG_POLL);
+    until_metric(&server, LONG_POLLS_GAUGE, 3.0);
     drop(disconnected);
-    until("who left is forgotten", || metric(&server, LONG_POLLS) == 2.0);
+    until("who left is forgotten", || metric(&server, LONG_POLLS_GAUGE) == 2.0);
     let response = shortest.response().expect("an answer");
     assert_eq!((response.status, response.text()), (200, ""));
     assert_lasted(started_at.elapsed(), Duration::from_secs(10));
@@ -252,7 +251,7 @@ fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
 fn short_poll_returns_changes_in_headers() {
     let server = shared_server();
     publish_ok(&server, "http_short", "one");
-    let records = record("http_short", "0", "%02public");
+    let records = poll_record("http_short", "0", "%02public");
     let old = poll_once(&server, &records, "Client-Version: 1.4.8\r\n");
     assert_eq!((old.status, old.text()), (200, ""));
     assert_eq!(old.header("probe-modify-response"), Some("http_short:G;"));
@@ -278,8 +277,8 @@ fn http_and_grpc_share_the_same_configs() {
     assert_eq!(found["content"], "over HTTP");
 
     let md5 = found["md5"].as_str().expect("md5");
-    let mut pending = send_poll(&server, &record("http_both", md5, "%02public"), LONG);
-    until_metric(&server, LONG_POLLS, 1.0);
+    let mut pending = send_poll(&server, &poll_record("http_both", md5, "%02public"), LONG_POLL);
+    until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     let body = json!({"dataId": "http_both", "group": "G", "tenant": "", "content": "over gRPC"});
     call(&client, "ConfigPublishRequest", &body);
     assert_eq!(pending.response().expect("told").text(), "http_both%02G%02public%01\n");
@@ -358,18 +357,18 @@ fn bad_input_is_rejected_with_nacos_messages() {
 fn invalid_polls_are_rejected() {
     let server = shared_server();
     for records in ["", "nonsense", "a%02G%01", "a%02G%02m%02t%02x%01", "%2525zz%01"] {
-        let response = poll_once(&server, records, LONG);
+        let response = poll_once(&server, records, LONG_POLL);
         assert_eq!((response.status, response.text()), (400, "caused: invalid probeModify;"));
     }
-    let response = poll_once(&server, &record("a%20b", "", ""), LONG);
+    let response = poll_once(&server, &poll_record("a%20b", "", ""), LONG_POLL);
     assert_eq!(response.status, 400);
     assert!(response.text().starts_with("Param 'dataId' is illegal"), "{}", response.text());
-    let response = poll_once(&server, &record("a", "", ""), "Long-Pulling-Timeout: soon\r\n");
+    let response = poll_once(&server, &poll_record("a", "", ""), "Long-Pulling-Timeout: soon\r\n");
     assert_eq!((response.status, response.text()), (400, "caused: For input string: \"soon\";"));
-    let many = record("a", "", "").repeat(10_001);
-    assert_eq!(poll_once(&server, &many, LONG).status, 400, "10,000 and not one more");
-    let full = record("a", "", "").repeat(9_999) + &record("http_many", "0", "");
-    assert_eq!(poll_once(&server, &full, LONG).text(), "http_many%02G%01\n");
+    let many = poll_record("a", "", "").repeat(10_001);
+    assert_eq!(poll_once(&server, &many, LONG_POLL).status, 400, "10,000 and not one more");
+    let full = poll_record("a", "", "").repeat(9_999) + &poll_record("http_many", "0", "");
+    assert_eq!(poll_once(&server, &full, LONG_POLL).text(), "http_many%02G%01\n");
 }
 
 #[test]

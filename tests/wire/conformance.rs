@@ -1,5 +1,4 @@
-//! The conformance checklist of the gRPC protocol (`grpc-protocol.md` 14), with the request
-//! handling, setup and error formats that it builds on (4 to 7, 9, 12, 15).
+//! The gRPC conformance checklist (`grpc-protocol.md` 14), plus request handling, setup and errors.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -36,8 +35,7 @@ fn connection_id_is_stable_and_unique() {
     assert_ne!(first.connection_id(), second.connection_id());
     let again = call(&first, "ServerCheckRequest", &json!({}));
     assert_eq!(again.json().unwrap()["connectionId"], first.connection_id().unwrap());
-    // A second setup is ignored (`grpc-protocol.md` 1.4): it is not acknowledged, and the client
-    // stays connected.
+    // A second setup is ignored (`grpc-protocol.md` 1.4): no acknowledgement, no disconnect.
     first.send_on_stream("ConnectionSetupRequest", br#"{"labels":{"module":"config"}}"#).unwrap();
     first.health_check().unwrap();
     first.register(&service("conformance-second-setup"), &instance("10.0.0.1", 1, &[])).unwrap();
@@ -104,7 +102,7 @@ fn unhandled_requests_get_302_and_only_implemented_abilities_are_listed() {
 }
 
 #[test]
-fn cluster_types_on_the_sdk_port_are_502() {
+fn cluster_requests_on_the_sdk_port_get_502() {
     let server = shared_server();
     for client in [unary_client(&server), client(&server)] {
         for kind in [
@@ -164,11 +162,11 @@ fn unknown_keys_numeric_strings_and_derived_keys_are_accepted() {
 fn a_setup_with_an_ability_table_even_empty_is_acknowledged_within_100_ms() {
     let server = shared_server();
     // Take the fastest of ten attempts, because a busy machine may delay any of them.
-    let best = (0..10).map(|_| setup_ack_after(&server)).min().unwrap();
+    let best = (0..10).map(|_| setup_ack_latency(&server)).min().unwrap();
     assert!(best <= SETUP_ACK_MAX, "{best:?}");
 }
 
-fn setup_ack_after(server: &Server) -> Duration {
+fn setup_ack_latency(server: &Server) -> Duration {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let sent = Instant::now();
     peer.send_setup(1, br#"{"labels":{"module":"naming"},"abilityTable":{}}"#).unwrap();
@@ -182,7 +180,7 @@ fn setup_ack_after(server: &Server) -> Duration {
     after
 }
 
-/// The Rust SDK does not notice a killed server if the stream had no response head.
+/// The Rust SDK does not notice a killed server if the stream had no response headers.
 #[test]
 fn stream_gets_response_headers_when_it_opens() {
     let server = shared_server();
@@ -333,7 +331,7 @@ fn parameter_errors_use_each_requests_response_type() {
 }
 
 #[test]
-fn an_unsupported_operation_is_400() {
+fn unsupported_operation_gets_400() {
     let server = shared_server();
     let client = client(&server);
     let body = json!({

@@ -63,8 +63,7 @@ fn review_previews_the_effect_of_a_publish() {
     assert_eq!(result["changes"]["hunks"][0][0], cut);
     assert_eq!((&result["merge"], &result["deleted"]), (&Value::Null, &Value::Null));
 
-    // Another user publishes: changes to different lines are merged, and changes to the same line
-    // conflict.
+    // Another user publishes: changes to different lines merge, those to the same line conflict.
     publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 5\n", "");
     let merged = |content| {
         let sent = [("content", content), ("type", "yaml"), ("baseMd5", &*first)];
@@ -162,7 +161,7 @@ fn two_namespaces() -> (AuthServer, String) {
     (auth, reader)
 }
 
-fn names(rows: &Value) -> Vec<String> {
+fn config_names(rows: &Value) -> Vec<String> {
     let text = |row: &Value, key: &str| row[key].as_str().unwrap_or_default().to_owned();
     let rows = rows.as_array().expect("rows").iter();
     rows.map(|row| format!("{}/{}", text(row, "namespaceId"), text(row, "dataId"))).collect()
@@ -175,27 +174,27 @@ fn search_covers_only_readable_configs() {
         request_data(&auth.server, "GET", &format!("{ROUTE_PREFIX}/find"), values, token)
     };
     let all = find(&[("text", "PAY")], &auth.admin);
-    assert_eq!(names(&all["configs"]), ["here/pay.yaml", "there/pay.yaml"]);
+    assert_eq!(config_names(&all["configs"]), ["here/pay.yaml", "there/pay.yaml"]);
     assert_eq!(all["services"][0]["serviceName"], "pay-api");
     let readable = find(&[("text", "pay")], &reader);
     assert_eq!(
-        (names(&readable["configs"]), &readable["services"]),
+        (config_names(&readable["configs"]), &readable["services"]),
         (vec!["here/pay.yaml".into()], &json!([]))
     );
 
     let there = find(&[("text", "pay"), ("namespaceId", "there")], &auth.admin);
     assert_eq!(
-        (names(&there["configs"]), &there["total"]),
+        (config_names(&there["configs"]), &there["total"]),
         (vec!["there/pay.yaml".into()], &json!(3))
     );
 
     // Test pagination, then search in config contents.
     let first = find(&[("text", "only"), ("pageSize", "1")], &auth.admin);
-    assert_eq!(names(&first["configs"]), ["here/only-here"]);
+    assert_eq!(config_names(&first["configs"]), ["here/only-here"]);
     let next = first["next"].as_str().expect("there is more");
     let second = find(&[("text", "only"), ("from", next)], &auth.admin);
     assert_eq!(
-        (names(&second["configs"]), &second["next"]),
+        (config_names(&second["configs"]), &second["next"]),
         (vec!["there/only-there".into()], &Value::Null)
     );
     let found = find(&[("text", "É URL"), ("contents", "true")], &auth.admin);
@@ -207,7 +206,7 @@ fn search_covers_only_readable_configs() {
 }
 
 #[test]
-fn comparison_lists_the_differences() {
+fn namespace_comparison_lists_differing_configs() {
     let (auth, reader) = two_namespaces();
     let path = format!("{ROUTE_PREFIX}/compare");
     let sides = [("namespaceId", "here"), ("with", "there")];
@@ -254,7 +253,7 @@ fn deleted_config_is_listed_until_it_is_recreated() {
         let values = [("namespaceId", "public"), ("opType", "D")];
         request_data(&server, "GET", "/nacos/v3/console/cs/history/recent", &values, "")
     };
-    assert_eq!(names(&deleted()), ["public/two", "public/one"]);
+    assert_eq!(config_names(&deleted()), ["public/two", "public/one"]);
     let nid = deleted()[1]["id"].as_str().expect("a number").to_owned();
     let values = [("groupName", "G"), ("dataId", "one"), ("nid", &*nid)];
     let detail = request_data(&server, "GET", "/nacos/v3/console/cs/history/detail", &values, "");
@@ -263,7 +262,7 @@ fn deleted_config_is_listed_until_it_is_recreated() {
         (&json!("kept"), &Value::Null)
     );
     publish(&server, "public", "one", "again", "");
-    assert_eq!(names(&deleted()), ["public/two"]);
+    assert_eq!(config_names(&deleted()), ["public/two"]);
 }
 
 #[test]
@@ -303,7 +302,7 @@ fn filters_ignore_case_only_on_request() {
     ] {
         let search = |ignore_case| {
             let values = [filter, &[("search", "blur"), ("ignoreCase", ignore_case)]].concat();
-            names(
+            config_names(
                 &request_data(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
             )
         };

@@ -1,5 +1,4 @@
-//! nacre's own console routes for services and clients: why an instance is healthy, what each
-//! client does, and which services need attention.
+//! nacre's own console routes for instance health, clients, and services with problems.
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
@@ -13,7 +12,7 @@ fn console_data(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", &format!("/v3/console/nacre/{path}")).json()["data"].take()
 }
 
-/// The row of a service's only instance.
+/// Returns the health row of a service's only instance.
 fn health_row(server: &Server, name: &str) -> Value {
     console_data(server, &format!("health?serviceName={name}"))["rows"][0].take()
 }
@@ -131,7 +130,7 @@ fn encoded(query: &str) -> String {
 fn instances_are_filtered_and_keep_their_order_when_disabled() {
     let server = Server::start();
     let provider = client(&server);
-    // Register more instances than the core lists inline.
+    // Register enough instances that the list is built in the background.
     let zone = |port| [("Zone", if port % 100 == 0 { "East" } else { "west" })];
     let all: Vec<_> = (1..=300).rev().map(|port| instance("10.0.0.1", port, &zone(port))).collect();
     provider.batch_register(&service("large"), &all).expect("register");

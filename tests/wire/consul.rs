@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 pub const ENABLED: [&str; 2] = ["-D", "nacre.consul.enabled=true"];
 const REGISTER: &str = "/v1/agent/service/register";
-const LIMITS: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
+const ROW_LIMIT_SERIES: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
 
 pub fn start(settings: &[&str]) -> Server {
     let settings = settings.iter().flat_map(|setting| ["-D", setting]);
@@ -31,7 +31,7 @@ fn disable_checks(server: &Server) {
     set_switch(server, "check", "false");
 }
 
-fn probe_often(server: &Server) {
+fn shorten_check_interval(server: &Server) {
     set_switch(server, "httpHealthParams", "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
 }
 
@@ -45,7 +45,7 @@ fn registration(app: &str, port: u16, check_port: u16) -> Value {
     })
 }
 
-fn with(mut body: Value, pointer: &str, value: Value) -> Value {
+fn with_field(mut body: Value, pointer: &str, value: Value) -> Value {
     *body.pointer_mut(pointer).expect("an existing field") = value;
     body
 }
@@ -56,14 +56,14 @@ pub fn send(server: &Server, method: &str, target: &str, token: &str, body: &str
 }
 
 #[track_caller]
-pub fn expect(response: &Response, status: u16, text: &str) {
+pub fn assert_response(response: &Response, status: u16, text: &str) {
     let actual = (response.status, response.text());
     assert!(actual.0 == status && actual.1.contains(text), "{actual:?}, not {status} {text}");
 }
 
 #[track_caller]
 pub fn register(server: &Server, body: &Value) {
-    expect(&send(server, "PUT", REGISTER, "", &body.to_string()), 200, "");
+    assert_response(&send(server, "PUT", REGISTER, "", &body.to_string()), 200, "");
 }
 
 fn deregister(server: &Server, id: &str, token: &str) -> Response {
@@ -79,12 +79,12 @@ fn ports(server: &Server, service_and_query: &str) -> Vec<u64> {
     ports
 }
 
-pub fn state(services: &[&str]) -> String {
+pub fn health_state_path(services: &[&str]) -> String {
     let terms: Vec<_> = services.iter().map(|name| format!("ServiceName==%22{name}%22")).collect();
     format!("/v1/health/state/any?filter={}", terms.join("+or+"))
 }
 
-pub fn index(response: &Response) -> &str {
+pub fn consul_index(response: &Response) -> &str {
     response.header("x-consul-index").unwrap_or_else(|| panic!("no index: {response:?}"))
 }
 
@@ -92,7 +92,7 @@ pub fn index(response: &Response) -> &str {
 pub fn watch(server: &Server, target: &str, previous: &Response, token: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");
-    http.begin("GET", &format!("{target}&index={}", index(previous)), &headers, b"");
+    http.begin("GET", &format!("{target}&index={}", consul_index(previous)), &headers, b"");
     // Wait, so that a query that wrongly does not block has time to return the old state.
     std::thread::sleep(QUIET);
     http
@@ -102,21 +102,21 @@ pub fn watch(server: &Server, target: &str, previous: &Response, token: &str) ->
 fn the_api_is_off_by_default_and_without_the_naming_module() {
     let body = registration("orders", 1, 2).to_string();
     let disabled = shared_server();
-    expect(&send(&disabled, "PUT", REGISTER, "", &body), 404, "nacre.consul.enabled");
+    assert_response(&send(&disabled, "PUT", REGISTER, "", &body), 404, "nacre.consul.enabled");
     for target in ["/v1/health/service/orders", "/v1/catalog/services", "/v1/status/leader"] {
-        expect(&http::send(&disabled, "GET", target), 404, "nacre.consul.enabled");
+        assert_response(&http::send(&disabled, "GET", target), 404, "nacre.consul.enabled");
     }
     let server = start(&["nacos.functionMode=config"]);
-    expect(&send(&server, "PUT", REGISTER, "", &body), 501, "naming");
+    assert_response(&send(&server, "PUT", REGISTER, "", &body), 501, "naming");
     assert!(server.log().contains("nacre.consul.enabled is ignored"), "{}", server.log());
 }
 
 #[test]
 fn health_follows_the_check_url_and_wakes_blocking_queries() {
     let (server, sidecar, application) = (start(&[]), StatusServer::start(500), Port::closed());
-    probe_often(&server);
+    shorten_check_interval(&server);
     register(&server, &registration("orders", application.number(), sidecar.port()));
-    let target = state(&["orders", "unknown"]);
+    let target = health_state_path(&["orders", "unknown"]);
     let mut latest = send_ok(&server, "GET", &target);
     assert_eq!(latest.json()[0]["Status"], "critical");
     assert_eq!(ports(&server, "orders?passing=1"), [0; 0]);
@@ -142,18 +142,18 @@ fn health_follows_the_check_url_and_wakes_blocking_queries() {
 fn a_query_blocks_until_its_own_result_changes() {
     let server = start(&[]);
     disable_checks(&server);
-    let target = state(&["orders"]);
+    let target = health_state_path(&["orders"]);
     let empty = send_ok(&server, "GET", &target);
     let started_at = Instant::now();
     let unchanged =
-        send_ok(&server, "GET", &format!("{target}&index={}&wait=400ms", index(&empty)));
+        send_ok(&server, "GET", &format!("{target}&index={}&wait=400ms", consul_index(&empty)));
     assert_lasted(started_at.elapsed(), Duration::from_millis(400));
-    assert_eq!((unchanged.text(), index(&unchanged)), ("[]", index(&empty)));
+    assert_eq!((unchanged.text(), consul_index(&unchanged)), ("[]", consul_index(&empty)));
 
     let mut watcher = watch(&server, &target, &empty, "");
     register(&server, &registration("other", 1, 2));
     let elsewhere = registration("orders", 9, 2).to_string();
-    expect(&send(&server, "PUT", &format!("{REGISTER}?dc=dev"), "", &elsewhere), 200, "");
+    assert_response(&send(&server, "PUT", &format!("{REGISTER}?dc=dev"), "", &elsewhere), 200, "");
     register(&server, &registration("orders", 1, 2));
     let first = watcher.response().expect("a response");
     assert_eq!(first.json()[0]["ServiceID"], "orders-2");
@@ -162,11 +162,11 @@ fn a_query_blocks_until_its_own_result_changes() {
     // Dapr reloads a service only if Node, ServiceID or Status differs.
     let mut watcher = watch(&server, &target, &first, "");
     register(&server, &registration("orders", 1, 2));
-    register(&server, &with(registration("orders", 1, 2), "/Meta/DAPR_PORT", json!("50003")));
+    register(&server, &with_field(registration("orders", 1, 2), "/Meta/DAPR_PORT", json!("50003")));
     let second = watcher.response().expect("a response");
     assert_ne!(second.json()[0]["Node"], first.json()[0]["Node"]);
-    let outdated = send_ok(&server, "GET", &format!("{target}&index={}", index(&empty)));
-    assert_eq!(index(&outdated), index(&second));
+    let outdated = send_ok(&server, "GET", &format!("{target}&index={}", consul_index(&empty)));
+    assert_eq!(consul_index(&outdated), consul_index(&second));
 
     register(&server, &registration("orders", 3, 2));
     assert_eq!(ports(&server, "orders"), [3], "the same ID with another application port");
@@ -186,8 +186,8 @@ fn instances_of_other_apis_and_hosts_are_not_changed() {
     nacos("POST", "port=4&metadata=DAPR_PORT=50002&weight=0");
     assert_eq!(ports(&server, "orders?passing=1"), [2]);
     let taken = registration("orders", 2, 9).to_string();
-    expect(&send(&server, "PUT", REGISTER, "", &taken), 409, "another API");
-    expect(&deregister(&server, "orders-127.0.0.1-2", ""), 404, "unknown service ID");
+    assert_response(&send(&server, "PUT", REGISTER, "", &taken), 409, "another API");
+    assert_response(&deregister(&server, "orders-127.0.0.1-2", ""), 404, "unknown service ID");
 
     for (ip, port) in [("127.0.0.1", 11), ("127.0.0.2", 12), ("127.0.0.3", 13)] {
         let check = json!({"TCP": format!("{ip}:{port}")});
@@ -196,14 +196,14 @@ fn instances_of_other_apis_and_hosts_are_not_changed() {
             json!({"Name": "orders", "Address": ip, "Port": port, "Meta": meta, "Check": check});
         register(&server, &body);
     }
-    expect(&deregister(&server, "orders?dc=dev", ""), 404, "unknown service ID");
-    expect(&deregister(&server, "orders", ""), 200, "");
-    expect(&deregister(&server, "orders", ""), 409, "ambiguous");
+    assert_response(&deregister(&server, "orders?dc=dev", ""), 404, "unknown service ID");
+    assert_response(&deregister(&server, "orders", ""), 200, "");
+    assert_response(&deregister(&server, "orders", ""), 409, "ambiguous");
     assert_eq!(ports(&server, "orders"), [1, 2, 12, 13]);
 
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
     let ephemeral = registration("sdk", 2, 3).to_string();
-    expect(&send(&server, "PUT", REGISTER, "", &ephemeral), 400, "is ephemeral service");
+    assert_response(&send(&server, "PUT", REGISTER, "", &ephemeral), 400, "is ephemeral service");
 }
 
 #[test]
@@ -238,13 +238,13 @@ fn bad_input_is_rejected_and_stores_nothing() {
         ("/Checks/0/HTTP", json!(format!("{url} HTTP/1.1\r\nX: y")), target),
         ("/Checks/0/HTTP", json!(format!("{url}{}", "x".repeat(5_000))), "exceed 4096"),
     ] {
-        let body = with(valid.clone(), pointer, value).to_string();
-        expect(&send(&server, "PUT", REGISTER, "", &body), 400, error);
+        let body = with_field(valid.clone(), pointer, value).to_string();
+        assert_response(&send(&server, "PUT", REGISTER, "", &body), 400, error);
     }
     for body in ["", "{", "null", "7"] {
-        expect(&send(&server, "PUT", REGISTER, "", body), 400, "invalid registration");
+        assert_response(&send(&server, "PUT", REGISTER, "", body), 400, "invalid registration");
     }
-    expect(&send(&server, "PUT", REGISTER, "", &" ".repeat(65_537)), 413, "65536");
+    assert_response(&send(&server, "PUT", REGISTER, "", &" ".repeat(65_537)), 413, "65536");
     for (method, target, status, error) in [
         ("GET", REGISTER, 405, "PUT"),
         ("PUT", "/v1/agent/self", 405, "GET"),
@@ -264,9 +264,9 @@ fn bad_input_is_rejected_and_stores_nothing() {
         ("GET", "/v1/health/state/any?filter=x", 400, "expected a filter"),
         ("GET", "/v1/health/state/any?filter=ServiceName==%22a%22+or+", 400, "expected a filter"),
     ] {
-        expect(&http::send(&server, method, target), status, error);
+        assert_response(&http::send(&server, method, target), status, error);
     }
-    assert_eq!(send_ok(&server, "GET", &state(&["orders", "a%20b"])).text(), "[]");
+    assert_eq!(send_ok(&server, "GET", &health_state_path(&["orders", "a%20b"])).text(), "[]");
 }
 
 #[test]
@@ -279,33 +279,37 @@ fn permissions_ownership_and_audit_apply() {
     let (writer, reader) = ("orders:orders-pw", "reader:reader-pw");
     let body = |app| registration(app, 1, sidecar.number()).to_string();
     let id = format!("orders-{}", sidecar.number());
-    let both = state(&["orders", "billing"]);
+    let both = health_state_path(&["orders", "billing"]);
     for token in ["", "orders:wrong", "no-token"] {
-        expect(&send(server, "GET", "/v1/agent/self", token, ""), 403, "");
-        expect(&send(server, "GET", &both, token, ""), 403, "");
-        expect(&send(server, "PUT", REGISTER, token, &body("orders")), 403, "");
+        assert_response(&send(server, "GET", "/v1/agent/self", token, ""), 403, "");
+        assert_response(&send(server, "GET", &both, token, ""), 403, "");
+        assert_response(&send(server, "PUT", REGISTER, token, &body("orders")), 403, "");
     }
-    expect(&send(server, "GET", "/v1/agent/self", reader, ""), 200, "Datacenter");
-    expect(&send(server, "PUT", REGISTER, reader, &body("orders")), 403, "");
-    expect(&send(server, "PUT", REGISTER, writer, &body("billing")), 403, "");
-    expect(&send(server, "PUT", &format!("{REGISTER}?dc=dev"), writer, &body("orders")), 403, "");
-    expect(&send(server, "PUT", REGISTER, writer, &body("orders")), 200, "");
-    expect(&send(server, "PUT", REGISTER, &auth.admin, &body("billing")), 200, "");
+    assert_response(&send(server, "GET", "/v1/agent/self", reader, ""), 200, "Datacenter");
+    assert_response(&send(server, "PUT", REGISTER, reader, &body("orders")), 403, "");
+    assert_response(&send(server, "PUT", REGISTER, writer, &body("billing")), 403, "");
+    assert_response(
+        &send(server, "PUT", &format!("{REGISTER}?dc=dev"), writer, &body("orders")),
+        403,
+        "",
+    );
+    assert_response(&send(server, "PUT", REGISTER, writer, &body("orders")), 200, "");
+    assert_response(&send(server, "PUT", REGISTER, &auth.admin, &body("billing")), 200, "");
 
-    expect(&send(server, "GET", "/v1/health/service/billing", writer, ""), 403, "");
+    assert_response(&send(server, "GET", "/v1/health/service/billing", writer, ""), 403, "");
     let rows = |token| send(server, "GET", &both, token, "").json().as_array().unwrap().len();
     assert_eq!((rows(writer), rows(reader)), (1, 2));
 
     let mut watcher = watch(server, &both, &send(server, "GET", &both, reader, ""), reader);
     auth.admin_ok("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
-    expect(&watcher.response().expect("a response"), 403, "");
+    assert_response(&watcher.response().expect("a response"), 403, "");
 
-    expect(&deregister(server, &id, &auth.admin), 404, "unknown service ID");
+    assert_response(&deregister(server, &id, &auth.admin), 404, "unknown service ID");
     let permission = "role=of-orders&resource=public:DEFAULT_GROUP:naming/orders&action=rw";
     auth.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
-    expect(&deregister(server, &id, writer), 403, "");
+    assert_response(&deregister(server, &id, writer), 403, "");
     auth.admin_ok("POST", "/nacos/v3/auth/permission", permission);
-    expect(&deregister(server, &id, writer), 200, "");
+    assert_response(&deregister(server, &id, writer), 200, "");
     assert_eq!(rows(&auth.admin), 1);
 
     let log = server.log();
@@ -325,25 +329,25 @@ fn permissions_ownership_and_audit_apply() {
 }
 
 #[test]
-fn the_quota_and_the_limits_of_queries_apply() {
+fn instance_quota_and_watch_limits_are_enforced() {
     let arguments = [ENABLED, ["-D", "nacre.quota.instances=*=1"], ["--cores", "0"]];
     let server = Server::start_with(&arguments.concat());
     disable_checks(&server);
     register(&server, &registration("orders", 1, 2));
     let second = registration("orders", 3, 4).to_string();
-    expect(&send(&server, "PUT", REGISTER, "", &second), 503, "nacre.quota.instances");
+    assert_response(&send(&server, "PUT", REGISTER, "", &second), 503, "nacre.quota.instances");
 
     let names: Vec<String> = (0..257).map(|number| format!("app{number}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    expect(&http::send(&server, "GET", &state(&names)), 400, "more than 256");
-    let target = state(&names[..256]);
-    let target = format!("{target}&index={}", index(&send_ok(&server, "GET", &target)));
+    assert_response(&http::send(&server, "GET", &health_state_path(&names)), 400, "more than 256");
+    let target = health_state_path(&names[..256]);
+    let target = format!("{target}&index={}", consul_index(&send_ok(&server, "GET", &target)));
     let mut watchers: Vec<RawConnection> =
         (0..8_192 / 256 + 1).map(|_| RawConnection::connect(&server)).collect();
     watchers.iter_mut().for_each(|watcher| watcher.begin("GET", &target, "", b""));
-    until_metric(&server, LIMITS, 2.0);
+    until_metric(&server, ROW_LIMIT_SERIES, 2.0);
     let brief = || http::send(&server, "GET", &format!("{target}&wait=1ms"));
-    expect(&brief(), 503, "too many services are watched");
+    assert_response(&brief(), 503, "too many services are watched");
     assert_eq!(ports(&server, "orders"), [1]);
     drop(watchers);
     until("disconnecting frees the watches", || brief().status == 200);
@@ -370,7 +374,7 @@ fn the_clusters_of_unused_check_ports_are_reused() {
 #[test]
 fn only_dead_sidecars_are_removed() {
     let server = start(&["nacre.consul.remove-after-seconds=1"]);
-    probe_often(&server);
+    shorten_check_interval(&server);
     let (healthy, failing, dead) =
         (StatusServer::start(204), StatusServer::start(500), Port::closed());
     let foreign = format!("serviceName=orders&ip=127.0.0.1&port={}", dead.number());
@@ -386,7 +390,7 @@ fn only_dead_sidecars_are_removed() {
 
     // Register another service whose check uses the failing sidecar's address.
     let check = json!({"TCP": format!("127.0.0.1:{}", failing.port()), "Status": "passing"});
-    register(&server, &with(registration("billing", 4, 0), "/Checks/0", check));
+    register(&server, &with_field(registration("billing", 4, 0), "/Checks/0", check));
     until("the replaced sidecar is removed", || !ports(&server, "orders").contains(&2));
     assert_eq!(ports(&server, "orders"), [1, dead.number().into()]);
     assert_eq!(ports(&server, "billing"), [4]);
@@ -395,9 +399,9 @@ fn only_dead_sidecars_are_removed() {
 #[test]
 fn registrations_checks_and_indexes_survive_a_restart() {
     let (mut server, sidecar) = (start(&[]), StatusServer::start(500));
-    probe_often(&server);
+    shorten_check_interval(&server);
     register(&server, &registration("orders", 1, sidecar.port()));
-    let target = state(&["orders"]);
+    let target = health_state_path(&["orders"]);
     let latest = send_ok(&server, "GET", &target);
     server.kill();
     server.respawn();
@@ -408,25 +412,25 @@ fn registrations_checks_and_indexes_survive_a_restart() {
     sidecar.set_status(204);
     let latest = watcher.response().expect("a response");
     assert_eq!(latest.json()[0]["Status"], "passing");
-    expect(&deregister(&server, &format!("early-{}", sidecar.port()), ""), 200, "");
+    assert_response(&deregister(&server, &format!("early-{}", sidecar.port()), ""), 200, "");
     assert_eq!(ports(&server, "early"), [0; 0]);
 }
 
 #[test]
 fn every_node_of_a_cluster_serves_the_same_registrations() {
     let mut cluster = Nodes::start_with(3, &[ENABLED[1]]);
-    let (sidecar, target) = (StatusServer::start(204), state(&["orders"]));
+    let (sidecar, target) = (StatusServer::start(204), health_state_path(&["orders"]));
     let nodes = &mut cluster.nodes;
     let passing = |port| {
         let mut body = registration("orders", port, sidecar.port());
         body["Checks"][0]["Status"] = json!("passing");
-        with(body, "/ID", json!(format!("orders-{port}")))
+        with_field(body, "/ID", json!(format!("orders-{port}")))
     };
     disable_checks(&nodes[0]);
     let mut watcher = watch(&nodes[2], &target, &send_ok(&nodes[1], "GET", &target), "");
     register(&nodes[0], &passing(1));
     let latest = watcher.response().expect("a response");
-    assert_eq!(index(&latest), index(&send_ok(&nodes[0], "GET", &target)));
+    assert_eq!(consul_index(&latest), consul_index(&send_ok(&nodes[0], "GET", &target)));
 
     let addresses: Vec<_> = nodes.iter().map(|node| json!(node.address())).collect();
     until("a leader", || addresses.contains(&http::get_json(&nodes[2], "/v1/status/leader")));

@@ -1,7 +1,9 @@
 //! Consul's catalog (`consul.md`). `tests/tools/consul.rs` runs Traefik and Prometheus against it.
 
 use crate::wire::auth::AuthServer;
-use crate::wire::consul::{ENABLED, expect, index, register, send, start, state, watch};
+use crate::wire::consul::{
+    ENABLED, assert_response, consul_index, health_state_path, register, send, start, watch,
+};
 use crate::wire::support::*;
 use nacre_client::{ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
@@ -13,7 +15,7 @@ use serde_json::{Value, json};
 const SERVICES: &str = "/v1/catalog/services?stale=";
 const CHECKS: &str = "/v1/health/state/any?stale=";
 
-fn add(server: &Server, query: &str) {
+fn add_instance(server: &Server, query: &str) {
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?ip=127.0.0.1&{query}"));
 }
 
@@ -84,9 +86,9 @@ fn ordinary_instances_are_listed_with_tags_and_metadata() {
 #[test]
 fn dapr_sees_only_instances_with_a_sidecar() {
     let server = start(&[]);
-    add(&server, "serviceName=mixed&port=1");
-    add(&server, "serviceName=mixed&port=2&metadata=DAPR_PORT=50002");
-    add(&server, "serviceName=plain&port=3");
+    add_instance(&server, "serviceName=mixed&port=1");
+    add_instance(&server, "serviceName=mixed&port=2&metadata=DAPR_PORT=50002");
+    add_instance(&server, "serviceName=plain&port=3");
     let get = |agent: &str, target: &str| {
         send_with(&server, "GET", target, &format!("user-agent: {agent}\r\n"), b"").json()
     };
@@ -102,7 +104,8 @@ fn dapr_sees_only_instances_with_a_sidecar() {
         let rows = get(agent, &format!("/v1/health/service/{query}"));
         assert_eq!(column(&rows, "/Service/Port"), ports, "{agent} {query}");
     }
-    let names = |agent| column(&get(agent, &state(&["mixed", "plain"])), "/ServiceName");
+    let names =
+        |agent| column(&get(agent, &health_state_path(&["mixed", "plain"])), "/ServiceName");
     assert_eq!(
         (names(go), names("curl/8")),
         (json!(["mixed"]), json!(["mixed", "mixed", "plain"]))
@@ -115,12 +118,12 @@ fn queries_of_a_namespace_block_until_their_result_changes() {
     let (client, orders) = (client(&server), ServiceName::public("orders"));
     client.register(&orders, &instance("127.0.0.1", 1, &[])).expect("register");
     let initial = send_ok(&server, "GET", SERVICES);
-    let unchanged = format!("{SERVICES}&index={}&wait=1ms", index(&initial));
-    assert_eq!(index(&send_ok(&server, "GET", &unchanged)), index(&initial));
+    let unchanged = format!("{SERVICES}&index={}&wait=1ms", consul_index(&initial));
+    assert_eq!(consul_index(&send_ok(&server, "GET", &unchanged)), consul_index(&initial));
     let mut services = watch(&server, SERVICES, &initial, "");
     let mut checks = watch(&server, CHECKS, &send_ok(&server, "GET", CHECKS), "");
 
-    add(&server, "serviceName=other&port=1&namespaceId=dev");
+    add_instance(&server, "serviceName=other&port=1&namespaceId=dev");
     client.register(&orders, &instance("127.0.0.1", 2, &[])).expect("register");
     let checks = checks.response().expect("a response").json();
     assert_eq!(column(&checks, "/ServiceID"), json!(["orders-127.0.0.1-2"]));
@@ -135,7 +138,7 @@ fn large_results_are_complete_and_the_same_for_all_watchers() {
     let mut instances: Vec<_> = (1..=700).map(|port| instance("127.0.0.1", port, &[])).collect();
     client.batch_register(&large, &instances).expect("register");
     let target = "/v1/health/service/large";
-    let watched = format!("{target}?index={}", index(&send_ok(&server, "GET", target)));
+    let watched = format!("{target}?index={}", consul_index(&send_ok(&server, "GET", target)));
     let mut watchers: Vec<_> = (0..40).map(|_| RawConnection::connect(&server)).collect();
     watchers.iter_mut().for_each(|it| it.begin("GET", &watched, "accept-encoding: gzip\r\n", b""));
     instances.push(instance("127.0.0.1", 701, &[("last", "true")]));
@@ -144,7 +147,9 @@ fn large_results_are_complete_and_the_same_for_all_watchers() {
     assert_eq!(current.json().as_array().expect("a list").len(), 701);
     for mut watcher in watchers {
         let response = watcher.response().expect("a response");
-        assert!(response.text() == current.text() && index(&response) == index(&current));
+        assert!(
+            response.text() == current.text() && consul_index(&response) == consul_index(&current)
+        );
     }
     // The owner core returns this service in several pages.
     assert_eq!(send_ok(&server, "GET", SERVICES).text(), r#"{"large":["last=true"]}"#);
@@ -162,19 +167,23 @@ fn each_user_sees_only_the_services_that_it_may_read() {
     let reader = auth.user("reader", "public:DEFAULT_GROUP:naming/orders", "r");
     let get = |target: &str, token: &str| send(server, "GET", target, token, "");
     for target in [SERVICES, CHECKS, "/v1/catalog/service/orders", "/v1/status/leader"] {
-        expect(&get(target, ""), 403, "");
+        assert_response(&get(target, ""), 403, "");
     }
     assert_eq!(get(SERVICES, &auth.admin).json().as_object().expect("an object").len(), 3);
     assert_eq!(get(SERVICES, &reader).json(), json!({"orders": []}));
     assert_eq!(column(&get(CHECKS, &reader).json(), "/ServiceName"), json!(["orders"]));
     for service in ["billing", "shop@@orders"] {
         let target = format!("/v1/catalog/service/{service}");
-        expect(&get(&target, &auth.admin), 200, service);
-        expect(&get(&target, &reader), 403, "");
+        assert_response(&get(&target, &auth.admin), 200, service);
+        assert_response(&get(&target, &reader), 403, "");
     }
-    expect(&http::send(server, "GET", &format!("{SERVICES}&token={reader}")), 200, "orders");
+    assert_response(
+        &http::send(server, "GET", &format!("{SERVICES}&token={reader}")),
+        200,
+        "orders",
+    );
     let bearer = "authorization: Bearer reader:reader-pw\r\n";
-    expect(&send_with(server, "GET", SERVICES, bearer, b""), 200, "orders");
+    assert_response(&send_with(server, "GET", SERVICES, bearer, b""), 200, "orders");
 
     let mut watcher = watch(server, SERVICES, &get(SERVICES, &reader), &reader);
     let permission = "role=of-reader&resource=public:DEFAULT_GROUP:naming/orders&action=r";
@@ -191,6 +200,6 @@ fn concurrent_requests_with_the_same_password_all_succeed() {
         sidecar.begin("GET", "/v1/agent/self", "x-consul-token: dapr:dapr-pw\r\n", b"");
     }
     for mut sidecar in sidecars {
-        expect(&sidecar.response().expect("a response"), 200, "");
+        assert_response(&sidecar.response().expect("a response"), 200, "");
     }
 }

@@ -1,5 +1,4 @@
-//! Replays the requests of nacos-coredns-plugin (`ecosystem.md` 7): its headers, and the response
-//! fields that it reads.
+//! Replays the requests of nacos-coredns-plugin and checks the fields it reads (`ecosystem.md` 7).
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
@@ -7,11 +6,12 @@ use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_ok;
 use serde_json::{Value, json};
 
-const HEAD: &str = "user-agent: Go-http-client/1.1\r\nclient-version: Nacos-DNS:v1.0.1\r\n";
+const PLUGIN_HEADERS: &str =
+    "user-agent: Go-http-client/1.1\r\nclient-version: Nacos-DNS:v1.0.1\r\n";
 const API: &str = "/nacos/v1/ns/api";
 
 fn plugin_get(http: &mut RawConnection, call: &str) -> Value {
-    let response = http.request_with("GET", &format!("{API}/{call}"), HEAD, b"");
+    let response = http.request_with("GET", &format!("{API}/{call}"), PLUGIN_HEADERS, b"");
     assert_eq!(response.status, 200, "{}", response.text_lossy());
     response.json()
 }

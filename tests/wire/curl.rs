@@ -24,7 +24,7 @@ type Example = (&'static str, Expected);
 /// Status and body.
 type Reply = (u16, String);
 
-fn run(server: &Server, example: &str, extra_args: &str) -> Reply {
+fn run_curl(server: &Server, example: &str, extra_args: &str) -> Reply {
     let example = example.replace("127.0.0.1:8848", &server.address());
     let command = format!("{example} -sS --max-time 60 -w '\\n%{{http_code}}' {extra_args}");
     let output = Command::new("sh").args(["-c", &command]).output().expect("run a shell");
@@ -399,8 +399,7 @@ fn v3() -> Vec<Example> {
     ]
 }
 
-/// Examples that never need a login.
-fn open() -> Vec<Example> {
+fn public_examples() -> Vec<Example> {
     vec![
         (
             "curl -X GET '127.0.0.1:8848/nacos/v1/ns/operator/metrics'",
@@ -414,7 +413,7 @@ fn open() -> Vec<Example> {
     ]
 }
 
-fn all() -> Vec<Example> {
+fn protected_examples() -> Vec<Example> {
     [v1_config(), v1_instances(), v1_services(), v2(), v2_naming(), v3()]
         .into_iter()
         .flatten()
@@ -427,8 +426,8 @@ fn documented_examples_work_without_authentication() {
         return;
     }
     let server = Server::start();
-    for (example, expected) in open().into_iter().chain(all()) {
-        assert_reply(example, &run(&server, example, ""), &expected);
+    for (example, expected) in public_examples().into_iter().chain(protected_examples()) {
+        assert_reply(example, &run_curl(&server, example, ""), &expected);
     }
 }
 
@@ -439,20 +438,20 @@ fn documented_examples_work_with_authentication() {
     }
     let auth = AuthServer::start();
     let server = &auth.server;
-    for (example, expected) in open() {
-        assert_reply(example, &run(server, example, ""), &expected);
+    for (example, expected) in public_examples() {
+        assert_reply(example, &run_curl(server, example, ""), &expected);
     }
     let mut token = String::new();
     for login in ["v1/auth/login", "v1/auth/users/login", "v3/auth/user/login"] {
         let wrong = format!(
             "curl -X POST 'http://127.0.0.1:8848/nacos/{login}' -d 'username=nacos&password=nacos'"
         );
-        assert_reply(&wrong, &run(server, &wrong, ""), &Rejection(403, "User not found"));
+        assert_reply(&wrong, &run_curl(server, &wrong, ""), &Rejection(403, "User not found"));
         let valid = format!(
             "curl -X POST '127.0.0.1:8848/nacos/{login}' -d 'username=nacos' \
              -d 'password=first-secret'"
         );
-        let reply = run(server, &valid, "");
+        let reply = run_curl(server, &valid, "");
         let fields = json!({"tokenTtl": 18000, "globalAdmin": true, "username": "nacos"});
         assert_reply(&valid, &reply, &Json(fields));
         let said: Value = serde_json::from_str(&reply.1).expect("JSON");
@@ -460,14 +459,14 @@ fn documented_examples_work_with_authentication() {
     }
     let headers =
         [format!("-H 'accessToken: {token}'"), format!("-H 'Authorization: Bearer {token}'")];
-    for (at, (example, expected)) in all().into_iter().enumerate() {
-        let (status, body) = run(server, example, "");
+    for (at, (example, expected)) in protected_examples().into_iter().enumerate() {
+        let (status, body) = run_curl(server, example, "");
         assert!(status == 403 && body.contains("User not found"), "{example}\n{status} {body}");
         let command = match example.contains('?') {
             true => example.replacen('?', &format!("?accessToken={token}&"), 1),
             false => format!("{example} {}", headers[at % 2]),
         };
-        assert_reply(&command, &run(server, &command, ""), &expected);
+        assert_reply(&command, &run_curl(server, &command, ""), &expected);
     }
 }
 
@@ -484,20 +483,20 @@ fn common_curl_options_are_supported() {
     let url = "'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=curl.long&group=curl'";
     // For more than a megabyte `curl` waits for `100 Continue`.
     let publish = format!("curl -X POST {url} --data-urlencode content@{content}");
-    assert_reply(&publish, &run(&server, &publish, ""), &Text("true"));
+    assert_reply(&publish, &run_curl(&server, &publish, ""), &Text("true"));
     let copy = home.path().join("copy");
     let fetch = format!("curl --compressed -o {} {url}", copy.display());
-    assert_eq!(run(&server, &fetch, "").0, 200);
+    assert_eq!(run_curl(&server, &fetch, "").0, 200);
     assert_eq!(std::fs::read(&copy).expect("a copy").len(), 1_500_000);
     let parts = format!("curl -X POST {url} -F content=short -F 'type=text'");
-    assert_reply(&parts, &run(&server, &parts, ""), &Text("true"));
+    assert_reply(&parts, &run_curl(&server, &parts, ""), &Text("true"));
     // curl offers an upgrade to HTTP/2, and the server continues with HTTP/1.1.
     let upgrade = format!("curl --http2 {url}");
-    assert_reply(&upgrade, &run(&server, &upgrade, ""), &Text("short"));
+    assert_reply(&upgrade, &run_curl(&server, &upgrade, ""), &Text("short"));
     let chunked = format!("curl -X POST {url} -H 'Transfer-Encoding: chunked' -d content=chunked");
-    assert_reply(&chunked, &run(&server, &chunked, ""), &Text("true"));
+    assert_reply(&chunked, &run_curl(&server, &chunked, ""), &Text("true"));
     let old = format!("curl --http1.0 {url}");
-    assert_reply(&old, &run(&server, &old, ""), &Text("chunked"));
-    let (status, head) = run(&server, &format!("curl -I {url}"), "");
+    assert_reply(&old, &run_curl(&server, &old, ""), &Text("chunked"));
+    let (status, head) = run_curl(&server, &format!("curl -I {url}"), "");
     assert!(status == 200 && head.to_lowercase().contains("content-length: 7"), "{head}");
 }

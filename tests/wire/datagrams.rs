@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::io::Read;
 use std::net::UdpSocket;
 
-const JAVA: &str = "user-agent: Nacos-Java-Client:v1.4.8\r\n";
+const JAVA_AGENT: &str = "user-agent: Nacos-Java-Client:v1.4.8\r\n";
 
 fn socket(ip: &str) -> UdpSocket {
     let socket = UdpSocket::bind((ip, 0)).expect("a port");
@@ -60,7 +60,10 @@ fn polling_client_is_notified_of_changes() {
     let server = Server::start();
     let client = socket("127.0.0.1");
     let port = client.local_addr().unwrap().port();
-    assert_eq!(poll(&server, "udp_told", port, JAVA)["hosts"].as_array().map(Vec::len), Some(0));
+    assert_eq!(
+        poll(&server, "udp_told", port, JAVA_AGENT)["hosts"].as_array().map(Vec::len),
+        Some(0)
+    );
     let (number, hosts) = next_datagram(&client).expect("one after the subscription");
     assert_eq!(hosts, 0);
     ack(&client, number);
@@ -86,7 +89,7 @@ fn only_clients_that_support_udp_push_get_datagrams() {
     for agent in ["user-agent: Nacos-Python-Client:v1.0.0\r\n", "user-agent: curl/8.0\r\n", ""] {
         poll(&server, "udp_unknown", port, agent);
     }
-    poll(&server, "udp_unknown", 0, JAVA);
+    poll(&server, "udp_unknown", 0, JAVA_AGENT);
     register(&server, "udp_unknown", 1);
     client.set_read_timeout(Some(QUIET)).unwrap();
     assert_eq!(next_datagram(&client), None);
@@ -100,7 +103,7 @@ fn datagrams_cannot_be_directed_at_another_address() {
     let victim = socket("127.0.0.3");
     let port = victim.local_addr().unwrap().port();
     victim.set_read_timeout(Some(QUIET)).unwrap();
-    poll(&server, "udp_aimed", port, JAVA);
+    poll(&server, "udp_aimed", port, JAVA_AGENT);
     register(&server, "udp_aimed", 1);
     assert_eq!(next_datagram(&victim), None);
 }
@@ -110,7 +113,7 @@ fn datagrams_stop_without_acknowledgements() {
     let server = Server::start();
     let client = socket("127.0.0.1");
     let port = client.local_addr().unwrap().port();
-    poll(&server, "udp_mute", port, JAVA);
+    poll(&server, "udp_mute", port, JAVA_AGENT);
     for last in 1..=60 {
         register(&server, "udp_mute", last % 250);
         std::thread::sleep(std::time::Duration::from_millis(50));

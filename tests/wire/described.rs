@@ -1,5 +1,4 @@
-//! Checks the served OpenAPI document: omitting a parameter that it marks as required is an error,
-//! and no other parameter is required.
+//! Checks that the server requires exactly the parameters that its OpenAPI document marks required.
 
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send_ok};
@@ -58,8 +57,8 @@ fn parameters_of(operation: &Value) -> Vec<Parameter> {
     all
 }
 
-/// Returns true if the operation requires a header or a file, which this test does not send.
-fn requires_more(operation: &Value) -> bool {
+/// Whether the operation requires a header or a file, which this test does not send.
+fn requires_header_or_file(operation: &Value) -> bool {
     let mut parameters = operation["parameters"].as_array().into_iter().flatten();
     let multipart = &operation["requestBody"]["content"]["multipart/form-data"];
     parameters.any(|it| it["in"] == "header" && it["required"] == true)
@@ -79,9 +78,8 @@ fn request(
     http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
-/// Whether the response reports a missing parameter, in the wording of any of the three API
-/// versions.
-fn is_missing(response: &Response) -> bool {
+/// Whether the response reports a missing parameter, in any API version's wording.
+fn is_missing_parameter(response: &Response) -> bool {
     let text = response.text_lossy();
     response.status == 400
         && ["is required", "not present", "is missing", "parameter missing"]
@@ -110,14 +108,13 @@ fn required_parameters_match_the_document() {
                 all.iter().filter(|parameter| parameter.required).collect();
             let minimal = request(&mut http, &method, path, &required);
             let summary = format!("{method} {path}: {} {}", minimal.status, minimal.text_lossy());
-            // A few routes need one of several parameters, which a list of parameters cannot
-            // express.
+            // A few routes need one of several parameters, which OpenAPI cannot express.
             let takes_one = path.ends_with("/capacity")
                 || path == "/v1/cs/history"
                 || path.contains("/auth")
                 || path.ends_with("/ai/mcp") && matches!(&*method, "GET" | "DELETE")
                 || path.ends_with("/draft") && method == "POST";
-            if !takes_one && !requires_more(operation) && is_missing(&minimal) {
+            if !takes_one && !requires_header_or_file(operation) && is_missing_parameter(&minimal) {
                 mismatches.push(format!("more is required than is said: {summary}"));
             }
             for omitted in &required {
@@ -129,8 +126,7 @@ fn required_parameters_match_the_document() {
                 let response = request(&mut http, &method, path, &sent);
                 let summary =
                     format!("{method} {path}: {} {}", response.status, response.text_lossy());
-                // v1's namespace routes only respond with `false`, and this server requires no
-                // login.
+                // v1's namespace routes only return `false`, and any login succeeds here.
                 let is_quiet = path == "/v1/console/namespaces" && response.text() == "false"
                     || path.ends_with("/login");
                 if !is_quiet && !(400..500).contains(&response.status) {

@@ -1,5 +1,4 @@
-//! DNS tests with hand-built packets: names, changes, negative answers, long lists, forwarding and
-//! restarts.
+//! DNS tests with hand-built packets: names, negative answers, long lists, forwarding and restarts.
 
 use crate::wire::support::*;
 use nacre_testkit::http::send_ok;
@@ -151,8 +150,7 @@ impl Node {
             .collect()
     }
 
-    /// Retries until the response code is not SERVFAIL, which a node returns shortly after its
-    /// start.
+    /// Retries while the response code is SERVFAIL, which a node returns shortly after it starts.
     fn resolve_when_ready(&self, name: &str, kind: u16) -> DnsResponse {
         let deadline = Instant::now() + WAIT;
         loop {
@@ -526,7 +524,7 @@ fn nacos_dns_settings_set_port_domain_and_ttl() {
 }
 
 /// An upstream server that responds to every query with this code.
-fn upstream(code: u8) -> SocketAddr {
+fn start_upstream(code: u8) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("its address");
     std::thread::spawn(move || {
@@ -541,7 +539,8 @@ fn upstream(code: u8) -> SocketAddr {
 
 #[test]
 fn a_failing_upstream_server_is_skipped() {
-    let servers = [SERVFAIL, REFUSED, NXDOMAIN].map(|code| upstream(code).to_string()).join(",");
+    let servers =
+        [SERVFAIL, REFUSED, NXDOMAIN].map(|code| start_upstream(code).to_string()).join(",");
     let servers = format!("-Dnacos.naming.dns.forward-servers={servers}");
     let node = Node::start(&["-Dnacos.naming.dns.forward-enabled=true", &servers]);
     assert_eq!(node.resolve("a.example", A).code, NXDOMAIN);

@@ -1,7 +1,9 @@
 //! Encrypted configs with dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC
 //! use ciphertext, HTTP uses plaintext. See `tests/sdk/encryption.rs` for tests with a Java client.
 
-use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
+use crate::wire::config_files::{
+    ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
+};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_testkit::http::raw::RawConnection;
@@ -9,7 +11,7 @@ use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-/// "nacos", encrypted with OpenSSL as the official plugin does it.
+/// The data key and ciphertext of "nacos", encrypted with OpenSSL as the official plugin does it.
 const KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
 const CIPHERTEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
 
@@ -18,7 +20,7 @@ fn config_client(server: &Server) -> Client {
 }
 
 /// The config as gRPC clients get it.
-fn stored(client: &Client, data_id: &str) -> Value {
+fn query_over_grpc(client: &Client, data_id: &str) -> Value {
     let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
     call(client, "ConfigQueryRequest", &body).json().expect("JSON")
 }
@@ -30,7 +32,7 @@ fn publish_over_grpc(client: &Client, data_id: &str, content: &str, key: &str) {
     assert_eq!(response["resultCode"], 200, "{response}");
 }
 
-fn v1(data_id: &str, more: &str) -> String {
+fn v1_path(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
@@ -45,13 +47,13 @@ fn http_readers_get_the_plaintext_of_client_encrypted_configs() {
     let client = config_client(&server);
     let id = "cipher-aes-read";
     publish_over_grpc(&client, id, CIPHERTEXT, KEY);
-    let config = stored(&client, id);
+    let config = query_over_grpc(&client, id);
     assert_eq!(
         (&config["content"], &config["encryptedDataKey"]),
         (&json!(CIPHERTEXT), &json!(KEY))
     );
 
-    let plain = send_ok(&server, "GET", &v1(id, ""));
+    let plain = send_ok(&server, "GET", &v1_path(id, ""));
     assert_eq!((plain.text(), plain.header("encrypted-data-key")), ("nacos", Some(KEY)));
     let in_data = |response: &Response| response.json()["data"].clone();
     let v2 = format!("/nacos/v2/cs/config?dataId={id}&group=G");
@@ -85,15 +87,15 @@ fn http_writes_are_stored_encrypted() {
     let server = shared_server();
     let client = config_client(&server);
     let id = "cipher-aes-written";
-    send_ok(&server, "POST", &v1(id, "&content=secret"));
-    let first = stored(&client, id);
+    send_ok(&server, "POST", &v1_path(id, "&content=secret"));
+    let first = query_over_grpc(&client, id);
     assert!(is_hex(&first["content"]) && first["encryptedDataKey"] != "", "{first}");
-    assert_eq!(send_ok(&server, "GET", &v1(id, "")).text(), "secret");
+    assert_eq!(send_ok(&server, "GET", &v1_path(id, "")).text(), "secret");
     // Publishing the same content again changes nothing. Different content gets a new key.
-    send_ok(&server, "POST", &v1(id, "&content=secret"));
-    assert_eq!(stored(&client, id)["md5"], first["md5"]);
-    send_ok(&server, "POST", &v1(id, "&content=other"));
-    let second = stored(&client, id);
+    send_ok(&server, "POST", &v1_path(id, "&content=secret"));
+    assert_eq!(query_over_grpc(&client, id)["md5"], first["md5"]);
+    send_ok(&server, "POST", &v1_path(id, "&content=other"));
+    let second = query_over_grpc(&client, id);
     assert_ne!(second["encryptedDataKey"], first["encryptedDataKey"]);
 
     // HTTP readers know the MD5 of the plaintext, which must count as a match.
@@ -105,9 +107,9 @@ fn http_writes_are_stored_encrypted() {
     let poll = "/nacos/v1/cs/configs/listener";
     assert_eq!(http.request_with("POST", poll, form, body.as_bytes()).text(), "");
     let cas = format!("casMd5: {md5_of_other}\r\n");
-    let response = http.request_with("POST", &v1(id, "&content=third"), &cas, b"");
+    let response = http.request_with("POST", &v1_path(id, "&content=third"), &cas, b"");
     assert_eq!(response.text(), "true", "a conditional publish after the readable text");
-    assert_eq!(http.request_with("POST", &v1(id, "&content=lost"), &cas, b"").text(), "false");
+    assert_eq!(http.request_with("POST", &v1_path(id, "&content=lost"), &cas, b"").text(), "false");
 }
 
 #[test]
@@ -115,13 +117,16 @@ fn plaintext_and_other_data_ids_are_unchanged() {
     let server = shared_server();
     let client = config_client(&server);
     publish_over_grpc(&client, "cipher-aes-plain", "was never encrypted", "");
-    assert_eq!(send_ok(&server, "GET", &v1("cipher-aes-plain", "")).text(), "was never encrypted");
+    assert_eq!(
+        send_ok(&server, "GET", &v1_path("cipher-aes-plain", "")).text(),
+        "was never encrypted"
+    );
     for id in ["cipher-kms-aes-128-x", "my-cipher-aes-x"] {
-        send_ok(&server, "POST", &v1(id, "&content=plain"));
-        let found = stored(&client, id);
+        send_ok(&server, "POST", &v1_path(id, "&content=plain"));
+        let found = query_over_grpc(&client, id);
         assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!("plain"), &json!("")));
     }
-    let blank = send(&server, "POST", &v1("cipher-aes-blank", "&content=+"));
+    let blank = send(&server, "POST", &v1_path("cipher-aes-blank", "&content=+"));
     assert_ne!(blank.status, 200, "a blank content is refused, not encrypted");
 }
 
@@ -135,12 +140,12 @@ fn an_import_encrypts_and_an_export_decrypts() {
     publish_ok(&server, "cipher-from", "cipher-aes-moved", "secret", "");
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=cipher-from"));
     let path = format!("{ADMIN}/import?namespaceId=cipher-to");
-    assert_eq!(report(&import(&server, &path, &file.body)).1["succCount"], 1);
+    assert_eq!(code_and_data(&import(&server, &path, &file.body)).1["succCount"], 1);
     let keys = ["cipher-from", "cipher-to"].map(|tenant| {
         let body = json!({"dataId": "cipher-aes-moved", "group": "G", "tenant": tenant});
         let found = call(&client, "ConfigQueryRequest", &body).json().expect("JSON");
         assert!(is_hex(&found["content"]), "{found}");
-        let path = v1("cipher-aes-moved", &format!("&tenant={tenant}"));
+        let path = v1_path("cipher-aes-moved", &format!("&tenant={tenant}"));
         assert_eq!(send_ok(&server, "GET", &path).text(), "secret");
         found["encryptedDataKey"].clone()
     });
@@ -151,10 +156,10 @@ fn an_import_encrypts_and_an_export_decrypts() {
 fn encryption_of_writes_can_be_disabled() {
     let server = Server::start_with(&["-D", "nacre.config.encryption=false"]);
     let client = config_client(&server);
-    send_ok(&server, "POST", &v1("cipher-aes-off", "&content=plain"));
-    assert_eq!(stored(&client, "cipher-aes-off")["content"], "plain");
+    send_ok(&server, "POST", &v1_path("cipher-aes-off", "&content=plain"));
+    assert_eq!(query_over_grpc(&client, "cipher-aes-off")["content"], "plain");
     publish_over_grpc(&client, "cipher-aes-off", CIPHERTEXT, KEY);
-    assert_eq!(send_ok(&server, "GET", &v1("cipher-aes-off", "")).text(), "nacos");
+    assert_eq!(send_ok(&server, "GET", &v1_path("cipher-aes-off", "")).text(), "nacos");
 }
 
 #[test]
@@ -166,7 +171,7 @@ fn clones_and_imports_keep_the_key_of_ciphertext() {
     let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId={id}&groupName=G")).json();
     assert_eq!(detail["data"]["isCiphertext"], true);
     let state = |data_id| {
-        let found = stored(&client, data_id);
+        let found = query_over_grpc(&client, data_id);
         json!([found["content"], found["encryptedDataKey"]])
     };
 
@@ -174,15 +179,14 @@ fn clones_and_imports_keep_the_key_of_ciphertext() {
     let (target, lines) =
         (format!("{ADMIN}/clone?namespaceId=public"), "content-type: application/json\r\n");
     let cloned = send_with(&server, "POST", &target, lines, body.as_bytes());
-    assert_eq!(report(&cloned).1["succCount"], 1);
+    assert_eq!(code_and_data(&cloned).1["succCount"], 1);
     assert_eq!(state("cipher-kms-copy"), json!(["first", "key-1"]));
 
-    // An export archive contains no data keys, so importing it must not replace different
-    // ciphertext.
+    // An export has no data keys, so importing it must not replace different ciphertext.
     let archive = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public")).body;
     publish_over_grpc(&client, id, "second", "key-2");
     let target = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
-    let (_, imported) = report(&import(&server, &target, &archive));
+    let (_, imported) = code_and_data(&import(&server, &target, &archive));
     assert_eq!(
         (&imported["succCount"], &imported["failData"][0]["dataId"]),
         (&json!(1), &json!(id))

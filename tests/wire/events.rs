@@ -44,7 +44,7 @@ impl EventReader {
     }
 
     /// Reads the resume token that follows the last event.
-    fn position(mut self) -> String {
+    fn resume_token(mut self) -> String {
         let line = self.lines.next().expect("it follows the events").expect("text");
         let value: Value = serde_json::from_str(&line).expect("JSON");
         value["resume"].as_str().expect("a position").to_owned()
@@ -80,7 +80,7 @@ fn every_change_is_streamed_and_readers_can_resume() {
     assert_eq!(event["kind"], "instance-registered", "{event}");
     assert_eq!((&event["service"], &event["port"]), (&json!("orders"), &json!(80)), "{event}");
     assert_eq!(event["cause"], "request", "{event}");
-    let position = reader.position();
+    let position = reader.resume_token();
 
     drop(publisher);
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=app.yaml&group=G");
@@ -92,7 +92,7 @@ fn every_change_is_streamed_and_readers_can_resume() {
     assert_eq!(instance["kind"], "instance-removed", "{instance}");
     assert_eq!(instance["cause"], "disconnect", "{instance}");
 
-    let position = resumed.position();
+    let position = resumed.resume_token();
     let mut dev = EventReader::start(&server, &["--namespace", "dev", "--after", &position]);
     for namespace in ["public", "dev"] {
         let query = format!("serviceName=beats&ip=10.0.0.2&port=81&namespaceId={namespace}");
@@ -112,8 +112,7 @@ fn invalid_requests_are_rejected_with_a_reason() {
     tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
     let mut readers: Vec<_> = (0..4).map(|_| EventReader::start(&server, &[])).collect();
     until("four follow", || {
-        // This command may have taken the fourth slot before a reader did, so restart any reader
-        // that was rejected.
+        // Restart rejected readers: this command may have taken the fourth slot before them.
         let output = tool(&data, &["events", "--after", "dance"]);
         for reader in &mut readers {
             if reader.child.try_wait().expect("its state").is_some() {

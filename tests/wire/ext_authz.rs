@@ -1,5 +1,4 @@
-//! A policy service (Envoy's `ext_authz`) that authorizes requests for one namespace, and the
-//! behaviour when it fails.
+//! Authorization by an external policy service (Envoy's `ext_authz`), including its failures.
 
 use crate::wire::auth::{AuthServer, grpc, send};
 use crate::wire::support::*;
@@ -15,15 +14,15 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-const POLICY: &str =
+const DENIED: &str =
     "Code: 403, Message: authorization failed! The policy service denied the request.";
-const NO_POLICY: &str = "The policy service is unavailable, please try again later.";
+const UNAVAILABLE: &str = "The policy service is unavailable, please try again later.";
 
 /// The checks that the service received: nacre's attributes and the client's address.
 type CheckLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
 /// Allows all users to read names that start with `open`, and the user `boss` to do anything.
-fn policy(port: u16) -> (GrpcServer, CheckLog) {
+fn start_policy(port: u16) -> (GrpcServer, CheckLog) {
     let checks = CheckLog::default();
     let log = checks.clone();
     let server = GrpcServer::on_port(port, move |path, message| {
@@ -70,7 +69,7 @@ fn publish_all(client: &Client, token: &str) {
 #[test]
 fn policy_applies_to_its_namespace_on_every_api() {
     let port = free_port();
-    let (_policy, checks) = policy(port);
+    let (_policy, checks) = start_policy(port);
     let auth = start_server(port, &[]);
     let server = &auth.server;
     let (dev, boss) = (auth.user("dev", "shop:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
@@ -85,8 +84,8 @@ fn policy_applies_to_its_namespace_on_every_api() {
     };
     assert_eq!(query("open", "shop", &dev)["content"], "x");
     let rejected = query("closed", "shop", &dev);
-    assert_eq!((&rejected["errorCode"], &rejected["message"]), (&json!(403), &json!(POLICY)));
-    assert_eq!(query("closed", " shop", &wide)["message"], POLICY, "spaces are no way round");
+    assert_eq!((&rejected["errorCode"], &rejected["message"]), (&json!(403), &json!(DENIED)));
+    assert_eq!(query("closed", " shop", &wide)["message"], DENIED, "spaces are no way round");
     let listen = json!({"listen": true, "configListenContexts": [
         {"dataId": "closed", "group": "G", "tenant": "shop", "md5": ""},
         {"dataId": "open", "group": "G", "tenant": "shop", "md5": ""},
@@ -103,7 +102,7 @@ fn policy_applies_to_its_namespace_on_every_api() {
     ] {
         assert_eq!(send(server, "GET", &format!("{path}open"), "", &dev).status, 200, "{path}");
         let rejected = send(server, "GET", &format!("{path}closed"), "", &dev);
-        assert_eq!((rejected.status, &rejected.json()["message"]), (403, &POLICY.into()), "{path}");
+        assert_eq!((rejected.status, &rejected.json()["message"]), (403, &DENIED.into()), "{path}");
     }
     let register = "/nacos/v1/ns/instance?serviceName=s&namespaceId=shop&ip=192.0.2.9&port=1";
     assert_eq!(send(server, "POST", register, "", &dev).status, 403);
@@ -151,7 +150,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
         let response = list("shop");
         assert_eq!(response.status, status, "{}", response.text());
         if status == 503 {
-            assert_eq!(response.json()["message"], NO_POLICY);
+            assert_eq!(response.json()["message"], UNAVAILABLE);
         }
         assert_eq!(list("free").status, 200);
         // The service hangs: other requests are not blocked.
@@ -177,7 +176,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
         assert_eq!(list("shop").status, status);
         drop(failing);
         // The service recovers; nacre needs no restart.
-        let (_policy, _) = policy(port);
+        let (_policy, _) = start_policy(port);
         until("the service decides again", || list("shop").status == 403);
         until_metric(&server, "nacre_policy_questions_total{outcome=\"refused\"}", 1.0);
         let unanswered = metric(&server, "nacre_policy_questions_total{outcome=\"no_answer\"}");
@@ -210,7 +209,7 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
 #[test]
 fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
     let port = free_port();
-    let _policy = policy(port);
+    let _policy = start_policy(port);
     let auth = start_server(port, &["nacre.consul.enabled=true"]);
     for (user, namespace, status) in
         [("dev", "shop", 403), ("boss", "shop", 200), ("x", "free", 200)]

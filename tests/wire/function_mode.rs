@@ -1,5 +1,4 @@
-//! `nacos.functionMode` removes a module from every API and stops its background work, and keeps
-//! its data.
+//! `nacos.functionMode` disables a module's APIs and background work, but keeps its data.
 
 use crate::wire::support::*;
 use nacre_api::http_api::rows;

@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 
 const SYNC: &str = NamingFuzzyWatchSyncRequest::NAME;
 const CHANGE: &str = NamingFuzzyWatchChangeNotifyRequest::NAME;
-/// Minimum delays of an initial sync: before its first batch, and between the batches and the
-/// finish message (`naming.md` 18).
-const SYNC_AFTER: Duration = Duration::from_millis(1_000);
-const FINISH_AFTER: Duration = Duration::from_millis(500);
+/// Minimum delays before an initial sync's first batch and its finish message (`naming.md` 18).
+const SYNC_DELAY: Duration = Duration::from_millis(1_000);
+const FINISH_DELAY: Duration = Duration::from_millis(500);
 
 /// Each test has its own namespace, so that patterns do not match the services of other tests.
-fn named(namespace: &str, name: &str) -> ServiceName {
+fn service_in(namespace: &str, name: &str) -> ServiceName {
     let (namespace, group) = (namespace.to_owned(), "DEFAULT_GROUP".to_owned());
     ServiceName { namespace, group, name: name.to_owned() }
 }
@@ -29,7 +28,7 @@ fn until_listed(client: &Client, namespace: &str, count: usize) {
 }
 
 fn publish(client: &Client, namespace: &str, name: &str) {
-    client.register(&named(namespace, name), &instance("10.0.0.1", 1, &[])).unwrap();
+    client.register(&service_in(namespace, name), &instance("10.0.0.1", 1, &[])).unwrap();
 }
 
 fn next_sync(client: &Client) -> NamingFuzzyWatchSyncRequest {
@@ -73,12 +72,12 @@ fn initial_sync_of_23_services_has_3_batches_and_a_finish() {
         batches.insert(sync.current_batch);
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
-    assert_lasted(started_at.elapsed(), SYNC_AFTER);
+    assert_lasted(started_at.elapsed(), SYNC_DELAY);
     assert_eq!(batches, BTreeSet::from([1, 2, 3]));
     let expected = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
     assert_eq!(keys, expected.collect());
     expect_finish(&watcher, pattern);
-    assert_lasted(started_at.elapsed(), SYNC_AFTER + FINISH_AFTER - Duration::from_millis(100));
+    assert_lasted(started_at.elapsed(), SYNC_DELAY + FINISH_DELAY - Duration::from_millis(100));
     assert!(watcher.next_push(QUIET).is_err());
 }
 
@@ -103,8 +102,8 @@ fn service_changes_are_pushed_but_instance_changes_are_not() {
     let other = client(&server);
     publish(&other, "fw-change", "abc");
     publish(&publisher, "fw-change", "xyz");
-    publisher.register(&named("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
-    publisher.deregister(&named("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
+    publisher.register(&service_in("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
+    publisher.deregister(&service_in("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
     assert!(watcher.next_push(QUIET).is_err(), "only first and last publishers are news");
     other.kill();
     assert_eq!(next_change(&watcher), "DELETE_SERVICE fw-change@@DEFAULT_GROUP@@abc");
@@ -133,7 +132,7 @@ fn watch_after_a_reconnect_gets_the_difference() {
     // Without a difference nothing is sent.
     let in_sync = client(&server);
     in_sync.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("new")], false).unwrap();
-    assert!(in_sync.next_push(SYNC_AFTER + QUIET).is_err());
+    assert!(in_sync.next_push(SYNC_DELAY + QUIET).is_err());
 }
 
 #[test]
@@ -143,7 +142,7 @@ fn cancelled_watch_gets_no_pushes() {
     let pattern = "fw-cancel>>*>>*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
     expect_finish(&watcher, pattern);
-    watcher.fuzzy_cancel(pattern).unwrap();
+    watcher.cancel_fuzzy_watch(pattern).unwrap();
     publish(&publisher, "fw-cancel", "unheard");
     assert!(watcher.next_push(QUIET).is_err());
 }
@@ -226,8 +225,7 @@ fn match_limit_is_reached_at_500_services() {
     expect_finish(&watcher, "public>>*>>s*");
     publish(&publisher, "public", "s499");
     assert_eq!(next_change(&watcher), "ADD_SERVICE public@@DEFAULT_GROUP@@s499");
-    // At the limit the set of matches may be incomplete: the watch gets an error code but is still
-    // served.
+    // At the limit the matches may be incomplete: the watch gets an error but is still served.
     let late = client(&server);
     let error = late.fuzzy_watch("public>>*>>s*", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(50_311), "{error}");

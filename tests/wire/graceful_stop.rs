@@ -44,7 +44,7 @@ fn shutdown_sends_goaway() {
 }
 
 #[test]
-fn disconnects_during_shutdown_change_no_list() {
+fn disconnects_during_shutdown_do_not_change_instance_lists() {
     let mut server = Server::start_with(&["-D", "nacre.stop.drain-ms=4000"]);
     let service = service("stopping");
     let watcher = client(&server);

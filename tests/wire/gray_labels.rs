@@ -22,7 +22,7 @@ fn publish(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32
     send(server, "POST", &format!("{GRAY}&dataId={data_id}&grayName={name}&content={name}&{rule}"))
 }
 
-fn labelled(server: &Server, labels: &[(&str, &str)]) -> Client {
+fn labelled_client(server: &Server, labels: &[(&str, &str)]) -> Client {
     let mut profile = Profile::module("config");
     profile.labels.extend(labels.iter().map(|(key, value)| (key.to_string(), value.to_string())));
     client_as(server, profile)
@@ -48,9 +48,9 @@ fn wait_notified(client: &Client) {
 #[test]
 fn a_release_reaches_the_listeners_whose_labels_match() {
     let (server, id) = (shared_server(), "gray-listeners");
-    let north = labelled(&server, &[("app_zone", "north")]);
+    let north = labelled_client(&server, &[("app_zone", "north")]);
     // Only labels with the `app_` prefix are matched, so the plain `zone` label is ignored.
-    let south = labelled(&server, &[("app_zone", "south"), ("zone", "north")]);
+    let south = labelled_client(&server, &[("app_zone", "south"), ("zone", "north")]);
     publish_formal(&server, id);
     let formal = query(&north, id)["md5"].clone();
     assert!(!listen(&north, id, &formal));
@@ -106,7 +106,7 @@ fn the_matching_release_with_the_highest_priority_wins() {
         (&[("AppName", "shop"), ("app_canary", "true")], "a"),
     ];
     for (labels, expected) in cases {
-        assert_eq!(query(&labelled(&server, labels), id)["content"], expected, "{labels:?}");
+        assert_eq!(query(&labelled_client(&server, labels), id)["content"], expected, "{labels:?}");
     }
     let target = format!("/nacos/v1/cs/configs?group=g&dataId={id}");
     assert_eq!(send_ok(&server, "GET", &target).text(), "formal");
@@ -115,7 +115,7 @@ fn the_matching_release_with_the_highest_priority_wins() {
 }
 
 #[test]
-fn invalid_requests_get_the_codes_of_nacos() {
+fn invalid_requests_return_nacos_error_codes() {
     let server = shared_server();
     let long_name = format!("grayName={}&grayVersion=1.0.0&grayRuleExp=a%3Db", "n".repeat(129));
     let long_rule = format!("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3D{}", "b".repeat(65_534));
@@ -169,7 +169,7 @@ fn gray_release_survives_config_deletion_and_appears_in_history() {
     publish_formal(&server, "d");
     assert_eq!(publish(&server, "d", "north", "zone=north", 0).status, 200);
     send_ok(&server, "DELETE", "/nacos/v3/admin/cs/config?groupName=g&dataId=d");
-    let client = labelled(&server, &[("app_zone", "north")]);
+    let client = labelled_client(&server, &[("app_zone", "north")]);
     assert_eq!(query(&client, "d")["content"], "north");
     let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g";
     assert!(send_ok(&server, "GET", history).text().contains(r#""grayName":"north""#));
@@ -195,7 +195,7 @@ fn a_release_survives_a_restart_and_a_restore() {
         let expected =
             json!({"type": "tagv2", "version": "1.1.0", "expr": "zone=north||a=b", "priority": 3});
         assert_eq!(rule, expected);
-        assert_eq!(query(&labelled(&server, &[("app_a", "b")]), "d")["content"], "north");
+        assert_eq!(query(&labelled_client(&server, &[("app_a", "b")]), "d")["content"], "north");
     }
 }
 

@@ -1,9 +1,9 @@
-//! Files and parameters as editors, operating systems and tools produce them: they are read as
-//! intended, or rejected with a message that names the problem and its location. All import routes
-//! accept the same input.
+//! Files and parameters as editors, operating systems and tools produce them are either read as
+//! intended or rejected with the problem and its location, on all import routes.
 
 use crate::wire::config_files::{
-    ADMIN, CONFIGS, content, create_namespace, detail, import, named, publish_ok, report,
+    ADMIN, CONFIGS, code_and_data, config_key, content, create_namespace, detail, import,
+    publish_ok,
 };
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
@@ -39,9 +39,8 @@ fn import_routes(namespace: &str) -> [String; 3] {
     ]
 }
 
-/// The error text of a response. v1 has Nacos' text as its message and the details in a separate
-/// field.
-fn message(response: &Response) -> String {
+/// v1 puts Nacos' text in `message` and the details in `data.reason`, which is preferred here.
+fn error_message(response: &Response) -> String {
     let json = response.json();
     let text = json["data"]["reason"].as_str().or_else(|| json["message"].as_str());
     text.unwrap_or_else(|| panic!("{json}")).to_owned()
@@ -72,7 +71,7 @@ fn export_repacked_on_macos_or_windows_is_imported() {
         ] {
             let config_path = format!("{CONFIGS}?dataId=a.yaml&group=G&tenant=hand-packed");
             send_ok(&server, "DELETE", &config_path);
-            let (_, report) = report(&import(&server, &path, file));
+            let (_, report) = code_and_data(&import(&server, &path, file));
             assert_eq!(report["succCount"], 1, "{path}: {report}");
             let names = report["unrecognizedData"].as_array().cloned().unwrap_or_default();
             let mut names: Vec<_> = names.iter().map(|other| other["itemName"].as_str()).collect();
@@ -98,7 +97,7 @@ fn old_export_gets_types_from_file_extensions() {
         ("G/four", b"a"),
     ]);
     let [v1, ..] = import_routes("hand-old");
-    assert_eq!(report(&import(&server, &v1, &old)).1["succCount"], 4);
+    assert_eq!(code_and_data(&import(&server, &v1, &old)).1["succCount"], 4);
     for (data_id, config_type, application) in [
         ("one.yaml", "yaml", "shop"),
         ("two.properties", "properties", "till"),
@@ -129,7 +128,7 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
     {
         let file = send_ok(&server, "GET", from);
         send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-tags-to"));
-        assert_eq!(report(&import(&server, &to, &file.body)).1["succCount"], 1, "{from}");
+        assert_eq!(code_and_data(&import(&server, &to, &file.body)).1["succCount"], 1, "{from}");
         assert_eq!(detail(&server, "hand-tags-to", "a")["configTags"], "x,y", "{from}");
     }
 }
@@ -153,13 +152,17 @@ fn invalid_file_is_rejected_with_reason_and_location() {
             (zip_archive(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
         ] {
             let response = import(&server, &path, &file);
-            assert_eq!(report(&response).0, code, "{path}: {}", response.text());
-            assert!(message(&response).contains(reason), "{path}: {}", response.text());
+            assert_eq!(code_and_data(&response).0, code, "{path}: {}", response.text());
+            assert!(error_message(&response).contains(reason), "{path}: {}", response.text());
         }
         let other =
             b"--edge\r\ncontent-disposition: form-data; name=zip; filename=a\r\n\r\nPK\r\n--edge--";
         let response = post(&server, &path, MULTIPART, other);
-        assert!(message(&response).contains("with a part named 'file'"), "{}", response.text());
+        assert!(
+            error_message(&response).contains("with a part named 'file'"),
+            "{}",
+            response.text()
+        );
         let bare = post(&server, &path, FORM, b"PK\x03\x04\xff\xff");
         assert_eq!(bare.status, 400);
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
@@ -169,7 +172,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
         (".metadata.yml", b"metadata:\n- {dataId: a b, group: G, type: text}\n"),
         ("G/a b", b"x"),
     ]);
-    let (_, report) = report(&import(&server, &import_routes("hand-bad")[1], &odd));
+    let (_, report) = code_and_data(&import(&server, &import_routes("hand-bad")[1], &odd));
     let failed = &report["failData"][0];
     assert_eq!((&failed["dataId"], &report["succCount"]), (&json!("a b"), &json!(0)));
     assert!(failed["reason"].as_str().is_some_and(|reason| reason.contains("dataId")), "{report}");
@@ -188,7 +191,7 @@ fn missing_import_items_use_nacos_messages() {
     let english = ["Item not found in file: G/gone", "Item not found in metadata: G/more"];
     for (path, names) in [(&v1, chinese), (&v3, english), (&console, english)] {
         send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-words"));
-        let (_, report) = report(&import(&server, path, &odd));
+        let (_, report) = code_and_data(&import(&server, path, &odd));
         assert_eq!((&report["succCount"], &report["unrecognizedCount"]), (&json!(1), &json!(2)));
         let others = report["unrecognizedData"].as_array().expect("a list");
         let others: Vec<_> = others.iter().map(|other| other["itemName"].as_str()).collect();
@@ -251,9 +254,9 @@ fn forms_and_json_saved_by_editors_are_read() {
     let path = format!("{ADMIN}/clone?namespaceId=hand-json-to&policy=SKIP");
     let list = format!("\u{feff}{}", json!([{ "configId": found["id"] }]));
     let json = "content-type: application/json\r\n";
-    assert_eq!(report(&post(&server, &path, json, list.as_bytes())).1["succCount"], 1);
-    let skipped: Value = report(&post(&server, &path, json, list.as_bytes())).1;
-    assert_eq!(skipped["skipData"], json!([named("a")]));
+    assert_eq!(code_and_data(&post(&server, &path, json, list.as_bytes())).1["succCount"], 1);
+    let skipped: Value = code_and_data(&post(&server, &path, json, list.as_bytes())).1;
+    assert_eq!(skipped["skipData"], json!([config_key("a")]));
     let rejected = post(&server, &path, json, b"[\n{\"configId\":}]");
     assert!(rejected.status == 400 && rejected.text().contains("line 2 column 13"), "{rejected:?}");
 }

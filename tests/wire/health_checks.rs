@@ -11,10 +11,9 @@ use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::port::Port;
 use nacre_testkit::server::Server;
 
-const PASSED: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
+const PASSED_PROBES: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 
-/// Sets the shortest check intervals that the switches allow: 0.5 s, and 3 s after a refused
-/// connection.
+/// Sets the shortest allowed check intervals: 0.5 s, and 3 s after a refused connection.
 fn speed_up_checks(server: &Server) {
     let params = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     for kind in ["tcp", "http"] {
@@ -53,7 +52,7 @@ fn tcp_check_updates_health_and_removes_no_instance() {
     register(&server, &name, "127.0.0.1", port.number());
     let subscriber = client(&server);
     assert!(subscriber.subscribe(&name, "").unwrap().hosts[0].healthy);
-    until_metric(&server, PASSED, 1.0);
+    until_metric(&server, PASSED_PROBES, 1.0);
     port.set_open(false);
     wait_for_health(&subscriber, port.number(), false);
     port.set_open(true);
@@ -95,8 +94,7 @@ fn unchecked_instances_keep_their_health_and_are_counted() {
     until_metric(&server, &unchecked("address_forbidden"), 2.0);
     until_metric(&server, &unchecked("name_not_address"), 1.0);
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
-    // With the checker `NONE`, health is set manually, so the instances no longer count as
-    // unchecked.
+    // With the checker `NONE`, health is set manually, so instances do not count as unchecked.
     set_checker(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
     until("nobody is to be checked", || metric(&server, &unchecked("address_forbidden")) == 0.0);
 }
@@ -138,6 +136,6 @@ fn a_panic_in_a_grpc_check_fails_only_that_check() {
     };
     instance.metadata = Some([("preserved.health.check".to_owned(), "grpc".to_owned())].into());
     client.register(&service("checked-grpc"), &instance).expect("register");
-    until_metric(&server, PASSED, 1.0);
+    until_metric(&server, PASSED_PROBES, 1.0);
     assert!(server.log().contains("NACRE_FAILPOINT_PANIC=probe"));
 }

@@ -1,7 +1,8 @@
-//! Config change hooks (`wire/plugins.md` 8, 15): the webhook, the allowed import types, and the
-//! format check.
+//! Config change hooks (`wire/plugins.md` 8, 15): webhook, allowed import types, format check.
 
-use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
+use crate::wire::config_files::{
+    ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
+};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_testkit::certificates::{Certificates, borrowed};
@@ -44,7 +45,7 @@ impl Receiver {
     }
 
     /// Responds to the next event with 200 and returns its body.
-    fn take(&self) -> Value {
+    fn ack_next(&self) -> Value {
         let event = self.next();
         event.respond(200);
         event.body
@@ -66,7 +67,7 @@ impl Event {
     }
 }
 
-fn target(data_id: &str, more: &str) -> String {
+fn config_url(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
@@ -86,8 +87,8 @@ fn ai_records_and_private_resources_trigger_no_webhook() {
     ] {
         send_ok(&server, method, &format!("/nacos/v3/admin/ai/prompt/{operation}&promptKey=p"));
     }
-    send_ok(&server, "POST", &target("a", "&content=1"));
-    assert_eq!(summary(&receiver.take()), ("publishOrUpdateByHttp", true, "a"));
+    send_ok(&server, "POST", &config_url("a", "&content=1"));
+    assert_eq!(summary(&receiver.ack_next()), ("publishOrUpdateByHttp", true, "a"));
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn every_change_sends_an_event_with_nacos_fields() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
     let (receiver, server) = Receiver::with_node(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
-    send_ok(&server, "POST", &target("a", more));
+    send_ok(&server, "POST", &config_url("a", more));
     let event = receiver.next();
     assert_eq!((&*event.request.method, &*event.request.target), ("POST", "/hook?token=t"));
     assert_eq!(event.header("content-type"), "application/json;charset=UTF-8");
@@ -110,34 +111,34 @@ fn every_change_sends_an_event_with_nacos_fields() {
     assert_eq!(event.body, expected);
     assert_eq!(event.body["modifyTime"].as_str().map(str::len), Some("2026-11-21 12:44:16".len()));
     // The write completes before the event is sent.
-    assert_eq!(send(&server, "GET", &target("a", "")).status, 200);
+    assert_eq!(send(&server, "GET", &config_url("a", "")).status, 200);
     event.respond(204);
 
     let mut http = RawConnection::connect(&server);
-    http.request_with("POST", &target("a", "&content=x"), "casMd5: 0\r\n", b"");
-    let rejected = receiver.take();
+    http.request_with("POST", &config_url("a", "&content=x"), "casMd5: 0\r\n", b"");
+    let rejected = receiver.ack_next();
     assert_eq!(summary(&rejected), ("publishOrUpdateByHttp", false, "a"));
     assert_eq!(rejected["errorMsg"], "Cas publish fail, server md5 may have changed.");
-    send_ok(&server, "DELETE", &target("a", ""));
-    assert_eq!(summary(&receiver.take()), ("removeSingleByHttp", true, "a"));
+    send_ok(&server, "DELETE", &config_url("a", ""));
+    assert_eq!(summary(&receiver.ack_next()), ("removeSingleByHttp", true, "a"));
 
     let client: Client = client_as(&server, Profile::module("config"));
     let name = json!({"dataId": "b", "group": "G", "tenant": "", "content": "x"});
     call(&client, "ConfigPublishRequest", &name);
-    assert_eq!(summary(&receiver.take()), ("publishOrUpdateByRpc", true, "b"));
+    assert_eq!(summary(&receiver.ack_next()), ("publishOrUpdateByRpc", true, "b"));
     call(&client, "ConfigRemoveRequest", &name);
-    assert_eq!(summary(&receiver.take()), ("removeSingleByRpc", true, "b"));
+    assert_eq!(summary(&receiver.ack_next()), ("removeSingleByRpc", true, "b"));
 
-    send_ok(&server, "POST", &target("c", "&content=x"));
-    receiver.take();
+    send_ok(&server, "POST", &config_url("c", "&content=x"));
+    receiver.ack_next();
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let path = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
-    assert_eq!(report(&import(&server, &path, &file.body)).1["succCount"], 1);
-    assert_eq!(summary(&receiver.take()), ("importFileByHttp", true, "c"));
+    assert_eq!(code_and_data(&import(&server, &path, &file.body)).1["succCount"], 1);
+    assert_eq!(summary(&receiver.ack_next()), ("importFileByHttp", true, "c"));
     let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId=c&groupName=G"));
     let id = detail.json()["data"]["id"].as_str().expect("an id").to_owned();
     send_ok(&server, "DELETE", &format!("{ADMIN}/batch?ids={id}"));
-    assert_eq!(summary(&receiver.take()), ("removeBatchByHttp", true, "c"));
+    assert_eq!(summary(&receiver.ack_next()), ("removeBatchByHttp", true, "c"));
     // An event is counted once its response has been read.
     until_metric(&server, "nacre_webhook_events_total{outcome=\"sent\"}", 8.0);
 }
@@ -147,7 +148,7 @@ fn every_change_sends_an_event_with_nacos_fields() {
 fn missed_events_are_delivered_later_in_order() {
     let (mut receiver, mut server) = Receiver::with_node(&[]);
     let publish = |server: &Server, number: usize| {
-        send_ok(server, "POST", &target("kept", &format!("&content=v{number}")));
+        send_ok(server, "POST", &config_url("kept", &format!("&content=v{number}")));
     };
     publish(&server, 0);
     let first = receiver.next();
@@ -167,7 +168,7 @@ fn missed_events_are_delivered_later_in_order() {
     (50..60).for_each(|number| publish(&server, number));
     receiver.0.set_open(true);
     for number in 1..60 {
-        assert_eq!(receiver.take()["content"], format!("v{number}"));
+        assert_eq!(receiver.ack_next()["content"], format!("v{number}"));
     }
 }
 
@@ -175,7 +176,7 @@ fn missed_events_are_delivered_later_in_order() {
 fn rejected_event_does_not_block_the_next() {
     let (receiver, server) = Receiver::with_node(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
-        send_ok(&server, "POST", &target(data_id, "&content=x"));
+        send_ok(&server, "POST", &config_url(data_id, "&content=x"));
         let event = receiver.next();
         assert_eq!(summary(&event.body).2, data_id);
         event.respond(status);
@@ -192,7 +193,7 @@ fn informational_responses_do_not_count_as_the_status() {
         (2.0, "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"),
         (3.0, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\n"),
     ] {
-        send_ok(&server, "POST", &target("a", &format!("&content={count}")));
+        send_ok(&server, "POST", &config_url("a", &format!("&content={count}")));
         let event = receiver.next();
         (&event.request.stream).write_all(interim.as_bytes()).expect("the server reads");
         event.respond(204);
@@ -217,7 +218,7 @@ fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
         let environment = [("ALL_PROXY", &*proxy), ("NO_PROXY", ""), ("no_proxy", "")];
         let server =
             Server::start_in(nacre_testkit::server::Directory::new("url"), &on, &environment);
-        send_ok(&server, "POST", &target("a", "&content=x"));
+        send_ok(&server, "POST", &config_url("a", "&content=x"));
         let event = receiver.next();
         assert_eq!((&*event.request.method, &*event.request.target), ("POST", expected));
         let host = host.replace("7f00:1", "127.0.0.1");
@@ -233,8 +234,8 @@ fn an_event_is_sent_again_after_a_panic() {
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
     let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
     let server = crate::wire::jobs::with_failpoint("webhook", &on);
-    send_ok(&server, "POST", &target("a", "&content=x"));
-    assert_eq!(summary(&receiver.take()).2, "a");
+    send_ok(&server, "POST", &config_url("a", "&content=x"));
+    assert_eq!(summary(&receiver.ack_next()).2, "a");
     assert!(server.log().contains("NACRE_FAILPOINT_PANIC=webhook"));
 }
 
@@ -242,12 +243,12 @@ fn an_event_is_sent_again_after_a_panic() {
 fn endless_response_does_not_block_the_next_event() {
     let (receiver, server) = Receiver::with_node(&[]);
     for data_id in ["a", "b"] {
-        send_ok(&server, "POST", &target(data_id, "&content=x"));
+        send_ok(&server, "POST", &config_url(data_id, "&content=x"));
     }
     let first = receiver.next();
     first.respond(200);
     until("the server closes the connection", || (&first.request.stream).write_all(b"x").is_err());
-    assert_eq!(summary(&receiver.take()).2, "b");
+    assert_eq!(summary(&receiver.ack_next()).2, "b");
 }
 
 #[test]
@@ -255,7 +256,7 @@ fn cloud_events_are_signed() {
     let secret = format!("nacre.webhook.secret={SECRET}");
     let (receiver, server) =
         Receiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
-    send_ok(&server, "POST", &target("signed", "&content=x"));
+    send_ok(&server, "POST", &config_url("signed", "&content=x"));
     let event = receiver.next();
     let content_type = event.header("content-type");
     assert_eq!(content_type, "application/cloudevents+json;charset=UTF-8");
@@ -287,7 +288,7 @@ fn https_receiver_needs_a_trusted_certificate() {
         let ca_file = format!("nacre.webhook.ca-file={}", certificates.path("authority"));
         let on = "nacos.core.config.plugin.webhook.enabled=true";
         let server = Server::start_with(&["-D", on, "-D", &url, "-D", &ca_file]);
-        send_ok(&server, "POST", &target("sealed", "&content=x"));
+        send_ok(&server, "POST", &config_url("sealed", "&content=x"));
         let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
         until_metric(&server, &series(outcome), 1.0);
         if outcome == outcomes[1] {
@@ -308,24 +309,25 @@ fn import_accepts_only_allowed_types() {
     publish_ok(&server, "", "a.yaml", "a:+1", "type=yaml");
     publish_ok(&server, "", "b.txt", "b", "");
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
-    let result = report(&import(&server, &format!("{ADMIN}/import?namespaceId=to"), &file.body)).1;
+    let result =
+        code_and_data(&import(&server, &format!("{ADMIN}/import?namespaceId=to"), &file.body)).1;
     assert_eq!((&result["succCount"], &result["unrecognizedCount"]), (&json!(1), &json!(1)));
     let skipped = &result["unrecognizedData"][0];
     assert_eq!(skipped["itemName"], "G/b.txt");
     assert_eq!(skipped["reason"], "importing configs of type text is not allowed");
-    assert_eq!(send(&server, "GET", &target("b.txt", "&tenant=to")).status, 404);
+    assert_eq!(send(&server, "GET", &config_url("b.txt", "&tenant=to")).status, 404);
 }
 
 #[test]
 fn content_must_match_its_declared_type() {
     let on = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = Server::start_with(&["-D", on]);
-    send_ok(&server, "POST", &target("x.json", "&type=json&content=%7B%7D"));
+    send_ok(&server, "POST", &config_url("x.json", "&type=json&content=%7B%7D"));
     let client = client_as(&server, Profile::module("config"));
     let listened = json!({"listen": true, "configListenContexts":
         [{"dataId": "x.json", "group": "G", "tenant": "", "md5": "99914b932bd37a50b983c5e7c90ae93b"}]});
     call(&client, "ConfigBatchListenRequest", &listened);
-    let rejected = send(&server, "POST", &target("x.json", "&type=json&content=%7B"));
+    let rejected = send(&server, "POST", &config_url("x.json", "&type=json&content=%7B"));
     assert_eq!(rejected.status, 400);
     let text =
         "content of publish content is not consistent with type: EOF while parsing an object";
@@ -333,7 +335,7 @@ fn content_must_match_its_declared_type() {
     let v3 = format!("{ADMIN}?dataId=x.json&groupName=G&type=xml&content=%7B");
     assert_eq!(send(&server, "POST", &v3).status, 400);
     assert_eq!(
-        send_ok(&server, "GET", &target("x.json", "")).text(),
+        send_ok(&server, "GET", &config_url("x.json", "")).text(),
         "{}",
         "the store is untouched"
     );
@@ -349,7 +351,7 @@ fn content_must_match_its_declared_type() {
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let body = format!("type=yaml&content={long}");
     let mut http = RawConnection::connect(&server);
-    let rejected = http.request_with("POST", &target("long", ""), form, body.as_bytes());
+    let rejected = http.request_with("POST", &config_url("long", ""), form, body.as_bytes());
     assert_eq!(rejected.status, 400, "{}", rejected.text());
 }
 

@@ -1,5 +1,4 @@
-//! The HTTP port: health, state, metrics, and a 404 with a helpful message (`http-api.md` 4.3, 5,
-//! 7.1, 8).
+//! The HTTP port: health, state, metrics and 404 hints (`http-api.md` 4.3, 5, 7.1, 8).
 
 use crate::wire::support::*;
 use nacre_client::instance;
@@ -82,13 +81,13 @@ fn every_line_of_the_metrics_parses_in_both_formats() {
             let legal = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
             assert!(name.bytes().all(legal) && series.len() > 1, "{line}");
             assert_eq!(series.contains('{'), series.ends_with('}'), "{line}");
-            assert!(page.contains(&format!("# TYPE {}", family(page, name))), "{line}");
+            assert!(page.contains(&format!("# TYPE {}", metric_family(page, name))), "{line}");
         }
     }
 }
 
 /// Returns the metric family of a series: its name, without any type suffix such as `_bucket`.
-fn family<'a>(page: &str, name: &'a str) -> &'a str {
+fn metric_family<'a>(page: &str, name: &'a str) -> &'a str {
     let declared = |name: &str| page.contains(&format!("# TYPE {name} "));
     let suffixes = ["_bucket", "_sum", "_count", "_total"];
     let stripped = suffixes.iter().filter_map(|suffix| name.strip_suffix(suffix));

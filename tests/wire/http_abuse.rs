@@ -1,5 +1,4 @@
-//! Bad requests to the HTTP port: each is rejected with a reason and changes nothing, and the
-//! server keeps running.
+//! Bad HTTP requests are rejected with a reason, change nothing and do not stop the server.
 
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;

@@ -10,13 +10,12 @@ use serde_json::{Value, json};
 const V1: &str = "/nacos/v1/ns";
 const V3: &str = "/nacos/v3/admin/ns";
 
-fn host(server: &Server, service: &str) -> Value {
+fn first_host(server: &Server, service: &str) -> Value {
     let path = format!("{V1}/instance/list?serviceName={service}");
     send_ok(server, "GET", &path).json()["hosts"][0].clone()
 }
 
-/// `naming.md` 11: metadata that is written later overrides registered metadata, also after the
-/// instance is registered again.
+/// The override also applies after the instance is registered again (`naming.md` 11).
 #[test]
 fn updated_metadata_overrides_registered_metadata() {
     let mut server = Server::start();
@@ -24,13 +23,13 @@ fn updated_metadata_overrides_registered_metadata() {
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=1,b=1"));
     send_ok(&server, "PUT", &format!("{V1}/instance?{address}&weight=3&metadata=b=2,c=2"));
     let expected = json!({"a": "1", "b": "2", "c": "2"});
-    let updated = host(&server, "laid");
+    let updated = first_host(&server, "laid");
     assert_eq!((&updated["metadata"], &updated["weight"]), (&expected, &json!(3.0)));
     server.kill();
     server.start_again();
-    assert_eq!(host(&server, "laid")["metadata"], expected);
+    assert_eq!(first_host(&server, "laid")["metadata"], expected);
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=9"));
-    assert_eq!(host(&server, "laid")["metadata"], json!({"a": "9", "b": "2", "c": "2"}));
+    assert_eq!(first_host(&server, "laid")["metadata"], json!({"a": "9", "b": "2", "c": "2"}));
     // An update also overrides what the client of an ephemeral instance registers.
     let client = client(&server);
     let name = service("laid_over_clients");
@@ -58,14 +57,14 @@ fn metadata_is_updated_and_deleted_in_batches() {
         "10.0.0.1:80:unknown:DEFAULT:persist", "10.0.0.2:80:unknown:DEFAULT:persist",
     ]});
     assert_eq!(updated, expected);
-    assert_eq!(host(&server, "many")["metadata"]["k"], "v");
+    assert_eq!(first_host(&server, "many")["metadata"]["k"], "v");
     let one = "%5B%7B%22ip%22:%2210.0.0.1%22,%22port%22:80%7D%5D";
     let path_of_one = format!("{path}&metadata=k=&instances={one}");
     assert_eq!(send(&server, "DELETE", &path_of_one).status, 400, "no metadata");
     let path_of_one = format!("{path}&metadata=%7B%22k%22:%22%22%7D&instances={one}");
     let updated = send_ok(&server, "DELETE", &path_of_one).json();
     assert_eq!(updated["updated"].as_array().map(Vec::len), Some(1));
-    assert_eq!(host(&server, "many")["metadata"], json!({}));
+    assert_eq!(first_host(&server, "many")["metadata"], json!({}));
     let no_match = format!("{path}&metadata=k=v&consistencyType=ephemeral");
     assert_eq!(send_ok(&server, "PUT", &no_match).json(), json!({"updated": []}));
 }
@@ -88,7 +87,7 @@ fn health_can_be_set_manually_only_without_a_checker() {
     send_ok(&server, "PUT", &path);
     let other = "serviceName=by_hand&ip=10.0.0.2&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V1}/instance?{other}"));
-    assert_eq!(host(&server, "by_hand")["healthy"], false);
+    assert_eq!(first_host(&server, "by_hand")["healthy"], false);
     let detail = send_ok(&server, "GET", &format!("{V1}/service?serviceName=by_hand")).json();
     assert_eq!(detail["clusters"][0]["healthChecker"]["type"], "NONE");
     let checkers = send_ok(&server, "GET", &format!("{V1}/health/checkers")).json();
@@ -115,7 +114,7 @@ fn services_survive_a_restart() {
 }
 
 #[test]
-fn v3_shows_instances_to_administrators() {
+fn v3_admin_api_lists_disabled_instances() {
     let server = shared_server();
     let address = "serviceName=v3_admin&ip=10.0.0.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V3}/instance?{address}&metadata=a=1"));

@@ -9,7 +9,7 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 /// The service's name with its group, as Nacos 1.x writes it.
-fn grouped(name: &str) -> String {
+fn grouped_name(name: &str) -> String {
     format!("DEFAULT_GROUP@@{name}")
 }
 
@@ -37,7 +37,7 @@ const INSTANCE: &str = "/nacos/v1/ns/instance";
 fn v1_instance_lifecycle_works() {
     let server = shared_server();
     let name = "http_v1_life";
-    let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped(name));
+    let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped_name(name));
     let mut http = RawConnection::connect(&server);
     // The query as 1.4.8 and the Python SDKs send it.
     let register = format!(
@@ -47,15 +47,15 @@ fn v1_instance_lifecycle_works() {
     let response = http.request("POST", &register);
     assert_eq!((response.status, response.text()), (200, "ok"));
     let list = list(&server, name);
-    assert_eq!(list["name"], grouped(name));
+    assert_eq!(list["name"], grouped_name(name));
     assert_eq!((&list["clusters"], &list["cacheMillis"]), (&json!(""), &json!(10_000)));
     let host = &list["hosts"][0];
-    let id = format!("10.0.0.1#80#DEFAULT#{}", grouped(name));
+    let id = format!("10.0.0.1#80#DEFAULT#{}", grouped_name(name));
     assert_eq!((&host["instanceId"], &host["metadata"]["a"]), (&json!(id), &json!("b")));
     assert_eq!((&host["clusterName"], &host["ephemeral"]), (&json!("DEFAULT"), &json!(true)));
 
     let detail = http.request("GET", &format!("{INSTANCE}?{query}")).json();
-    assert_eq!((&detail["service"], &detail["port"]), (&json!(grouped(name)), &json!(80)));
+    assert_eq!((&detail["service"], &detail["port"]), (&json!(grouped_name(name)), &json!(80)));
     let heartbeat = http.request("PUT", &format!("{INSTANCE}/beat?{query}"));
     let expected = r#"{"clientBeatInterval":5000,"code":10200,"lightBeatEnabled":true}"#;
     assert_eq!((heartbeat.status, heartbeat.text()), (200, expected));
@@ -93,9 +93,9 @@ fn v2_and_v3_responses_use_envelopes() {
     assert_eq!(hosts["data"][0]["ip"], "10.0.0.1");
     let path = format!("/nacos/v2/ns/instance/list?serviceName={name}");
     let info = send_ok(&server, "GET", &path).json();
-    assert_eq!((&info["code"], &info["data"]["name"]), (&json!(0), &json!(grouped(name))));
+    assert_eq!((&info["code"], &info["data"]["name"]), (&json!(0), &json!(grouped_name(name))));
     let detail = send_ok(&server, "GET", &format!("/nacos/v2/ns/instance?{query}")).json();
-    assert_eq!(detail["data"]["serviceName"], grouped(name));
+    assert_eq!(detail["data"]["serviceName"], grouped_name(name));
     assert_eq!(send_ok(&server, "DELETE", &format!("{client}?{query}")).json(), ok);
     let hosts = send_ok(&server, "GET", &format!("{client}/list?serviceName={name}")).json();
     assert_eq!(hosts["data"], json!([]));
@@ -124,8 +124,7 @@ fn http_and_grpc_share_one_registry() {
     until("the connection's instance is gone", || hosts(&server, name) == ["10.0.0.1"]);
 }
 
-/// Short heartbeat times, set by reserved metadata, so that the test need not wait for half a
-/// minute.
+/// Reserved metadata that shortens the heartbeat timeouts, so that tests need not wait 30 s.
 const SHORT_TIMEOUTS: &str = "metadata=preserved.heart.beat.interval=500,\
                      preserved.heart.beat.timeout=1500,preserved.ip.delete.timeout=4000";
 
@@ -154,7 +153,7 @@ fn instance_without_heartbeats_turns_unhealthy_then_expires() {
     let described = r#"{"ip":"10.0.0.1","port":80,"cluster":"c1","weight":2.0,"metadata":{}}"#;
     let body = format!("beat={}&", described.replace('"', "%22"));
     let form = "content-type: application/x-www-form-urlencoded;charset=UTF-8\r\n";
-    let path = format!("{INSTANCE}/beat?serviceName={}", grouped(name));
+    let path = format!("{INSTANCE}/beat?serviceName={}", grouped_name(name));
     let heartbeat = send_with(&server, "PUT", &path, form, body.as_bytes()).json();
     assert_eq!(heartbeat["code"], 10_200, "or to say what it is");
     assert_eq!(list(&server, name)["hosts"][0]["clusterName"], "c1");

@@ -7,25 +7,24 @@ use nacre_testkit::server::Server;
 use std::fs;
 use std::path::PathBuf;
 
-const WRITTEN: &str = "nacre_instances_file_written_bytes_total";
+const WRITTEN_BYTES: &str = "nacre_instances_file_written_bytes_total";
 const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
 
 fn path(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
-fn file(server: &Server) -> Vec<u8> {
+fn read_file(server: &Server) -> Vec<u8> {
     fs::read(path(server)).unwrap_or_default()
 }
 
-/// Registers an instance and waits until it is in the file, along with all earlier changes to its
-/// service.
+/// Registers an instance and waits until the file has it and its service's earlier changes.
 pub fn register_and_save(server: &Server, client: &Client, name: &str, ip: &str) {
     client.register(&service(name), &instance(ip, 80, &[])).expect("register");
-    until(ip, || file(server).windows(ip.len()).any(|part| part == ip.as_bytes()));
+    until(ip, || read_file(server).windows(ip.len()).any(|part| part == ip.as_bytes()));
 }
 
-pub fn listed(server: &Server, name: &str) -> Vec<String> {
+pub fn listed_addresses(server: &Server, name: &str) -> Vec<String> {
     addresses(&client(server).query(&service(name), "", false).expect("query"))
 }
 
@@ -37,17 +36,17 @@ fn a_change_in_a_large_service_appends_one_publication() {
     let instances: Vec<_> = (1..=2_000).map(|port| instance("127.0.0.2", port, &[])).collect();
     bulk.batch_register(&service("large"), &instances).expect("register");
     register_and_save(&server, &changing, "large", "127.0.1.1");
-    let before = file(&server);
+    let before = read_file(&server);
     assert!(before.len() > 40_000, "{}", before.len());
     for ip in ["127.0.1.2", "127.0.1.3"] {
         register_and_save(&server, &changing, "large", ip);
     }
-    let after = file(&server);
+    let after = read_file(&server);
     assert!(after.starts_with(&before));
     assert!(after.len() - before.len() < 2 * 200, "{} bytes", after.len() - before.len());
     server.kill();
     server.start_again();
-    let listed = listed(&server, "large");
+    let listed = listed_addresses(&server, "large");
     assert_eq!((listed.len(), listed.contains(&"127.0.1.3:80".to_owned())), (2_001, true));
 }
 
@@ -61,11 +60,11 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
     register_and_save(&server, &stays, "s", "127.0.1.1");
     send_ok(&server, "DELETE", http);
     leaves.kill();
-    until("the disconnect", || listed(&server, "s").len() == 1);
+    until("the disconnect", || listed_addresses(&server, "s").len() == 1);
     register_and_save(&server, &stays, "s", "127.0.1.2");
     register_and_save(&server, &stays, "s", "127.0.1.3");
     server.kill();
-    let original = file(&server);
+    let original = read_file(&server);
     let torn = original[..original.len() - 1].to_vec();
     let flipped = [&torn[..], &[!original[original.len() - 1]]].concat();
     let zeros = [&original[..], &[0; 4_096]].concat();
@@ -76,7 +75,7 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
         // Simulate the partial file left by a kill during a snapshot.
         fs::write(path(&server).with_extension("part"), b"nacre inst").expect("a partial file");
         server.start_again();
-        assert_eq!(listed(&server, "s"), [expected]);
+        assert_eq!(listed_addresses(&server, "s"), [expected]);
         server.kill();
     }
 }
@@ -89,16 +88,16 @@ fn the_file_is_compacted_when_changes_outgrow_the_snapshot() {
     until_metric(&server, SNAPSHOTS, 1.0);
     // Each batch takes 200 KB, so only one fits after the empty snapshot.
     for ip in ["127.0.1.1", "127.0.1.2"] {
-        let written = metric(&server, WRITTEN);
+        let written = metric(&server, WRITTEN_BYTES);
         let batch: Vec<_> = (1..=200).map(|port| instance(ip, port, &[("k", &metadata)])).collect();
         provider.batch_register(&service("s"), &batch).expect("register");
-        until_metric(&server, WRITTEN, written + 200_000.0);
+        until_metric(&server, WRITTEN_BYTES, written + 200_000.0);
     }
     until_metric(&server, SNAPSHOTS, 2.0);
-    assert!(file(&server).len() < 250_000, "{}", file(&server).len());
+    assert!(read_file(&server).len() < 250_000, "{}", read_file(&server).len());
     register_and_save(&server, &provider, "s", "127.0.1.3");
     assert_eq!(metric(&server, SNAPSHOTS), 2.0);
     server.kill();
     server.start_again();
-    assert_eq!(listed(&server, "s"), ["127.0.1.3:80"]);
+    assert_eq!(listed_addresses(&server, "s"), ["127.0.1.3:80"]);
 }

@@ -1,8 +1,7 @@
-//! Searches, exports, imports, format checks and reviews: bounded work, and panics that fail only
-//! the request.
+//! Searches, exports, imports, format checks and reviews: work is bounded and panics are isolated.
 
 use crate::wire::auth::send;
-use crate::wire::config_files::{ADMIN, import, publish_ok, report};
+use crate::wire::config_files::{ADMIN, code_and_data, import, publish_ok};
 use crate::wire::support::*;
 use nacre_testkit::http::{self, Response, send_ok};
 use nacre_testkit::server::{Directory, Server};
@@ -96,7 +95,8 @@ fn zip_bombs_are_rejected_without_being_unpacked() {
     let header = honest.windows(4).rposition(|part| part == b"PK\x01\x02").expect("a header");
     understated[header + SIZE_OFFSET..][..4].copy_from_slice(&9_u32.to_le_bytes());
     for bomb in [honest, understated] {
-        let (code, data) = report(&import(&server, "/nacos/v1/cs/configs?import=true", &bomb));
+        let (code, data) =
+            code_and_data(&import(&server, "/nacos/v1/cs/configs?import=true", &bomb));
         assert!(code != 200 && data["succCount"] == 0, "{code} {data}");
     }
     assert!(server.peak_bytes() < peak_before + (32 << 20));

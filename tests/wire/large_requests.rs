@@ -101,7 +101,7 @@ fn a_request_with_too_many_elements_is_rejected_before_it_is_parsed() {
 }
 
 #[test]
-fn a_request_that_can_never_fit_is_not_told_to_retry() {
+fn a_request_above_the_memory_limit_gets_a_non_retryable_error() {
     const TOO_LARGE: &str = "too large for the server's memory limit";
     let server = limited_server();
     let status = typed_registration(&server, [("key".into(), "x".repeat(9 * MB))].into_iter());

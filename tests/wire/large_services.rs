@@ -91,8 +91,7 @@ fn a_subscriber_that_never_reads_is_disconnected() {
     publisher.health_check().unwrap();
 }
 
-/// If counted per connection, the queued responses would exceed a core's send backlog limit of 512
-/// MiB.
+/// Counted per connection, the responses would exceed a core's send backlog limit (512 MiB).
 #[test]
 fn config_queued_for_many_slow_readers_is_counted_once() {
     const READERS: usize = 160;

@@ -1,5 +1,4 @@
-//! Tests of every limit that a client can reach. Each checks the response and the limit's counter
-//! in the metrics.
+//! Tests the response and the metric of every limit that a client can reach.
 
 use crate::wire::support::*;
 use nacre_client::envelope;
@@ -21,7 +20,7 @@ const PER_CONNECTION_MAX: usize = 50_000;
 const FUZZY_WATCHES_MAX: usize = 64;
 const REFUSED_STREAM: u32 = 7;
 
-fn limit(name: &str) -> String {
+fn limit_metric(name: &str) -> String {
     format!("nacre_limit_reached_total{{limit=\"{name}\"}}")
 }
 
@@ -29,16 +28,15 @@ fn limit(name: &str) -> String {
 fn connections_over_the_limit_are_closed_and_counted() {
     let server = Server::start_with(&["-D", "nacre.connection.max=3"]);
     let mut clients: Vec<Client> = Vec::new();
-    // The connection that checked for startup may still be open.
+    // The harness's startup probe may still hold a connection.
     until("three connect", || {
         clients.extend(Client::connect(server.grpc_address(), Profile::default()).ok());
         clients.len() == 3
     });
-    // The connection is rejected either by the node's limit or by the table of a core that holds
-    // all three connections.
+    // The node's limit rejects it, or the full table of a core that holds all three connections.
     let rejections = || {
         let full = r#"nacre_connections_refused_total{reason="table_full"}"#;
-        metric(&server, &limit("connections")) + metric(&server, full)
+        metric(&server, &limit_metric("connections")) + metric(&server, full)
     };
     let before = rejections();
     let rejected = Client::connect(server.grpc_address(), Profile::default());
@@ -64,7 +62,7 @@ fn streams_over_the_limit_are_refused_and_counted() {
     let over = 2 * STREAMS_MAX + 1;
     let reset = peer.expect(WAIT, |frame| frame.head.kind == kind::RST_STREAM).unwrap();
     assert_eq!((reset.head.stream, reset.error_code()), (over, Some(REFUSED_STREAM)));
-    until_metric(&server, &limit("streams"), 1.0);
+    until_metric(&server, &limit_metric("streams"), 1.0);
     // The connection stays open, and a completed stream frees a slot.
     let mut message = Vec::new();
     envelope::encode_message("ServerCheckRequest", "", &[], b"{}", &mut message);
@@ -82,7 +80,7 @@ fn oversized_message_returns_resource_exhausted() {
     let client = client(&server);
     let error = client.call_raw("HealthCheckRequest", &[b' '; 2_048], &[]).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 8, .. }), "{error}");
-    until_metric(&server, &limit("message_bytes"), 1.0);
+    until_metric(&server, &limit_metric("message_bytes"), 1.0);
     client.health_check().unwrap();
 }
 
@@ -95,7 +93,7 @@ fn oversized_header_list_gets_431_and_keeps_the_connection() {
     assert!(block.len() <= frame::FRAME_BYTES_MAX);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, 1, &block).unwrap();
     assert_eq!(peer.read_response(1, WAIT).unwrap().header(":status"), Some("431"));
-    until_metric(&server, &limit("header_list"), 1.0);
+    until_metric(&server, &limit_metric("header_list"), 1.0);
     peer.send_unary(3, "ServerCheckRequest", b"{}").unwrap();
     assert_eq!(peer.read_response(3, WAIT).unwrap().header("grpc-status"), Some("0"));
 }
@@ -114,7 +112,7 @@ fn oversized_metadata_returns_400() {
 #[test]
 fn subscriptions_of_one_connection_are_bounded() {
     let server = Server::start();
-    let mut caller = Caller::new(&server);
+    let mut caller = BatchCaller::new(&server);
     let subscribe = |number: usize| {
         let body = json!({
             "serviceName": format!("s{number}"), "groupName": "G", "subscribe": true,
@@ -123,18 +121,18 @@ fn subscriptions_of_one_connection_are_bounded() {
         body.to_string()
     };
     let last = caller.call_all("SubscribeServiceRequest", PER_CONNECTION_MAX, subscribe);
-    assert_eq!(code(&last), (200, 0));
+    assert_eq!(result_codes(&last), (200, 0));
     let over = caller.call_all("SubscribeServiceRequest", 1, |_| subscribe(PER_CONNECTION_MAX));
-    assert_eq!(code(&over), (500, 503), "{over}");
-    until_metric(&server, &limit("subscriptions_per_connection"), 1.0);
+    assert_eq!(result_codes(&over), (500, 503), "{over}");
+    until_metric(&server, &limit_metric("subscriptions_per_connection"), 1.0);
     let repeated = caller.call_all("SubscribeServiceRequest", 1, subscribe);
-    assert_eq!(code(&repeated), (200, 0), "a known one is no new one");
+    assert_eq!(result_codes(&repeated), (200, 0), "a known one is no new one");
 }
 
 #[test]
 fn publications_of_one_connection_are_bounded() {
     let server = Server::start();
-    let mut caller = Caller::new(&server);
+    let mut caller = BatchCaller::new(&server);
     let register = |number: usize| {
         let body = json!({
             "serviceName": format!("s{number}"), "groupName": "G", "type": "registerInstance",
@@ -143,27 +141,26 @@ fn publications_of_one_connection_are_bounded() {
         body.to_string()
     };
     let last = caller.call_all("InstanceRequest", PER_CONNECTION_MAX, register);
-    assert_eq!(code(&last), (200, 0));
+    assert_eq!(result_codes(&last), (200, 0));
     let over = caller.call_all("InstanceRequest", 1, |_| register(PER_CONNECTION_MAX));
-    assert_eq!(code(&over), (500, 503), "{over}");
-    until_metric(&server, &limit("publications_per_connection"), 1.0);
+    assert_eq!(result_codes(&over), (500, 503), "{over}");
+    until_metric(&server, &limit_metric("publications_per_connection"), 1.0);
     let gauge = stable_metric(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
     assert_eq!(gauge, PER_CONNECTION_MAX as f64, "the gauge shows what is there");
 }
 
-fn code(response: &serde_json::Value) -> (i64, i64) {
+fn result_codes(response: &serde_json::Value) -> (i64, i64) {
     (response["resultCode"].as_i64().unwrap(), response["errorCode"].as_i64().unwrap())
 }
 
-/// One connection that makes very many calls, in batches.
-struct Caller {
+/// A connection that makes many calls, in concurrent batches.
+struct BatchCaller {
     peer: RawPeer,
     next_stream: u32,
 }
 
-impl Caller {
-    /// The number of concurrent calls.
-    const BATCH: usize = 200;
+impl BatchCaller {
+    const BATCH_SIZE: usize = 200;
 
     fn new(server: &Server) -> Self {
         let mut peer = RawPeer::connect(server.grpc_address()).unwrap();
@@ -188,7 +185,7 @@ impl Caller {
         let mut last = Vec::new();
         let mut sent = 0;
         while sent < calls {
-            let batch = Self::BATCH.min(calls - sent);
+            let batch = Self::BATCH_SIZE.min(calls - sent);
             let mut bytes = Vec::new();
             for number in sent..sent + batch {
                 bytes.extend(unary_frames(self.next_stream, kind, body(number).as_bytes()));
@@ -224,8 +221,8 @@ fn fuzzy_watches_of_one_connection_are_bounded() {
     }
     let error = client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(503), "{error}");
-    until_metric(&server, &limit("fuzzy_watches_per_connection"), 1.0);
-    client.fuzzy_cancel("public>>*>>p0").unwrap();
+    until_metric(&server, &limit_metric("fuzzy_watches_per_connection"), 1.0);
+    client.cancel_fuzzy_watch("public>>*>>p0").unwrap();
     client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap();
 }
 
@@ -255,7 +252,7 @@ fn long_strings_are_rejected_or_dropped() {
     let pattern = format!("public>>*>>{}*", "p".repeat(5_000));
     let error = client.fuzzy_watch(&pattern, &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(400), "pattern: {error}");
-    // A setup is never rejected for its size: strings over the limit are dropped.
+    // A connection setup is never rejected for its size: strings over the limit are dropped.
     let mut profile = Profile { client_ip: "1".repeat(500), ..Profile::default() };
     profile.labels.insert("app_x".into(), "y".repeat(100_000));
     let oversized = client_as(&server, profile);
@@ -325,7 +322,7 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
         "-D",
         "nacos.naming.fuzzy.watch.max.pattern.match.service.count=100000",
     ]);
-    let mut caller = Caller::new(&server);
+    let mut caller = BatchCaller::new(&server);
     let register = |number: usize| {
         let body = json!({
             "serviceName": format!("s{number}"), "groupName": "G", "type": "registerInstance",
@@ -334,7 +331,7 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
         body.to_string()
     };
     let last = caller.call_all("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, register);
-    assert_eq!(code(&last), (200, 0));
+    assert_eq!(result_codes(&last), (200, 0));
     let watcher = client(&server);
     // It does not matter whether the response arrives before the connection closes.
     let _ = watcher.fuzzy_watch("public>>*>>*", &[], true);

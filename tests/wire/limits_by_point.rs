@@ -1,5 +1,5 @@
-//! Nacos' control plugin (`wire/plugins.md` 7 and 15): rules for requests by point and for
-//! connections, from files that may change while the node runs.
+//! Rate and connection limits of Nacos' control plugin (`wire/plugins.md` 7, 15), read from rule
+//! files that may change at runtime. A "point" is a named operation that can be rate-limited.
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
@@ -12,8 +12,7 @@ use std::time::{Duration, Instant};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=limited&group=G&content=x";
 
-/// Starts a node with rate limiting, and returns it with its rule directory.
-fn node() -> (Server, Directory) {
+fn start_with_rules() -> (Server, Directory) {
     let rules = Directory::new("rules");
     let directory = format!("nacos.plugin.control.rule.local.basedir={}", rules.path().display());
     let on = "nacos.plugin.control.manager.type=nacos";
@@ -44,7 +43,7 @@ const OVER_LIMIT: &str = "Tps Flow restricted:tps over limit :0";
 
 #[test]
 fn point_is_limited_on_grpc_and_http_until_its_rule_is_removed() {
-    let (server, rules) = node();
+    let (server, rules) = start_with_rules();
     let client = client_as(&server, Profile::module("config"));
     assert_eq!(query(&client).2, 300);
     write_point_rule(&rules, "ConfigQuery", 0, "intercept");
@@ -75,10 +74,10 @@ fn point_is_limited_on_grpc_and_http_until_its_rule_is_removed() {
 /// The writers use many connections, and thus all cores, and always exceed the limit.
 #[test]
 fn rate_limit_holds_across_all_cores() {
-    const MAX: f64 = 100.0;
+    const RATE_MAX: f64 = 100.0;
     const PERIODS: u64 = 5;
-    let (server, rules) = node();
-    write_point_rule(&rules, "ConfigPublish", MAX as i64, "intercept");
+    let (server, rules) = start_with_rules();
+    write_point_rule(&rules, "ConfigPublish", RATE_MAX as i64, "intercept");
     let passed = "nacre_rule_requests_total{point=\"ConfigPublish\",outcome=\"passed\"}";
     until("the rule is read", || {
         send(&server, "POST", CONFIGS);
@@ -105,8 +104,8 @@ fn rate_limit_holds_across_all_cores() {
         let count = metric(&server, passed) - before;
         // A request that was sent in time may be handled in a later period.
         let periods = wall_clock().as_secs() - first_second + 1;
-        assert!(count <= 1.05 * MAX * periods as f64, "{count} requests in {periods} periods");
-        count / (MAX * PERIODS as f64)
+        assert!(count <= 1.05 * RATE_MAX * periods as f64, "{count} requests in {periods} periods");
+        count / (RATE_MAX * PERIODS as f64)
     };
     // Retry, because descheduled writers can miss a period.
     until("the limit is used in full", || share() >= 0.95);
@@ -118,7 +117,7 @@ fn wall_clock() -> Duration {
 
 #[test]
 fn connection_over_the_rule_limit_is_closed() {
-    let (server, rules) = node();
+    let (server, rules) = start_with_rules();
     write_rule(&rules, "connection/limitRule", "{\"countLimit\": 2, \"monitorIpList\": []}");
     until("the rule is read", || {
         server
@@ -139,11 +138,10 @@ fn connection_over_the_rule_limit_is_closed() {
 
 const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
-/// A rule set by an administrator becomes a rule file: it is validated like one, takes effect
-/// immediately, and persists.
+/// The rule is validated and stored as a rule file, and takes effect immediately.
 #[test]
 fn rules_are_read_and_changed_over_http() {
-    let (mut server, rules) = node();
+    let (mut server, rules) = start_with_rules();
     let change = |server: &Server, method: &str, rest: &str| {
         let response = send(server, method, &format!("{LIMITS}{rest}"));
         (response.status, response.json()["data"].clone())

@@ -13,7 +13,7 @@ const IDLE_MS: u64 = 1_000;
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_IDLE: Duration = Duration::from_secs(20);
 
-fn quick_server() -> Server {
+fn short_idle_server() -> Server {
     Server::start_with(&["-D", &format!("nacre.connection.idle-ms={IDLE_MS}")])
 }
 
@@ -26,16 +26,14 @@ fn wait_for_detection(client: &Client) -> Instant {
 
 #[test]
 fn silent_client_is_kept_if_it_responds_to_detection() {
-    let server = quick_server();
+    let server = short_idle_server();
     let client = client(&server);
     let service = service("kept");
     let started_at = Instant::now();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let at = wait_for_detection(&client);
-    // The detection request must not be sent before the idle time has passed.
     assert_lasted(at.duration_since(started_at), Duration::from_millis(IDLE_MS));
-    // Each response keeps the client for one more idle period. The loop runs longer than a dead
-    // client would survive.
+    // Each response earns another idle period. Loop for longer than a dead client would survive.
     while started_at.elapsed() < DETECTION_TIMEOUT + Duration::from_secs(3) {
         wait_for_detection(&client);
     }
@@ -45,7 +43,7 @@ fn silent_client_is_kept_if_it_responds_to_detection() {
 
 #[test]
 fn unresponsive_client_is_removed_with_its_instances() {
-    let server = quick_server();
+    let server = short_idle_server();
     let (dead, watcher) = (client(&server), client(&server));
     let service = service("dead");
     dead.set_answer_detection(false);
@@ -66,7 +64,7 @@ fn unresponsive_client_is_removed_with_its_instances() {
 
 #[test]
 fn requests_keep_a_client_alive_but_server_checks_do_not() {
-    let server = quick_server();
+    let server = short_idle_server();
     let service = service("activity");
     let started_at = Instant::now();
     let (calls, checks) = (client(&server), client(&server));
@@ -74,8 +72,7 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
     checks.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let watcher = client(&server);
     let (mut last_call, mut pauses) = (started_at, 0);
-    // A client that makes calls gets no detection request. One that sends only `ServerCheckRequest`
-    // counts as idle (`grpc-protocol.md` 8).
+    // Calls prevent detection, but `ServerCheckRequest` counts as idle (`grpc-protocol.md` 8).
     until("the silent one is gone", || {
         let previous = std::mem::replace(&mut last_call, Instant::now());
         calls.health_check().unwrap();
@@ -116,7 +113,7 @@ fn a_connection_without_setup_is_closed_after_twenty_seconds() {
 
 #[test]
 fn frozen_client_that_resumes_in_time_keeps_its_instances() {
-    let server = quick_server();
+    let server = short_idle_server();
     let (frozen, watcher) = (client(&server), client(&server));
     let service = service("frozen");
     frozen.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();

@@ -66,17 +66,17 @@ fn a_node_with_128_mib_lists_60_000_configs() {
 
 #[test]
 fn the_history_index_stays_within_its_share_of_the_memory() {
-    const LIMIT: &str = r#"nacre_limit_reached_total{limit="history_index"}"#;
+    const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="history_index"}"#;
     let mut server = Server::start_with(&["-D", TWO_SHARDS]);
     let long = "x".repeat(128);
     publish_many(&server, "", (&long[..64], &long), 34);
     let scope = format!("tenant={}&group={long}", &long[..64]);
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{scope}&dataId=newest&content=x"));
-    assert_eq!(metric(&server, LIMIT), 0.0);
+    assert_eq!(metric(&server, LIMIT_METRIC), 0.0);
     assert_eq!(server.terminate().code(), Some(0));
     server.add_arguments(&["-D", "nacre.memory.limit=64MiB"]);
     server.start_again();
-    until_metric(&server, LIMIT, 1.0);
+    until_metric(&server, LIMIT_METRIC, 1.0);
     let rows = |data_id: &str| {
         let target = format!("/nacos/v3/admin/cs/history/list?{scope}&dataId={data_id}");
         get_json(&server, &target)["data"]["totalCount"].as_u64()
@@ -95,7 +95,7 @@ fn other_tenants_do_not_displace_recent_changes() {
     node.admin_ok("POST", "/v1/cs/configs?tenant=prod&group=mine&dataId=d&content=x");
     publish_many(&node.server, &node.admin, ("prod", "theirs"), 1);
     publish_many(&node.server, &node.admin, ("dev", "g"), 9);
-    let token = node.user("bob", "prod:mine:*", "r");
+    let token = node.create_user("bob", "prod:mine:*", "r");
     let target = "/v3/console/cs/history/recent?namespaceId=prod&groupName=mine&pageSize=5";
     let recent = node.send("GET", target, &token);
     let rows = recent.data();
@@ -116,7 +116,7 @@ fn other_tenants_do_not_displace_problems_or_search_results() {
         register_unhealthy(&client, &node.admin, scope, &format!("pay-{number:04}"));
     }
     register_unhealthy(&client, &node.admin, ("n200", "z"), "payments");
-    let token = node.user("bob", "n200:z:*", "r");
+    let token = node.create_user("bob", "n200:z:*", "r");
     let get =
         |target: &str, token| node.send("GET", &format!("/v3/console/{target}"), token).data();
 

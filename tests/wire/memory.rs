@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub const MB: usize = 1_000_000;
-/// Sets two shards. Each shard uses part of the memory limit, and the tests' sizes assume two.
+/// Each shard uses part of the memory limit, and the tests' sizes assume two shards.
 pub const TWO_SHARDS: &str = "nacre.shards=2";
 const EXHAUSTED: &str = "memory budget is exhausted";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";

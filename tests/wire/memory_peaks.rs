@@ -1,5 +1,4 @@
-//! Requests that need many times the memory of what is stored, under a limit that the kernel
-//! enforces.
+//! Requests whose peak memory far exceeds the stored data, under a kernel-enforced limit.
 
 use crate::wire::config_files::import;
 use crate::wire::jobs::zip;
@@ -15,7 +14,7 @@ use nacre_testkit::server::Server;
 use serde_json::json;
 use std::net::TcpListener;
 
-fn call<R: nacre_proto::standard::Message + Default>(
+fn start_config_call<R: nacre_proto::standard::Message + Default>(
     server: &Server,
     method: &str,
 ) -> GrpcStream<R> {
@@ -26,7 +25,7 @@ fn call<R: nacre_proto::standard::Message + Default>(
     call
 }
 
-fn store(server: &Server, megabytes: usize) {
+fn store_configs(server: &Server, megabytes: usize) {
     let content = "x".repeat(MB);
     for number in 0..megabytes {
         assert_eq!(publish(server, "a", &format!("c{number}"), &content).status, 200);
@@ -34,7 +33,7 @@ fn store(server: &Server, megabytes: usize) {
 }
 
 /// Sends requests concurrently. Each must succeed or be rejected with 503.
-fn concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
+fn send_concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
     std::thread::scope(|scope| {
         for number in 0..count {
             let request = &request;
@@ -49,7 +48,7 @@ fn typed_readers_of_a_large_config_fit_in_memory() {
     let content = format!("\n{}", "y".repeat(5 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<GrpcStream<GetConfigResponse>> =
-        (0..60).map(|_| call(&server, "GetConfig")).collect();
+        (0..60).map(|_| start_config_call(&server, "GetConfig")).collect();
     readers.iter_mut().for_each(|reader| reader.half_close().unwrap());
     assert_eq!(publish(&server, "b", "c", "x").status, 200);
     std::thread::scope(|scope| {
@@ -63,8 +62,7 @@ fn typed_readers_of_a_large_config_fit_in_memory() {
 #[test]
 fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let mut server = Server::start();
-    // Each control character is stored as a six-byte escape. The node has memory for one copy, but
-    // not two.
+    // Each control character is stored as a six-byte escape. Only one copy fits in memory.
     assert_eq!(publish(&server, "a", "c", &"\u{1}".repeat(8 * MB)).status, 200);
     assert!(server.terminate().success());
     server.add_arguments(&["-D", "nacre.memory.limit=120MiB", "-D", TWO_SHARDS]);
@@ -72,7 +70,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let provider = client(&server);
     let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
     let before = metric(&server, rejected);
-    let mut reader = call::<GetConfigResponse>(&server, "GetConfig");
+    let mut reader = start_config_call::<GetConfigResponse>(&server, "GetConfig");
     reader.half_close().unwrap();
     let status = reader.status(WAIT).unwrap();
     assert!(status.starts_with("14 not enough memory"), "{status}");
@@ -86,7 +84,7 @@ fn full_node_survives_concurrent_catalog_requests() {
     let provider = client(&server);
     fill_with_instances(&provider);
     let path = "/nacos/v1/ns/catalog/services?namespaceId=large&withInstances=true&pageSize=500";
-    concurrently(8, |_| send_with(&server, "GET", path, "", b"").status);
+    send_concurrently(8, |_| send_with(&server, "GET", path, "", b"").status);
     provider.health_check().unwrap();
 }
 
@@ -149,7 +147,7 @@ fn imports_format_checks_and_a_hung_webhook_fit_in_memory() {
     let webhook = "nacos.core.config.plugin.webhook.enabled=true";
     let format_check = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = limited_server_with(&["-D", &url, "-D", webhook, "-D", format_check]);
-    store(&server, 40);
+    store_configs(&server, 40);
     let properties = format!("{}&type=properties", "a\n".repeat(2 * MB));
     until("the file is checked", || publish(&server, "a", "p", &properties).status == 200);
     for round in 0..700 {
@@ -161,6 +159,6 @@ fn imports_format_checks_and_a_hung_webhook_fit_in_memory() {
     let names: Vec<_> = (0..60).map(|number| format!("g/c{number}")).collect();
     let content = vec![b'x'; MB];
     let archive = zip(&names.iter().map(|name| (&**name, &*content)).collect::<Vec<_>>());
-    concurrently(4, |_| import(&server, "/nacos/v1/cs/configs?import=true", &archive).status);
+    send_concurrently(4, |_| import(&server, "/nacos/v1/cs/configs?import=true", &archive).status);
     until("the node serves writes", || publish(&server, "b", "c", "x").status == 200);
 }

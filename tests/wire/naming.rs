@@ -1,5 +1,4 @@
-//! The naming checklist (`naming.md` 17), and the registration, selection and listing that it
-//! builds on (3 to 5, 12, 15, 18).
+//! The naming checklist (`naming.md` 17); registration, selection and listing (3-5, 12, 15, 18).
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
@@ -9,16 +8,15 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// The checklist's time limit for a push after a change or a graceful disconnect.
-const PUSH_MAX: Duration = Duration::from_millis(700);
-/// Attempts to meet a latency limit. Only the fastest must meet it, because the machine may be
-/// busy.
-const TRIES: usize = 5;
+const PUSH_LATENCY_MAX: Duration = Duration::from_millis(700);
+/// Only the fastest attempt must meet a latency limit, because the machine may be busy.
+const LATENCY_ATTEMPTS: usize = 5;
 
 #[test]
-fn a_subscriber_is_pushed_within_700_ms_of_a_register() {
+fn registration_is_pushed_within_700_ms() {
     let server = shared_server();
     let mut latencies = Vec::new();
-    for number in 0..TRIES {
+    for number in 0..LATENCY_ATTEMPTS {
         let service = service(&format!("naming-register-{number}"));
         let (publisher, subscriber) = (client(&server), client(&server));
         assert!(subscriber.subscribe(&service, "").unwrap().hosts.is_empty());
@@ -30,7 +28,7 @@ fn a_subscriber_is_pushed_within_700_ms_of_a_register() {
         assert!(push.request_id.is_some(), "a push wants an answer");
         assert_push_format(&info, &service);
     }
-    assert!(latencies.iter().min().unwrap() <= &PUSH_MAX, "{latencies:?}");
+    assert!(latencies.iter().min().unwrap() <= &PUSH_LATENCY_MAX, "{latencies:?}");
 }
 
 /// Checks the push format of `naming.md` 4.4 and `grpc-protocol.md` 12, item 8.
@@ -56,7 +54,7 @@ fn disconnect_is_pushed_within_700_ms() {
     for (style, disconnect) in
         [("java", close_gracefully as fn(Client)), ("go", drop), ("crash", Client::kill)]
     {
-        let latencies: Vec<_> = (0..TRIES)
+        let latencies: Vec<_> = (0..LATENCY_ATTEMPTS)
             .map(|number| {
                 let service = service(&format!("naming-leave-{style}-{number}"));
                 let (publisher, subscriber) = (client(&server), client(&server));
@@ -69,7 +67,7 @@ fn disconnect_is_pushed_within_700_ms() {
                 push.at.duration_since(started_at)
             })
             .collect();
-        assert!(latencies.iter().min().unwrap() <= &PUSH_MAX, "{style}: {latencies:?}");
+        assert!(latencies.iter().min().unwrap() <= &PUSH_LATENCY_MAX, "{style}: {latencies:?}");
     }
 }
 
@@ -263,7 +261,7 @@ fn empty_service_expires_even_with_subscribers() {
     let listed = || subscriber.list("public", "DEFAULT_GROUP", 1, 10).unwrap().1;
     until("the empty service is gone", || listed() == ["kept"]);
     assert_lasted(started_at.elapsed(), Duration::from_secs(2));
-    // The service returns with its next publisher, and the subscriber still gets pushes.
+    // The next registration recreates the service, and the subscriber still gets pushes.
     publisher.register(&emptied, &instance("10.0.0.2", 2, &[])).unwrap();
     subscriber.wait_service(WAIT, |info| addresses(info) == ["10.0.0.2:2"]).unwrap();
     assert_eq!(listed().len(), 2);

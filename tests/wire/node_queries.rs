@@ -7,13 +7,13 @@ use nacre_testkit::http::{self, Response, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-fn data(server: &Server, path: &str) -> Value {
+fn get_data(server: &Server, path: &str) -> Value {
     let mut response = send_ok(server, "GET", path).json();
     assert_eq!(response["code"], 0, "{path}: {response}");
     response["data"].take()
 }
 
-fn send(server: &Server, method: &str, path: &str, body: &Value) -> Response {
+fn send_json(server: &Server, method: &str, path: &str, body: &Value) -> Response {
     let lines = "content-type: application/json\r\n";
     send_with(server, method, path, lines, body.to_string().as_bytes())
 }
@@ -40,7 +40,7 @@ fn servers_and_leader_are_reported_as_in_1_x() {
 #[test]
 fn standalone_node_is_a_cluster_of_one() {
     let server = shared_server();
-    let member = data(&server, "/nacos/v3/admin/core/cluster/node/self");
+    let member = get_data(&server, "/nacos/v3/admin/core/cluster/node/self");
     assert_eq!((&member["address"], &member["state"]), (&json!(server.address()), &json!("UP")));
     assert_eq!((&member["ip"], &member["port"]), (&json!("127.0.0.1"), &json!(server.http_port())));
     let groups = &member["extendInfo"]["raftMetaData"]["metaDataMap"];
@@ -51,11 +51,11 @@ fn standalone_node_is_a_cluster_of_one() {
         "/nacos/v3/admin/core/cluster/node/list?address=127.0.0.1&state=up",
         "/v3/console/core/cluster/nodes?keyword=127.",
     ] {
-        assert_eq!(data(&server, path), json!([member]), "{path}");
+        assert_eq!(get_data(&server, path), json!([member]), "{path}");
     }
     for path in ["?address=10.", "?state=DOWN"] {
         let path = format!("/nacos/v3/admin/core/cluster/node/list{path}");
-        assert_eq!(data(&server, &path), json!([]));
+        assert_eq!(get_data(&server, &path), json!([]));
     }
     let wrong = http::send(&server, "GET", "/nacos/v3/admin/core/cluster/node/list?state=fine");
     assert_eq!((wrong.status, &wrong.json()["code"]), (400, &json!(23_000)));
@@ -65,7 +65,7 @@ fn standalone_node_is_a_cluster_of_one() {
     assert_eq!(v1("nodes?keyword=127"), envelope(json!([member])));
     assert_eq!(v1("simple/nodes"), envelope(json!([server.address()])));
     assert_eq!(v1("health"), envelope(json!("UP")));
-    assert_eq!(data(&server, "/nacos/v2/core/cluster/node/self/health"), json!("UP"));
+    assert_eq!(get_data(&server, "/nacos/v2/core/cluster/node/self/health"), json!("UP"));
     let leave = send_ok(&server, "POST", "/nacos/v1/core/cluster/server/leave").json();
     assert_eq!(
         (&leave["code"], &leave["message"]),
@@ -75,10 +75,11 @@ fn standalone_node_is_a_cluster_of_one() {
     assert_eq!(leave["code"], 405);
     assert_eq!(http::send(&server, "POST", "/nacos/v1/core/cluster/report").status, 410);
     for api in ["/nacos/v2/core", "/nacos/v3/admin/core"] {
-        let envelope = send(&server, "PUT", &format!("{api}/cluster/node/list"), &json!([member]));
+        let envelope =
+            send_json(&server, "PUT", &format!("{api}/cluster/node/list"), &json!([member]));
         assert_eq!((envelope.status, &envelope.json()["data"]), (200, &json!(true)));
         for body in [json!([]), json!({}), json!("x")] {
-            let rejected = send(&server, "PUT", &format!("{api}/cluster/node/list"), &body);
+            let rejected = send_json(&server, "PUT", &format!("{api}/cluster/node/list"), &body);
             assert_eq!(
                 (rejected.status, &rejected.json()["code"]),
                 (400, &json!(10_000)),
@@ -101,7 +102,7 @@ fn connections_are_listed_and_redirected() {
     labels.labels.insert("app_tier".into(), "gold".into());
     let (first, second) = (client_as(&server, labels), client(&server));
     let id = |client: &Client| client.connection_id().expect("an id").to_owned();
-    let all = data(&server, "/nacos/v3/admin/core/loader/current");
+    let all = get_data(&server, "/nacos/v3/admin/core/loader/current");
     let row = &all[id(&first)];
     let meta = &row["metaInfo"];
     assert_eq!((&meta["connectionId"], &meta["connectType"]), (&json!(id(&first)), &json!("GRPC")));
@@ -111,7 +112,7 @@ fn connections_are_listed_and_redirected() {
     let bare = send_ok(&server, "GET", "/nacos/v2/core/loader/current").json();
     assert_eq!(bare.as_object().expect("a map").len(), 2);
     until_metric(&server, "nacre_connections{module=\"naming\"}", 2.0);
-    let load = data(&server, "/nacos/v3/admin/core/loader/cluster");
+    let load = get_data(&server, "/nacos/v3/admin/core/loader/cluster");
     assert_eq!((&load["total"], &load["threshold"]), (&json!(2), &json!("2.2")));
     assert_eq!((&load["memberCount"], &load["completed"]), (&json!(1), &json!(true)));
     assert_eq!(load["detail"][0]["sdkConCount"], 2);
@@ -182,11 +183,11 @@ fn log_levels_can_be_changed_per_target() {
     }
     for api in ["/nacos/v2/core/ops/log", "/nacos/v3/admin/core/ops/log"] {
         let body = json!({"logName": "core-auth", "logLevel": "WARN"});
-        let expected = send(&server, "PUT", api, &body);
+        let expected = send_json(&server, "PUT", api, &body);
         let code = if api.contains("/v2/") { 200 } else { 0 };
         assert_eq!((expected.status, &expected.json()["code"]), (200, &json!(code)), "{api}");
-        assert_eq!(send(&server, "PUT", api, &json!([])).status, 400);
-        assert_eq!(send(&server, "PUT", api, &json!({"logName": "core-auth"})).status, 400);
+        assert_eq!(send_json(&server, "PUT", api, &json!([])).status, 400);
+        assert_eq!(send_json(&server, "PUT", api, &json!({"logName": "core-auth"})).status, 400);
     }
     for wrong in
         ["", "?logName=naming-push", "?logName=x&logLevel=INFO", "?logName=core&logLevel=x"]
@@ -233,9 +234,9 @@ fn nacos_store_routes_return_stub_responses() {
     }
     assert_eq!(http::send(&server, "GET", "/nacos/v1/cs/ops/derby").status, 400);
     assert_eq!(send_ok(&server, "GET", "/nacos/v1/core/ops/idInfo").json()["data"], json!({}));
-    assert_eq!(data(&server, "/nacos/v3/admin/core/ops/ids"), json!([]));
+    assert_eq!(get_data(&server, "/nacos/v3/admin/core/ops/ids"), json!([]));
     for path in ["/v3/console/server/announcement?language=en-US", "/v3/console/server/guide"] {
-        assert_eq!(data(&server, path), Value::Null);
+        assert_eq!(get_data(&server, path), Value::Null);
     }
     let body = send_ok(&server, "GET", "/nacos/v1/console/server/announcement").json();
     assert_eq!((&body["code"], &body["data"]), (&json!(200), &Value::Null));
@@ -256,25 +257,25 @@ fn single_node_rejects_most_raft_commands() {
         (json!({}), 500, json!("Not support command : ")),
     ] {
         for api in ["/nacos/v1/core/ops/raft", "/nacos/v2/core/ops/raft"] {
-            let response = send(&server, "POST", api, &body).json();
+            let response = send_json(&server, "POST", api, &body).json();
             assert_eq!(
                 (&response["code"], &response["message"]),
                 (&json!(v1), &message),
                 "{api} {body}"
             );
         }
-        let response = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body).json();
+        let response = send_json(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body).json();
         assert_eq!(response["code"], if v1 == 200 { 0 } else { 30_000 }, "{response}");
     }
     for command in ["removePeer", "changePeers", "restRaftCluster", "resetPeers"] {
         let body = json!({"command": command, "value": "10.0.0.1:7848"});
-        let response = send(&server, "POST", "/nacos/v1/core/ops/raft", &body).json();
+        let response = send_json(&server, "POST", "/nacos/v1/core/ops/raft", &body).json();
         assert!(
             response["code"] == 500 && response["message"].as_str().unwrap().contains("standalone")
         );
     }
     for body in [json!([]), json!("x"), json!({"command": 1})] {
-        let rejected = send(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body);
+        let rejected = send_json(&server, "POST", "/nacos/v3/admin/core/ops/raft", &body);
         assert_eq!(rejected.status, 400, "{body}");
     }
 }
@@ -284,7 +285,7 @@ fn naming_metrics_are_complete() {
     let server = shared_server();
     let persistent = "serviceName=numbers&ip=10.0.5.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{persistent}"));
-    let all = data(&server, "/nacos/v3/admin/ns/ops/metrics?onlyStatus=false");
+    let all = get_data(&server, "/nacos/v3/admin/ns/ops/metrics?onlyStatus=false");
     assert!(all["persistentIpPortClientCount"].as_u64().is_some_and(|count| count > 0), "{all}");
     for share in ["cpu", "mem"] {
         assert!(all[share].as_f64().is_some_and(|share| (0.0..=1.0).contains(&share)), "{all}");
@@ -302,7 +303,7 @@ fn console_api_manages_services_and_instances() {
         "POST",
         &format!("/nacos/v1/ns/instance?{name}&ip=10.0.6.1&port=80&ephemeral=false"),
     );
-    let detail = data(&server, &format!("/v3/console/ns/service?{name}"));
+    let detail = get_data(&server, &format!("/v3/console/ns/service?{name}"));
     assert_eq!(detail["protectThreshold"], 0.5);
     let path = format!("/v3/console/ns/instance?{name}&ip=10.0.6.1&port=80&weight=3&enabled=false");
     send_ok(&server, "PUT", &path);
@@ -313,9 +314,12 @@ fn console_api_manages_services_and_instances() {
         let host = &page["pageItems"][0];
         assert_eq!((&host["weight"], &host["enabled"]), (&json!(3.0), &json!(false)));
     }
-    let list = data(&server, "/v3/console/ns/service/list?serviceNameParam=of_the_console");
+    let list = get_data(&server, "/v3/console/ns/service/list?serviceNameParam=of_the_console");
     assert_eq!(list["totalCount"], 1);
-    assert_eq!(data(&server, "/v3/console/ns/service/selector/types"), json!(["label", "none"]));
+    assert_eq!(
+        get_data(&server, "/v3/console/ns/service/selector/types"),
+        json!(["label", "none"])
+    );
     let cluster = "clusterName=DEFAULT&checkPort=81&useInstancePort4Check=true";
     let none = "healthChecker=%7B%22type%22:%22NONE%22%7D";
     send_ok(&server, "PUT", &format!("/v3/console/ns/service/cluster?{name}&{cluster}&{none}"));
@@ -331,7 +335,7 @@ fn history_detail_shows_old_and_new_content() {
         send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content={content}"));
     }
     send_ok(&server, "DELETE", &format!("/nacos/v1/cs/configs?{name}"));
-    let page = data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
+    let page = get_data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
     let ids: Vec<&str> = page["pageItems"]
         .as_array()
         .expect("rows")
@@ -339,7 +343,7 @@ fn history_detail_shows_old_and_new_content() {
         .map(|row| row["id"].as_str().expect("an id"))
         .collect();
     let sides = |nid: &str| {
-        let row = data(&server, &format!("/nacos/v2/cs/history/detail?{name}&nid={nid}"));
+        let row = get_data(&server, &format!("/nacos/v2/cs/history/detail?{name}&nid={nid}"));
         (row["opType"].clone(), row["originalContent"].clone(), row["updatedContent"].clone())
     };
     let op = |letter: &str| json!(format!("{letter:10}"));
@@ -350,7 +354,7 @@ fn history_detail_shows_old_and_new_content() {
     assert_eq!(sides(ids[3]), (op("I"), Value::Null, json!("one")));
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content=four"));
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content=five"));
-    let page = data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
+    let page = get_data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
     let newest = page["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "what is there now");
     let missing =

@@ -7,14 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const SUBSCRIBERS: usize = 1_000;
-/// Changes in each of three rounds: a warm-up, one with all clients reading, and one with a paused
-/// client.
-const CHANGES: u16 = 40;
+/// Changes per round. The rounds are: warm-up, all clients reading, and one client paused.
+const CHANGES_PER_ROUND: u16 = 40;
 /// The extra memory allowed for the paused client, compared with a round without it. Less than 1
 /// MiB is buffered for it, and identical rounds differ by 1.6 MiB because of the allocator.
 const GROWTH_BYTES_MAX: u64 = 3 << 20;
-/// Timeout for a push. It only guards against hangs, and allows for a debug build on two shared
-/// cores.
+/// Only guards against hangs. Allows for a debug build on two shared cores.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
@@ -30,8 +28,8 @@ fn one_paused_subscriber_does_not_affect_the_others() {
     let (slow, others) = all.split_last().unwrap();
     let round = |number: u16, subscribers: &[Arc<Client>]| {
         let before = server.anonymous_bytes();
-        let last = number * CHANGES;
-        for port in last - CHANGES + 1..=last {
+        let last = number * CHANGES_PER_ROUND;
+        for port in last - CHANGES_PER_ROUND + 1..=last {
             let instance = instance("10.0.0.1", port, &[("p", &padding)]);
             publisher.register(&service, &instance).unwrap();
         }
@@ -47,10 +45,10 @@ fn one_paused_subscriber_does_not_affect_the_others() {
     let paused = Instant::now();
     let with = round(3, others);
     assert!(with <= without + GROWTH_BYTES_MAX, "{with} bytes, {without} without it");
-    assert_caught_up_or_ejected(slow, paused, i64::from(3 * CHANGES));
+    assert_caught_up_or_ejected(slow, paused, i64::from(3 * CHANGES_PER_ROUND));
 }
 
-/// Waits until each subscriber has the state with this port.
+/// Waits until each subscriber has received an instance with this port.
 fn wait_for_port(subscribers: &[Arc<Client>], port: u16) {
     for subscriber in subscribers {
         let has_port = |info: &nacre_proto::client::ServiceInfo| {

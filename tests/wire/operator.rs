@@ -148,8 +148,7 @@ fn admin_socket_is_private_and_tolerates_bad_clients() {
     }
     let response = raw_request(&data, &vec![b'x'; 80 * 1_024]);
     assert!(response.is_empty() || response.contains("exceeds 65536 bytes"), "{response}");
-    // Eight idle connections occupy all slots for a while, so the next one is rejected with that
-    // reason.
+    // Eight idle connections occupy all slots for a while, so the next one is rejected.
     let connect = || UnixStream::connect(&path).expect("the backlog takes it");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
     let response = raw_request(&data, b"\"status\"\n");
@@ -271,7 +270,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
     let other = subscriber_row(silent_id, &report);
-    // On a slow machine, the unacknowledged push may already have timed out and be repeating.
+    // On a slow machine, the unacknowledged push may already have timed out and be in retry.
     let is_open = other["state"] == "waiting" || other["state"] == "repeats";
     assert!(is_open, "{other}");
     let deliveries = other["tellings"].as_array().expect("tellings");
@@ -318,8 +317,7 @@ fn trace_shows_config_listeners_and_their_md5() {
     tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
 }
 
-/// The exit code and message for each kind of directory: missing, empty, damaged, and that of a
-/// stopped node.
+/// The exit code and message for each directory: missing, empty, damaged, and a stopped node's.
 type Outcomes = [(i32, &'static str); 4];
 
 const NEEDS_A_NODE: Outcomes =
@@ -329,7 +327,7 @@ const fn offline_outcomes(damaged: (i32, &'static str), stopped: (i32, &'static 
     [(2, "not found"), (2, "not been initialized"), damaged, stopped]
 }
 
-const WRONG: (i32, &str) = (1, "WRONG");
+const CORRUPTION_REPORTED: (i32, &str) = (1, "WRONG");
 
 /// Each command with its input and the expected results.
 const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
@@ -338,11 +336,11 @@ const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
     (&["inspect", "clients"], "", NEEDS_A_NODE),
     (&["trace", "service", "s"], "", NEEDS_A_NODE),
     (&["trace", "config", "c"], "", NEEDS_A_NODE),
-    (&["inspect", "configs"], "", offline_outcomes(WRONG, (0, "kept"))),
-    (&["user", "list"], "", offline_outcomes(WRONG, (0, "no users"))),
-    (&["user", "add", "u"], "p\n", offline_outcomes(WRONG, (0, "u: added"))),
+    (&["inspect", "configs"], "", offline_outcomes(CORRUPTION_REPORTED, (0, "kept"))),
+    (&["user", "list"], "", offline_outcomes(CORRUPTION_REPORTED, (0, "no users"))),
+    (&["user", "add", "u"], "p\n", offline_outcomes(CORRUPTION_REPORTED, (0, "u: added"))),
     (&["inspect"], "", [(2, "not found"), (2, "neither"), (1, "log.wal"), (0, "commands: ")]),
-    (&["verify"], "", [(2, "not found"), (2, "neither"), WRONG, (0, "fine")]),
+    (&["verify"], "", [(2, "not found"), (2, "neither"), CORRUPTION_REPORTED, (0, "fine")]),
 ];
 
 #[test]
@@ -364,7 +362,7 @@ fn commands_handle_every_kind_of_directory() {
         }
     }
     let elsewhere = scratch("backups");
-    let expected = offline_outcomes(WRONG, (0, "1 config"));
+    let expected = offline_outcomes(CORRUPTION_REPORTED, (0, "1 config"));
     for (number, (directory, (exit, part))) in directories.iter().zip(expected).enumerate() {
         let to = elsewhere.path().join(number.to_string());
         tool(directory, &["backup", to.to_str().expect("text")]).assert_exit(exit, part);

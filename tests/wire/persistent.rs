@@ -1,5 +1,4 @@
-//! Persistent instances are kept in the log and outlive connections and processes (`naming.md`
-//! 3.3).
+//! Persistent instances are stored in the Raft log and survive restarts (`naming.md` 3.3).
 
 use crate::wire::support::*;
 use nacre_client::{Client, ServiceName, addresses, instance};

@@ -14,8 +14,7 @@ fn register(server: &Server, namespace: &str, service: &str, ip: &str, more: &st
     send_ok(server, "POST", &format!("{INSTANCE}?{name}&ip={ip}&port=80{more}"));
 }
 
-/// The targets in a list, sorted.
-fn targets(response: &Response) -> Vec<String> {
+fn sorted_targets(response: &Response) -> Vec<String> {
     assert_eq!(response.status, 200, "{}", response.text_lossy());
     let list = response.json();
     let groups = list.as_array().expect("a list").iter();
@@ -33,7 +32,7 @@ fn targets(response: &Response) -> Vec<String> {
 #[test]
 fn discovery_lists_all_or_by_namespace_or_service() {
     let server = Server::start();
-    assert_eq!(targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
+    assert_eq!(sorted_targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
     register(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
     register(&server, "dev", "G2@@shop", "10.0.0.2", "&healthy=false&enabled=false");
     register(&server, "dev", "other", "10.0.0.3", "&clusterName=c1&ephemeral=false");
@@ -58,7 +57,7 @@ fn discovery_lists_all_or_by_namespace_or_service() {
         ("/namespaceId/dev/service/sho", &[]),
     ] {
         let response = send(&server, "GET", &format!("/nacos/prometheus{path}"));
-        assert_eq!(targets(&response), expected, "{path}");
+        assert_eq!(sorted_targets(&response), expected, "{path}");
         let kind = response.header("content-type").expect("a type");
         assert_eq!(kind, "application/json; charset=UTF-8");
     }
@@ -105,15 +104,14 @@ fn discovery_lists_only_readable_instances() {
     let find =
         |path: &str, token: &str| auth.send("GET", &format!("/nacos/prometheus{path}"), "", token);
     assert_eq!(find("", "").status, 403);
-    assert_eq!(targets(&find("", &auth.admin)), ["10.0.0.1:1", "10.0.0.1:2"]);
-    assert_eq!(targets(&find("", &dev)), ["10.0.0.1:1"]);
-    assert_eq!(targets(&find("/namespaceId/dev/service/s", &dev)), ["10.0.0.1:1"]);
+    assert_eq!(sorted_targets(&find("", &auth.admin)), ["10.0.0.1:1", "10.0.0.1:2"]);
+    assert_eq!(sorted_targets(&find("", &dev)), ["10.0.0.1:1"]);
+    assert_eq!(sorted_targets(&find("/namespaceId/dev/service/s", &dev)), ["10.0.0.1:1"]);
     assert_eq!(find("/namespaceId/prod", &dev).status, 403);
-    assert_eq!(targets(&find("/namespaceId/absent", &dev)), [""; 0]);
+    assert_eq!(sorted_targets(&find("/namespaceId/absent", &dev)), [""; 0]);
 }
 
-/// A server with a port for the console.
-fn with_console(more: &[&str]) -> (Server, u16) {
+fn start_with_console_port(more: &[&str]) -> (Server, u16) {
     let merged = ["-D", "nacos.deployment.type=merged"];
     let port = free_port();
     let key = format!("nacos.console.port={port}");
@@ -126,7 +124,7 @@ fn get_status(port: u16, path: &str) -> u16 {
 
 #[test]
 fn console_has_its_own_port() {
-    let (mut server, port) = with_console(&[]);
+    let (mut server, port) = start_with_console_port(&[]);
     for (path, status) in [
         ("/v3/console/server/state", 200),
         ("/v3/console/health/readiness", 200),
@@ -156,13 +154,12 @@ fn console_has_its_own_port() {
     assert!(server.terminate().success());
 }
 
-/// On the console's port, the console's auth setting protects the routes that the client auth
-/// setting protects elsewhere.
+/// These routes follow the client auth setting on the main port.
 #[test]
 fn console_port_uses_the_console_auth_setting() {
     let clients = ["-D", "nacos.core.auth.enabled=false"];
     let console = ["-D", "nacos.core.auth.console.enabled=true"];
-    let (server, port) = with_console(&[clients, console].concat());
+    let (server, port) = start_with_console_port(&[clients, console].concat());
     for path in [
         "/v2/console/namespace?namespaceId=public",
         "/v3/auth/user/list?pageNo=1&pageSize=9",
@@ -178,7 +175,7 @@ fn console_port_uses_the_console_auth_setting() {
 
 #[test]
 fn console_has_its_own_context_path() {
-    let (_server, port) = with_console(&["-D", "nacos.console.contextPath=/ui"]);
+    let (_server, port) = start_with_console_port(&["-D", "nacos.console.contextPath=/ui"]);
     assert_eq!(get_status(port, "/ui/v3/console/server/state"), 200);
     assert_eq!(get_status(port, "/ui/v3/admin/core/state"), 404);
 }

@@ -83,8 +83,7 @@ fn ids_of_pushes_are_unique_and_increase_on_a_connection() {
             seen.len() == services.len()
         })
         .unwrap();
-    // The wait above consumed the earlier pushes. Read the following ones individually to record
-    // their IDs.
+    // The wait above consumed the earlier pushes. Read new ones individually to record their IDs.
     for service in &services {
         publisher.register(service, &instance("10.0.0.2", 2, &[])).unwrap();
         let push = subscriber.next_push(WAIT).unwrap();
@@ -109,8 +108,7 @@ fn ack_must_match_connection_and_id() {
     subscriber.ack(&first).unwrap();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let (push, _) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    // Neither the right id on another connection nor a wrong id on this one counts: the push is
-    // repeated.
+    // Acks with the right ID on another connection, or with a wrong ID, are ignored.
     other.ack(&push).unwrap();
     subscriber.ack(&first).unwrap();
     let (again, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
@@ -181,7 +179,7 @@ fn changes_are_coalesced_for_a_slow_subscriber() {
         info.hosts.first().is_some_and(|host| host.port == 100)
     };
     subscriber.wait_service(WAIT, count).unwrap();
-    // Each push waits for the ack of the one before, so slower registers allow more of them.
+    // Each push waits for the previous ack, so slower registrations allow more pushes.
     let pushes_max = (took.as_millis() as u64 / ACK_DELAY_MS + 2).max(5);
     assert!(pushes <= pushes_max, "{pushes} pushes for registers within {took:?}");
     assert!(subscriber.next_push(QUIET).is_err(), "the last one is final");
@@ -230,8 +228,7 @@ fn configured_push_delay_applies_to_the_first_push() {
 fn pushes_are_never_older_than_the_subscribe_response() {
     let server = shared_server();
     let (publisher, subscriber) = (client(&server), client(&server));
-    // Subscribe during changes: the response is written before newer pushes, and no older push
-    // follows it.
+    // Subscribe during changes: the response precedes newer pushes, and no older push follows it.
     for round in 0..20 {
         let service = service(&format!("push-race-{round}"));
         for port in 1..=5 {
@@ -257,14 +254,13 @@ fn pushes_are_never_older_than_the_subscribe_response() {
     }
 }
 
-/// The numbers of connecting and disconnecting clients, of the services they publish, and of
-/// rounds.
+/// Publishers that repeatedly connect and disconnect.
 const CHURN_CLIENTS: usize = 24;
 const CHURN_SERVICES: usize = 8;
 const CHURN_ROUNDS: usize = 12;
 
 #[test]
-fn after_churn_every_subscriber_has_the_live_set() {
+fn subscribers_converge_after_publisher_churn() {
     let server = shared_server();
     let services: Vec<_> =
         (0..CHURN_SERVICES).map(|number| service(&format!("push-churn-{number}"))).collect();

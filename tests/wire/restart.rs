@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 
 #[test]
-fn no_emptied_list_is_pushed_because_the_server_stopped() {
+fn shutdown_does_not_push_an_empty_list() {
     let mut server = Server::start();
     let service = service("restart");
     let (publisher, subscriber) = (client(&server), client(&server));

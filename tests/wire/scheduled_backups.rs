@@ -9,16 +9,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=saved&group=G";
-const SUCCESSES: &str = "nacre_backup_runs_total{outcome=\"success\"}";
-const FAILURES: &str = "nacre_backup_runs_total{outcome=\"failure\"}";
-const KEEP: usize = 2;
+const SUCCESS_METRIC: &str = "nacre_backup_runs_total{outcome=\"success\"}";
+const FAILURE_METRIC: &str = "nacre_backup_runs_total{outcome=\"failure\"}";
+const KEEP_COUNT: usize = 2;
 const HOUR_S: u32 = 3_600;
 
-pub fn start(directory: &Path, interval_s: u32, more: &[&str]) -> Server {
+pub fn start_with_backups(directory: &Path, interval_s: u32, more: &[&str]) -> Server {
     let settings = [
         format!("nacre.backup.directory={}", directory.display()),
         format!("nacre.backup.interval-seconds={interval_s}"),
-        format!("nacre.backup.keep={KEEP}"),
+        format!("nacre.backup.keep={KEEP_COUNT}"),
     ];
     let arguments = settings.iter().flat_map(|setting| ["-D", setting]).chain(more.iter().copied());
     Server::start_with(&arguments.collect::<Vec<_>>())
@@ -26,11 +26,11 @@ pub fn start(directory: &Path, interval_s: u32, more: &[&str]) -> Server {
 
 /// Waits for `count` further backups. The first of them may have begun before this call.
 pub fn wait_for_backups(server: &Server, count: usize) {
-    until_metric(server, SUCCESSES, metric(server, SUCCESSES) + count as f64);
+    until_metric(server, SUCCESS_METRIC, metric(server, SUCCESS_METRIC) + count as f64);
 }
 
 /// The backups of all series, sorted by name.
-pub fn list(directory: &Path) -> Vec<PathBuf> {
+pub fn list_backups(directory: &Path) -> Vec<PathBuf> {
     let visible = |directory: &Path| -> Vec<PathBuf> {
         let entries = fs::read_dir(directory).expect("a directory").map(Result::unwrap);
         let entries = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
@@ -54,21 +54,21 @@ fn backups_are_off_by_default() {
 #[test]
 fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
     let backups = scratch("retention");
-    let mut server = start(backups.path(), 1, &[]);
+    let mut server = start_with_backups(backups.path(), 1, &[]);
     publish(&server, "lost");
-    wait_for_backups(&server, KEEP + 1);
+    wait_for_backups(&server, KEEP_COUNT + 1);
     assert!(metric(&server, "nacre_backup_deleted_total") >= 1.0);
-    assert_eq!(metric(&server, "nacre_backup_retained"), KEEP as f64);
+    assert_eq!(metric(&server, "nacre_backup_retained"), KEEP_COUNT as f64);
     server.kill();
-    let before = list(backups.path());
+    let before = list_backups(backups.path());
     // The kill may have come between a backup and the deletion of the oldest.
-    assert!((KEEP..=KEEP + 1).contains(&before.len()), "{before:?}");
+    assert!((KEEP_COUNT..=KEEP_COUNT + 1).contains(&before.len()), "{before:?}");
 
     fs::remove_dir_all(data(&server)).expect("wipe the node");
     server.start_again();
-    wait_for_backups(&server, KEEP + 1);
+    wait_for_backups(&server, KEEP_COUNT + 1);
     server.kill();
-    for (number, backup) in before.iter().rev().take(KEEP).enumerate() {
+    for (number, backup) in before.iter().rev().take(KEEP_COUNT).enumerate() {
         let target = server.home().join(format!("restored-{number}"));
         tool(&target, &["restore", backup.to_str().unwrap()]).expect_ok();
         tool(&target, &["inspect", "configs"]).assert_exit(0, "saved");
@@ -78,23 +78,23 @@ fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
 #[test]
 fn restarts_neither_repeat_nor_postpone_a_backup() {
     let backups = scratch("restarts");
-    let mut server = start(backups.path(), HOUR_S, &[]);
-    until_metric(&server, SUCCESSES, 1.0);
-    let (first, created_s) = (list(backups.path()), metric(&server, LAST_SUCCESS));
+    let mut server = start_with_backups(backups.path(), HOUR_S, &[]);
+    until_metric(&server, SUCCESS_METRIC, 1.0);
+    let (first, created_s) = (list_backups(backups.path()), metric(&server, LAST_SUCCESS));
     for _ in 0..2 {
         server.kill();
         server.start_again();
         until_metric(&server, LAST_SUCCESS, created_s);
     }
     server.terminate();
-    assert_eq!(list(backups.path()), first);
+    assert_eq!(list_backups(backups.path()), first);
 
     // Downtime counts toward the interval, so a backup is due immediately after this restart.
     let interval = format!("nacre.backup.interval-seconds={}", HOUR_S / 2);
     backdate(&first[0], u64::from(HOUR_S) * 3 / 4);
     server.add_arguments(&["-D", &interval]);
     server.start_again();
-    until_metric(&server, SUCCESSES, 1.0);
+    until_metric(&server, SUCCESS_METRIC, 1.0);
     assert_eq!(metric(&server, "nacre_backup_retained"), 2.0);
 }
 
@@ -114,22 +114,22 @@ fn backdate(backup: &Path, seconds: u64) {
 #[test]
 fn failed_backup_raises_an_alert_and_deletes_no_old_backup() {
     let backups = scratch("failure");
-    let server = start(backups.path(), 1, &[]);
-    wait_for_backups(&server, KEEP);
-    let series = list(backups.path())[0].parent().unwrap().to_owned();
+    let server = start_with_backups(backups.path(), 1, &[]);
+    wait_for_backups(&server, KEEP_COUNT);
+    let series = list_backups(backups.path())[0].parent().unwrap().to_owned();
     // Hold the series' lock, as another writer would, to make backups fail.
     let lock = fs::File::open(series.join(".lock")).expect("the lock file");
     lock.lock().expect("lock the series");
-    let before = list(backups.path());
-    until_metric(&server, FAILURES, metric(&server, FAILURES) + 2.0);
+    let before = list_backups(backups.path());
+    until_metric(&server, FAILURE_METRIC, metric(&server, FAILURE_METRIC) + 2.0);
     assert_eq!(metric(&server, "nacre_backup_failing"), 1.0);
     tool(&data(&server), &["status"]).assert_exit(1, "scheduled backup: failed to lock");
     publish(&server, "writes-continue");
-    assert_eq!(list(backups.path()), before);
+    assert_eq!(list_backups(backups.path()), before);
 
     lock.unlock().expect("unlock the series");
     until("the alert clears", || tool(&data(&server), &["status"]).exit == 0);
-    assert_ne!(list(backups.path()), before);
+    assert_ne!(list_backups(backups.path()), before);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn an_unusable_directory_is_reported_and_the_node_serves() {
     let scratch = scratch("unusable");
     let file = scratch.path().join("file");
     fs::write(&file, "").unwrap();
-    let server = start(&file, HOUR_S, &[]);
+    let server = start_with_backups(&file, HOUR_S, &[]);
     until_metric(&server, "nacre_backup_failing", 1.0);
     tool(&data(&server), &["status"]).assert_exit(1, "scheduled backup: failed to create");
     publish(&server, "served");
@@ -146,12 +146,15 @@ fn an_unusable_directory_is_reported_and_the_node_serves() {
 #[test]
 fn a_backup_does_not_use_up_the_reserve_of_the_store() {
     let backups = scratch("reserve");
-    let server =
-        start(backups.path(), HOUR_S, &["-D", "nacre.store.reserve-bytes=1125899906842624"]);
+    let server = start_with_backups(
+        backups.path(),
+        HOUR_S,
+        &["-D", "nacre.store.reserve-bytes=1125899906842624"],
+    );
     until_metric(&server, "nacre_backup_failing", 1.0);
     tool(&data(&server), &["status"])
         .assert_exit(1, "shares a file system with the data directory");
-    assert_eq!(list(backups.path()), [] as [PathBuf; 0]);
+    assert_eq!(list_backups(backups.path()), [] as [PathBuf; 0]);
 }
 
 /// The shell blocks in a section of `docs/backup.md`.
@@ -163,7 +166,7 @@ fn runbook(heading: &str) -> Vec<&'static str> {
 }
 
 /// Runs a block with the variables that the page defines; returns its output.
-fn execute(block: &str, variables: &[(&str, &Path)]) -> String {
+fn run_block(block: &str, variables: &[(&str, &Path)]) -> String {
     let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
     let mut shell = Command::new("sh");
     let output = shell.args(["-euc", &script]).envs(variables.iter().copied()).output().unwrap();
@@ -178,18 +181,18 @@ fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
         runbook("Restore a single node").try_into().expect("three blocks"),
     );
     let backups = scratch("runbook");
-    let mut server = start(backups.path(), 1, &[]);
+    let mut server = start_with_backups(backups.path(), 1, &[]);
     let data = data(&server);
     let variables = [("DATA", data.as_path()), ("BACKUPS", backups.path())];
     fs::create_dir_all(data.join("conf")).unwrap();
     fs::write(data.join("conf/application.properties"), "# mine\n").unwrap();
     publish(&server, "manual");
-    execute(manual, &variables);
+    run_block(manual, &variables);
     publish(&server, "scheduled");
     wait_for_backups(&server, 2);
     server.terminate();
 
-    let listed = execute(choose, &variables);
+    let listed = run_block(choose, &variables);
     let (manuals, scheduled): (Vec<_>, Vec<_>) = listed
         .lines()
         .skip(1)
@@ -198,12 +201,12 @@ fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
     for (backup, content) in [(scheduled.last(), "scheduled"), (manuals.last(), "manual")] {
         fs::write(data.join("raft/state.redb"), "damaged").unwrap();
         let backup = [("BACKUP", Path::new(backup.expect(&listed)))];
-        let report = execute(restore, &[&variables[..], &backup].concat());
+        let report = run_block(restore, &[&variables[..], &backup].concat());
         let previous = report.lines().find_map(|line| line.strip_prefix("previous data: "));
         let kept = fs::read(Path::new(previous.expect(&report)).join("raft/state.redb"));
         assert_eq!(kept.expect("the damaged store was kept"), b"damaged");
         server.start_again();
-        execute(check, &variables);
+        run_block(check, &variables);
         assert_eq!(send(&server, "GET", CONFIG).text(), content);
         assert!(data.join("conf/application.properties").exists());
         server.terminate();

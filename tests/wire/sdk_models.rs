@@ -1,5 +1,5 @@
-//! Wire-level models of SDK defects that Nacos tolerates (`docs/clients.md`). The C++, C# and PHP
-//! SDKs are in no package registry that the tests use.
+//! Wire-level simulations of SDK defects that Nacos tolerates (`docs/clients.md`). The real C++, C#
+//! and PHP SDKs are not available from the package registries that the tests use.
 
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, Push, addresses, instance};
@@ -12,7 +12,7 @@ const CSHARP: &str = "Nacos-CSharp-Client:v1.3.10";
 const HYPERF: &str = "Nacos-Hyperf-Client:v3.1";
 const CONFIG_NOTIFY: &str = "ConfigChangeNotifyRequest";
 
-fn sdk(server: &Server, version: &str, module: &str) -> Client {
+fn connect_as_sdk(server: &Server, version: &str, module: &str) -> Client {
     let profile = Profile { version: version.into(), ..Profile::module(module) };
     client_as(server, profile.without_abilities())
 }
@@ -77,7 +77,7 @@ impl CSharpListener {
         }
     }
 
-    fn notification(&self) -> Push {
+    fn wait_notification(&self) -> Push {
         let is_notification = |push: &Push| push.kind == CONFIG_NOTIFY;
         self.client.wait_push(WAIT, CONFIG_NOTIFY, is_notification).unwrap()
     }
@@ -91,13 +91,14 @@ fn a_dropped_config_notification_is_repeated() {
         let target = format!("/nacos/v1/cs/configs?dataId=csharp&group=G&content={content}");
         send_ok(&server, "POST", &target);
     };
-    let mut listener = CSharpListener { client: sdk(&server, CSHARP, "config"), md5: "".into() };
+    let mut listener =
+        CSharpListener { client: connect_as_sdk(&server, CSHARP, "config"), md5: "".into() };
     listener.client.set_ack_mode(AckMode::Manual);
     assert_eq!(listener.synchronize(), None);
     publish("dropped");
-    listener.client.ack(&listener.notification()).unwrap();
+    listener.client.ack(&listener.wait_notification()).unwrap();
 
-    let repeated = listener.notification();
+    let repeated = listener.wait_notification();
     assert_eq!(listener.synchronize(), Some(json!("dropped")));
     listener.client.ack(&repeated).unwrap();
     until_metric(&server, r#"nacre_config_notifications_total{outcome="repeated"}"#, 1.0);
@@ -109,7 +110,7 @@ fn a_push_that_overtakes_the_subscribe_response_is_repeated() {
     let server = shared_server();
     let publisher = client(&server);
     for (at, version) in ["Nacos-Java-Client:v3.2.1", CSHARP].into_iter().enumerate() {
-        let subscriber = sdk(&server, version, "naming");
+        let subscriber = connect_as_sdk(&server, version, "naming");
         // Retry until the registration precedes the delayed first push. On a busy machine it may
         // not; that push then repeats the response's list and overtakes nothing.
         let mut attempt = 0;
@@ -153,7 +154,7 @@ fn all_ips_is_spelled_as_each_client_requires() {
             assert_eq!(info["hosts"][0]["metadata"], json!({"allIps": "x"}));
         };
         for clusters in ["", "DEFAULT"] {
-            let subscriber = sdk(&server, version, "naming");
+            let subscriber = connect_as_sdk(&server, version, "naming");
             let request = |kind: &str, subscribe: bool| {
                 let body = json!({
                     "namespace": "", "groupName": "DEFAULT_GROUP", "serviceName": "spelling",

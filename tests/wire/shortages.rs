@@ -1,4 +1,4 @@
-//! Clients that take all file descriptors, or never finish their requests.
+//! Clients that exhaust the server's file descriptors, or never finish their requests.
 
 use crate::wire::memory::{MB, limited_server, publish};
 use crate::wire::support::*;
@@ -10,8 +10,8 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
 
-const OPEN_FILES: &str = r#"nacre_limit_reached_total{limit="open_files"}"#;
-const UPLOADS: &str = r#"nacre_limit_reached_total{limit="unfinished_uploads"}"#;
+const OPEN_FILES_SERIES: &str = r#"nacre_limit_reached_total{limit="open_files"}"#;
+const UPLOADS_SERIES: &str = r#"nacre_limit_reached_total{limit="unfinished_uploads"}"#;
 const LIVENESS: &str = "/nacos/v1/console/health/liveness";
 
 #[test]
@@ -39,13 +39,12 @@ fn node_reports_the_open_file_limit_and_keeps_serving() {
         client.begin("GET", LIVENESS, "", b"");
         client.response().is_some()
     });
-    until_metric(&server, OPEN_FILES, (256 - served) as f64);
+    until_metric(&server, OPEN_FILES_SERIES, (256 - served) as f64);
 }
 
-/// Asserts that ordinary writes are served, and that a large one succeeds once the uploads are
-/// dropped.
-fn assert_isolated(server: &Server, uploads: impl Sized) {
-    until_metric(server, UPLOADS, 1.0);
+/// Asserts that small writes are served, and that a large one succeeds once `uploads` is dropped.
+fn assert_writes_not_blocked(server: &Server, uploads: impl Sized) {
+    until_metric(server, UPLOADS_SERIES, 1.0);
     assert_eq!(publish(server, "other", "small", &"x".repeat(2_000)).status, 200);
     let registration = instance("127.0.0.1", 1, &[]);
     client(server).register(&ServiceName::public("orders"), &registration).expect("register");
@@ -60,7 +59,7 @@ fn unfinished_http_uploads_do_not_block_other_writes() {
     let request = [head.as_bytes(), &vec![b'x'; MB]].concat();
     let mut uploads: Vec<_> = (0..160).map(|_| RawConnection::connect(&server)).collect();
     uploads.iter_mut().for_each(|upload| upload.try_send(&request));
-    assert_isolated(&server, uploads);
+    assert_writes_not_blocked(&server, uploads);
 }
 
 #[test]
@@ -85,5 +84,5 @@ fn unfinished_grpc_uploads_do_not_block_other_writes() {
         request.iter().for_each(|part| socket.write_all(part).expect("it stays open"));
         socket
     };
-    assert_isolated(&server, Vec::from_iter((0..40).map(upload)));
+    assert_writes_not_blocked(&server, Vec::from_iter((0..40).map(upload)));
 }

@@ -24,16 +24,15 @@ const STARTS: usize = 5;
 
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_700_000_000_000 };
 
-/// Denies everything, because the requests in these tests get a response before permissions are
-/// checked.
-const GATE: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
+/// Denies everything; these tests' requests get their response before permissions are checked.
+const DENY_ALL: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
 
 fn conn(slot: u32) -> ConnKey {
     ConnKey { home: Home(Core(0)), slot, generation: 0 }
 }
 
 /// A shard with one connection, before the node has started.
-fn starting() -> (Shard, Effects) {
+fn starting_shard() -> (Shard, Effects) {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = Effects::default();
     let peer = "127.0.0.1:50000".parse().unwrap();
@@ -44,7 +43,8 @@ fn starting() -> (Shard, Effects) {
 fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
-    match unary::translate(conn(0), 1, shard.started(), shard.function_mode(), GATE, &bytes) {
+    match unary::translate(conn(0), 1, shard.is_started(), shard.function_mode(), DENY_ALL, &bytes)
+    {
         (_, Unary::Response(body)) => {
             let Json::Owned(json) = &body.json else { panic!("an owned body: {body:?}") };
             Some((body.kind, String::from_utf8(json.clone()).unwrap()))
@@ -55,7 +55,7 @@ fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
 
 #[test]
 fn every_unary_call_returns_300_during_startup() {
-    let (shard, _) = starting();
+    let (shard, _) = starting_shard();
     for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuchRequest"] {
         let (response, json) = early_response(&shard, kind).expect("answered before the shard");
         assert_eq!(response, "ErrorResponse", "{kind}");
@@ -71,7 +71,7 @@ fn every_unary_call_returns_300_during_startup() {
 #[test]
 fn only_sdk_setups_are_rejected_during_startup() {
     for (source, rejected) in [(r#""source":"sdk","#, true), ("", false)] {
-        let (mut shard, mut effects) = starting();
+        let (mut shard, mut effects) = starting_shard();
         let json = format!(r#"{{"labels":{{{source}"module":"naming"}},"abilityTable":{{}}}}"#);
         let setup = ConnectionSetupRequest::parse(json.as_bytes()).unwrap().unwrap();
         let message = Message::Setup { conn: conn(0), client_ip: "", setup };
@@ -87,13 +87,12 @@ fn only_sdk_setups_are_rejected_during_startup() {
 
 #[test]
 fn requests_are_served_after_startup() {
-    let (mut shard, mut effects) = starting();
+    let (mut shard, mut effects) = starting_shard();
     shard.handle(NOW, Message::Started, &mut effects);
     assert!(early_response(&shard, "ServerCheckRequest").is_none(), "the shard answers it");
 }
 
-/// An early rejection is costly: the Rust SDK then waits several seconds before it retries, and
-/// Java three seconds.
+/// An early rejection is costly: the Rust and Java SDKs wait several seconds before they retry.
 #[test]
 fn clients_are_served_as_soon_as_the_port_is_open() {
     let mut server = Server::start();
@@ -114,7 +113,7 @@ fn clients_are_served_as_soon_as_the_port_is_open() {
 }
 
 #[test]
-fn a_node_that_is_ready_has_its_port_open() {
+fn grpc_port_is_open_once_the_node_is_ready() {
     let mut server = Server::start();
     for _ in 0..STARTS {
         server.kill();

@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 
 pub use nacre_testkit::wait::{WAIT, until};
 
-/// How long a test waits to see that nothing arrives: six times what a push needs on a busy
-/// machine.
+/// How long a test waits to see that nothing arrives: six times the push latency under load.
 pub const QUIET: Duration = Duration::from_millis(300);
 /// The server measures a delay in whole milliseconds from the start of the event-loop iteration
 /// that received the request, so a delayed message may arrive this much earlier.
@@ -28,8 +27,8 @@ pub fn assert_lasted(elapsed: Duration, min: Duration) {
     assert!(elapsed + TIMER_TOLERANCE >= min, "{elapsed:?}, not {min:?}");
 }
 
-/// A server with default settings, shared by the tests that are running and killed with the last of
-/// them. Tests name their services after themselves, so that they do not disturb each other.
+/// A server with default settings, shared by the running tests and killed when the last one ends.
+/// Tests use unique service names, so that they do not disturb each other.
 pub fn shared_server() -> Arc<Server> {
     static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,5 +1,4 @@
-//! Switches over HTTP: reading, setting, persistence across restarts, and their effects (`ops.md`
-//! 8, `naming.md` 13).
+//! Switches over HTTP: reading, setting, persistence and effects (`ops.md` 8, `naming.md` 13).
 
 use crate::wire::support::*;
 use nacre_client::instance;
@@ -9,11 +8,11 @@ use serde_json::{Value, json};
 
 const SWITCHES: &str = "/nacos/v1/ns/operator/switches";
 
-fn all(server: &Server) -> Value {
+fn get_switches(server: &Server) -> Value {
     send_ok(server, "GET", SWITCHES).json()
 }
 
-fn set(server: &Server, entry: &str, value: &str) {
+fn set_switch(server: &Server, entry: &str, value: &str) {
     let response = send_ok(server, "PUT", &format!("{SWITCHES}?entry={entry}&value={value}"));
     assert_eq!(response.text(), "ok", "{entry}={value}");
 }
@@ -21,16 +20,16 @@ fn set(server: &Server, entry: &str, value: &str) {
 #[test]
 fn switches_survive_a_kill_unless_node_local() {
     let mut server = Server::start();
-    assert_eq!(all(&server)["checkTimes"], 3);
-    set(&server, "healthCheckTimes", "5");
-    set(&server, "tcpHealthParams", "%7B%22max%22:4000,%22min%22:600,%22factor%22:0.5%7D");
-    set(&server, "distro", "false&debug=true");
-    let current = all(&server);
+    assert_eq!(get_switches(&server)["checkTimes"], 3);
+    set_switch(&server, "healthCheckTimes", "5");
+    set_switch(&server, "tcpHealthParams", "%7B%22max%22:4000,%22min%22:600,%22factor%22:0.5%7D");
+    set_switch(&server, "distro", "false&debug=true");
+    let current = get_switches(&server);
     assert_eq!((&current["checkTimes"], &current["distroEnabled"]), (&json!(5), &json!(false)));
     assert_eq!(current["tcpHealthParams"], json!({"max": 4000, "min": 600, "factor": 0.5}));
     server.kill();
     server.start_again();
-    let current = all(&server);
+    let current = get_switches(&server);
     assert_eq!((&current["checkTimes"], &current["distroEnabled"]), (&json!(5), &json!(true)));
     assert_eq!(current["tcpHealthParams"]["min"], 600);
 }
@@ -63,8 +62,8 @@ fn every_api_version_reads_and_sets_switches() {
 #[test]
 fn heartbeat_responses_reflect_the_switches() {
     let server = Server::start();
-    set(&server, "clientBeatInterval", "7000");
-    set(&server, "lightBeatEnabled", "false");
+    set_switch(&server, "clientBeatInterval", "7000");
+    set_switch(&server, "lightBeatEnabled", "false");
     let query = "serviceName=beats&ip=10.0.0.1&port=80";
     let heartbeat = format!("/nacos/v1/ns/instance/beat?{query}");
     let expected = r#"{"clientBeatInterval":7000,"code":20404,"lightBeatEnabled":false}"#;
@@ -83,14 +82,14 @@ fn reenabled_pushes_deliver_the_latest_state() {
     let service = service("switched-pushes");
     let (publisher, subscriber) = (client(&server), client(&server));
     subscriber.subscribe(&service, "").unwrap();
-    set(&server, "pushEnabled", "false");
+    set_switch(&server, "pushEnabled", "false");
     for port in 1..=3 {
         publisher.register(&service, &instance("10.0.0.1", port, &[])).unwrap();
     }
     // Queries still return the latest state.
     let info = client(&server).query(&service, "", false).unwrap();
     assert_eq!(info.hosts[0].port, 3);
-    set(&server, "pushEnabled", "true");
+    set_switch(&server, "pushEnabled", "true");
     let (_, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
     assert_eq!(info.hosts[0].port, 3, "the first push after the pause says what is now");
 }
@@ -100,7 +99,7 @@ fn overridden_status_blocks_v1_calls_until_it_is_cleared() {
     let server = Server::start();
     let list = "/nacos/v1/ns/instance/list?serviceName=a";
     let register = "/nacos/v1/ns/instance?serviceName=a&ip=10.0.0.1&port=80";
-    set(&server, "overriddenServerStatus", "READ_ONLY");
+    set_switch(&server, "overriddenServerStatus", "READ_ONLY");
     assert_eq!(send(&server, "GET", list).status, 200);
     let rejected = send(&server, "POST", register);
     assert_eq!(
@@ -113,11 +112,11 @@ fn overridden_status_blocks_v1_calls_until_it_is_cleared() {
         send(&server, "POST", "/nacos/v2/ns/instance?serviceName=a&ip=10.0.0.1&port=80").status,
         200
     );
-    set(&server, "overriddenServerStatus", "");
+    set_switch(&server, "overriddenServerStatus", "");
     assert_eq!(send(&server, "POST", register).status, 200);
-    set(&server, "limitedUrlMap", "/nacos/v1/ns/instance/list:429");
+    set_switch(&server, "limitedUrlMap", "/nacos/v1/ns/instance/list:429");
     assert_eq!(send(&server, "GET", list).status, 429);
-    set(&server, "limitedUrlMap", "");
+    set_switch(&server, "limitedUrlMap", "");
     assert_eq!(send(&server, "GET", list).status, 200);
 }
 

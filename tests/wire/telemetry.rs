@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const HISTOGRAMS: &str = "/nacos/v3/admin/core/ops/histograms";
 
 /// How long a slow client waits before it acknowledges a push.
-const DELAY: Duration = Duration::from_millis(40);
+const ACK_DELAY: Duration = Duration::from_millis(40);
 
 /// Exports the histograms and reads them from a file, as `nacre-loadgen compare` does.
 fn export(server: &Server) -> Run {
@@ -24,7 +24,7 @@ fn export(server: &Server) -> Run {
 }
 
 /// The number of values of a series, and their maximum.
-fn values(run: &Run, name: &str) -> (u64, Duration) {
+fn count_and_max(run: &Run, name: &str) -> (u64, Duration) {
     let Some((_, slices)) = run.series.iter().find(|(tag, _)| tag == name) else {
         return (0, Duration::ZERO);
     };
@@ -44,19 +44,19 @@ fn query(server: &Server, count: usize) {
     }
 }
 
-/// Acknowledges the next push of a type after [`DELAY`], and waits until the server has seen that.
+/// Acknowledges the next `kind` push after [`ACK_DELAY`], and waits until the server has the ack.
 fn acknowledge_late(client: &Client, kind: &str) {
     let push = client.wait_push(WAIT, "a push", |push| push.kind == kind).expect("a push");
-    std::thread::sleep(DELAY);
+    std::thread::sleep(ACK_DELAY);
     client.ack(&push).expect("acknowledge");
     client.health_check().expect("a request behind the acknowledgement");
 }
 
 #[test]
-fn exports_count_every_request_of_their_interval_and_can_be_compared() {
+fn histogram_exports_count_all_requests_and_are_comparable() {
     let server = Server::start_with(&["-D", "nacre.shards=4"]);
     let counts = |run: &Run| {
-        ["grpc.ServiceQueryRequest", "http.instance_list"].map(|name| values(run, name).0)
+        ["grpc.ServiceQueryRequest", "http.instance_list"].map(|name| count_and_max(run, name).0)
     };
     query(&server, 100);
     let first = export(&server);
@@ -72,13 +72,17 @@ fn exports_count_every_request_of_their_interval_and_can_be_compared() {
 }
 
 #[test]
-fn push_latency_measures_only_changes_up_to_their_ack() {
+fn push_latency_is_measured_from_change_to_ack() {
     let server = Server::start();
     let (subscriber, name) = (client(&server), service("measured"));
     subscriber.set_ack_mode(AckMode::Manual);
     subscriber.subscribe(&name, "").expect("subscribe");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
-    assert_eq!(values(&export(&server), "push.naming").0, 0, "the first push is not a change");
+    assert_eq!(
+        count_and_max(&export(&server), "push.naming").0,
+        0,
+        "the first push is not a change"
+    );
     let (publisher, started_at) = (client(&server), Instant::now());
     publisher.register(&name, &instance("127.0.0.1", 1, &[])).expect("register");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
@@ -95,15 +99,15 @@ fn push_latency_measures_only_changes_up_to_their_ack() {
 
     let run = export(&server);
     for series in ["push.naming", "push.config"] {
-        let (count, latency) = values(&run, series);
+        let (count, latency) = count_and_max(&run, series);
         assert_eq!(count, 1, "{series}");
-        assert_lasted(latency, DELAY);
+        assert_lasted(latency, ACK_DELAY);
         assert!(latency < started_at.elapsed(), "{series}: {latency:?}");
     }
 }
 
 #[test]
-fn the_history_shows_connections_requests_and_pushes() {
+fn chart_history_shows_connections_requests_and_pushes() {
     let server = Server::start();
     let (client, name) = (client(&server), service("charted"));
     client.subscribe(&name, "").expect("subscribe");

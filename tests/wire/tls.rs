@@ -1,4 +1,4 @@
-//! HTTPS, certificates that change while the node runs, and `nacre tls` itself.
+//! HTTPS, certificate reloading, and the `nacre tls` command.
 
 use crate::wire::curl::has_curl;
 use crate::wire::support::until;

@@ -69,7 +69,7 @@ pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
     output.json()[resource].as_array().expect("rows").clone()
 }
 
-/// A directory that belongs to no server.
+/// Creates a temporary directory, separate from any server's.
 pub fn scratch(name: &str) -> Directory {
     Directory::new(&format!("operator-{name}"))
 }

@@ -1,4 +1,4 @@
-//! Searches, existence checks and lists, as users and their scripts send them.
+//! Searches, existence checks and lists with the irregular input that users and scripts send.
 
 use nacre_testkit::http::{self, send_ok};
 use nacre_testkit::server::Server;

@@ -1,7 +1,8 @@
-//! Untrusted names and contents cannot inject scripts into pages, lines into logs, or paths into
-//! archives.
+//! Untrusted text cannot inject scripts into pages, lines into logs, or paths into archives.
 
-use crate::wire::config_files::{ADMIN, CONFIGS, create_namespace, import, publish_ok, report};
+use crate::wire::config_files::{
+    ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
+};
 use crate::wire::support::*;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::Server;
@@ -44,7 +45,7 @@ fn export_escapes_path_traversal_and_can_be_reimported() {
         let mut archive = zip::ZipArchive::new(Cursor::new(&file)).expect("a zip file");
         assert!(archive.by_name("%2E%2E/.profile").is_ok());
         let path = format!("{CONFIGS}?import=true&namespace={namespace}");
-        assert_eq!(report(&import(&server, &path, &file)).1["succCount"], 1);
+        assert_eq!(code_and_data(&import(&server, &path, &file)).1["succCount"], 1);
         send_ok(
             &server,
             "GET",

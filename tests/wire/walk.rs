@@ -1,9 +1,6 @@
-//! Requests every handler of Nacos (`http-api.md` 14: 329 combinations of path, method and
-//! variant). Each is served, disabled or protected as that list specifies, and never an unexplained
-//! 404.
-//!
-//! The list is a data file next to this one, written from the specification and not from the
-//! server's routes.
+//! Requests all 329 Nacos routes (`http-api.md` 14) and checks that each is served, disabled or
+//! protected as specified. The list, `section_14.txt`, was written from the specification, not from
+//! the server's routes.
 
 use crate::wire::auth::AuthServer;
 use nacre_testkit::http::Response;

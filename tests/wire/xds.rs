@@ -29,7 +29,7 @@ const ENTRIES: &str = "networking.istio.io/v1/ServiceEntry";
 
 /// The types that istiod requests from a config source at startup (Istio of August 2026). It serves
 /// no clients until it has a response for each.
-const ISTIOD: [&str; 16] = [
+const ISTIOD_TYPES: [&str; 16] = [
     "core/v1alpha1/MeshConfig",
     "security.istio.io/v1/AuthorizationPolicy",
     "networking.istio.io/v1/DestinationRule",
@@ -109,7 +109,7 @@ fn request(type_url: &str, names: &[&str]) -> DiscoveryRequest {
 /// Disables health checks, because nothing listens at the addresses of these tests' instances.
 const DISABLE_CHECKS: &str = "/nacos/v1/ns/operator/switches?entry=check&value=false";
 
-fn server() -> Server {
+fn start_server() -> Server {
     let server = Server::start();
     send_ok(&server, "PUT", DISABLE_CHECKS);
     server
@@ -160,7 +160,7 @@ fn endpoints(response: &DiscoveryResponse) -> Endpoints {
 
 #[test]
 fn proxy_gets_all_clusters_and_the_requested_endpoints() {
-    let server = server();
+    let server = start_server();
     register(&server, "orders", 8080, "&weight=2");
     register(&server, "users", 9090, "");
     let [orders, users] = [cluster_name("orders", 8080), cluster_name("users", 9090)];
@@ -188,7 +188,7 @@ fn proxy_gets_all_clusters_and_the_requested_endpoints() {
 
 #[test]
 fn sotw_and_delta_converge_to_the_same_state() {
-    let server = server();
+    let server = start_server();
     let names = [cluster_name("a", 80), cluster_name("b", 80)];
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let (mut sotw, mut delta) = (Stream::open(&server, SOTW), Stream::open(&server, DELTA));
@@ -227,8 +227,8 @@ fn sotw_and_delta_converge_to_the_same_state() {
 }
 
 #[test]
-fn a_restart_changes_nothing_for_a_proxy() {
-    let mut server = server();
+fn delta_stream_gets_no_changes_after_a_server_restart() {
+    let mut server = start_server();
     register(&server, "orders", 8080, "");
     let delta_request = |versions: BTreeMap<String, String>| DeltaDiscoveryRequest {
         type_url: CLUSTERS.to_owned(),
@@ -242,8 +242,7 @@ fn a_restart_changes_nothing_for_a_proxy() {
         first = stream.next();
     }
     let resource = &first.resources[0];
-    // The proxy also reports an unknown cluster. The server must not remove it, because its
-    // instances may still re-register.
+    // Also report an unknown cluster, which must not be removed: its instances may re-register.
     let versions = [
         (resource.name.clone(), resource.version.clone()),
         (cluster_name("late", 80), "1".to_owned()),
@@ -262,7 +261,7 @@ fn a_restart_changes_nothing_for_a_proxy() {
 
 #[test]
 fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
-    let mut server = server();
+    let mut server = start_server();
     register(&server, "orders", 8081, "");
     let name = cluster_name("orders", 8081);
     let mut sotw = Stream::open(&server, SOTW);
@@ -279,7 +278,7 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     assert_eq!(clusters(&response.expect("clusters")), [name.as_str()]);
     sotw.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
     let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == ROUTES);
-    assert_eq!(targets(&response.expect("routes")), [name.as_str()]);
+    assert_eq!(route_targets(&response.expect("routes")), [name.as_str()]);
     let mut delta: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
     delta.send(&DeltaDiscoveryRequest {
         type_url: CLUSTERS.to_owned(),
@@ -292,7 +291,7 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
 
 #[test]
 fn request_with_explicit_names_ends_a_wildcard_subscription() {
-    let server = server();
+    let server = start_server();
     register(&server, "orders", 80, "");
     register(&server, "users", 80, "");
     let mut stream = Stream::open(&server, SOTW);
@@ -305,7 +304,7 @@ fn request_with_explicit_names_ends_a_wildcard_subscription() {
 
 #[test]
 fn similar_services_have_distinct_names() {
-    let server = server();
+    let server = start_server();
     for (service, port) in [("orders", 1), ("Orders", 2), ("order-api", 3), ("order_api", 4)] {
         register(&server, service, port, "");
     }
@@ -329,15 +328,15 @@ fn similar_services_have_distinct_names() {
 
 #[test]
 fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
-    let server = server();
+    let server = start_server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
     let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
     // Send all requests at once, each with a made-up nonce.
-    for type_url in ISTIOD {
+    for type_url in ISTIOD_TYPES {
         let first = DiscoveryRequest { response_nonce: "now".to_owned(), ..request(type_url, &[]) };
         stream.send(&first);
     }
-    let mut missing = BTreeSet::from(ISTIOD);
+    let mut missing = BTreeSet::from(ISTIOD_TYPES);
     while !missing.is_empty() {
         let response = stream.next();
         assert!(missing.remove(&*response.type_url), "{} was not missing", response.type_url);
@@ -349,7 +348,7 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
         }
         let any = &response.resources[0];
         assert_eq!(any.type_url, "type.googleapis.com/istio.mcp.v1alpha1.Resource");
-        check_entry(&any.value);
+        assert_user_api_entry(&any.value);
     }
     register(&server, "other", 80, "");
     let response = stream.next();
@@ -364,10 +363,10 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
         let resource = istio::Resource::decode(&bytes[..]).expect("a resource");
         resource.metadata.expect("metadata").name.contains("user-api")
     };
-    check_entry(response.resources.iter().find(is_user_api).expect("the first service"));
+    assert_user_api_entry(response.resources.iter().find(is_user_api).expect("the first service"));
 }
 
-fn check_entry(content: &[u8]) {
+fn assert_user_api_entry(content: &[u8]) {
     let resource = istio::Resource::decode(content).expect("a resource");
     let metadata = resource.metadata.expect("metadata");
     assert_eq!(metadata.name, "public/user-api.default-group.public.nacos");
@@ -453,7 +452,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     let rules = nacre_shards::config::entry::url_encode(rules);
     auth.admin_ok("POST", "/nacos/v3/admin/cs/config", &format!("{config}{rules}"));
     anonymous.subscribe(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
-    assert_eq!(targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
+    assert_eq!(route_targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
 
     // Credentials are verified as usual, and the grant applies to no other API.
     let prod = auth.user("prod", "prod:*:*", "r");
@@ -467,7 +466,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
 }
 
 /// The target clusters of a response's routes, in order.
-fn targets(response: &DiscoveryResponse) -> Vec<String> {
+fn route_targets(response: &DiscoveryResponse) -> Vec<String> {
     let any = &response.resources[0];
     let routes = RouteConfiguration::decode(&any.value[..]).expect("routes");
     let routes = routes.virtual_hosts.into_iter().flat_map(|host| host.routes);
@@ -476,13 +475,13 @@ fn targets(response: &DiscoveryResponse) -> Vec<String> {
 }
 
 #[test]
-fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
-    let server = server();
+fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
+    let server = start_server();
     register(&server, "orders", 80, "");
     register(&server, "next", 81, "");
     let mut stream = Stream::open(&server, SOTW);
     stream.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-    assert_eq!(targets(&stream.next()), [cluster_name("orders", 80)]);
+    assert_eq!(route_targets(&stream.next()), [cluster_name("orders", 80)]);
     let publish = |text: &str| {
         let config = "dataId=orders-rules&group=g&configTags=virtual-service&type=yaml&content=";
         let text: String = text.bytes().map(|byte| format!("%{byte:02X}")).collect();
@@ -493,7 +492,10 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     let to = |name: &str| format!("route: [{{destination: {{host: {name}}}}}]");
     let canary = format!("{{match: [{{uri: {{prefix: /v2}}}}], {}}}", to("next"));
     publish(&rules(&format!("{canary}, {{{}}}", to("orders"))));
-    assert_eq!(targets(&stream.next()), [cluster_name("next", 81), cluster_name("orders", 80)]);
+    assert_eq!(
+        route_targets(&stream.next()),
+        [cluster_name("next", 81), cluster_name("orders", 80)]
+    );
     publish(&rules("{mirror: {host: next}}"));
     until("the reason is logged", || server.log_tail().contains("unknown field `mirror`"));
     assert_eq!(stream.next_within(QUIET), None, "the last valid rules stay");
@@ -503,15 +505,18 @@ fn route_rules_are_configs_and_an_invalid_one_changes_nothing() {
     for _ in 0..8 {
         let mut later = Stream::open(&server, SOTW);
         later.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-        assert_eq!(targets(&later.next()), [cluster_name("next", 81), cluster_name("orders", 80)]);
+        assert_eq!(
+            route_targets(&later.next()),
+            [cluster_name("next", 81), cluster_name("orders", 80)]
+        );
     }
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
-    assert_eq!(targets(&stream.next()), [cluster_name("orders", 80)]);
+    assert_eq!(route_targets(&stream.next()), [cluster_name("orders", 80)]);
 }
 
 #[test]
 fn half_closed_stream_gets_a_response_and_ends() {
-    let server = server();
+    let server = start_server();
     register(&server, "orders", 80, "");
     let mut stream = Stream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
@@ -522,7 +527,7 @@ fn half_closed_stream_gets_a_response_and_ends() {
 
 #[test]
 fn nacks_are_counted_and_bad_requests_end_the_stream() {
-    let server = server();
+    let server = start_server();
     register(&server, "orders", 80, "");
     let mut stream = Stream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
@@ -539,7 +544,7 @@ fn nacks_are_counted_and_bad_requests_end_the_stream() {
 #[test]
 fn watched_resources_per_stream_are_limited() {
     const RESOURCES_MAX: usize = 65_536;
-    let server = server();
+    let server = start_server();
     let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
     // All names refer to one service, so only this limit can reject them.
     let names: Vec<String> =

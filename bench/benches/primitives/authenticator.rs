@@ -17,12 +17,11 @@ use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Budget with authentication on: half of the total overhead that it may add to a call. Request
-/// parsing is not included.
-const ON_NS: u64 = 250;
+/// Half of the total overhead that authentication may add to a call. Excludes request parsing.
+const AUTH_ON_BUDGET_NS: u64 = 250;
 
 /// With authentication off only one flag is read.
-const OFF_NS: u64 = 20;
+const AUTH_OFF_BUDGET_NS: u64 = 20;
 
 /// Number of users. Each has its own role; requests rotate among them.
 const USERS: usize = 1_000;
@@ -36,7 +35,7 @@ const QUERY: &str = r#"{"tenant":"dev","group":"DEFAULT_GROUP","dataId":"applica
 
 fn authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
     let policy = Policy { clients, token_ttl_s: 60, ..Policy::default() };
-    let (job_sender, job_queue) = worker::pair();
+    let (job_sender, job_queue) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     (Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now()), job_queue)
 }
@@ -56,7 +55,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
             change(IdentityChange::AddPermission {
                 role: &role,
                 resource,
-                action: PermissionAction::Both,
+                action: PermissionAction::ReadWrite,
             });
         }
         signer.issue(&(&*user).into(), 1_060)
@@ -72,7 +71,7 @@ pub fn measure(gauge: &mut Gauge) {
     let request = Request::parse(Kind::ConfigQuery, QUERY.as_bytes());
     let mut request = request.expect("JSON").expect("a request");
     for (name, budget_ns, clients) in
-        [("auth: off", OFF_NS, false), ("auth: a known token", ON_NS, true)]
+        [("auth: off", AUTH_OFF_BUDGET_NS, false), ("auth: a known token", AUTH_ON_BUDGET_NS, true)]
     {
         let (authenticator, _inbox) = authenticator(tables.clone(), clients);
         gauge.measure(name, budget_ns, USERS, |at| {

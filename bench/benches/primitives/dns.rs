@@ -34,7 +34,7 @@ const LOCAL_IP: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const QUERY: &[u8] = b"\0\x07\x01\0\0\x01\0\0\0\0\0\x01\x06orders\x05nacos\0\0\x01\0\x01\
                        \0\0\x29\x04\xd0\0\0\0\0\0\0";
 
-fn view(key: &ServiceKey) -> Arc<View> {
+fn build_view(key: &ServiceKey) -> Arc<View> {
     let now = Now { tick_ms: 0, unix_ms: 0 };
     let hosts: Vec<_> = (0..INSTANCES)
         .map(|at| {
@@ -82,7 +82,7 @@ pub fn measure(gauge: &mut Gauge) {
                     Call::FindByLabels { .. } => {
                         shard.complete(ticket, CallResult::Services { count: 1, services })
                     }
-                    _ => shard.complete(ticket, CallResult::View(view(&key))),
+                    _ => shard.complete(ticket, CallResult::View(build_view(&key))),
                 }
             }
             executor::yield_now().await;

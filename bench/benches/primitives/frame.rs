@@ -1,11 +1,11 @@
-//! Parsing the frame heads of a call: HEADERS and DATA, with a WINDOW_UPDATE in between.
+//! Parsing the HTTP/2 frame headers of a call: HEADERS and DATA, with a WINDOW_UPDATE in between.
 
 use nacre_bench::gauge::Gauge;
 use nacre_transport::http2::frame::{END_HEADERS, END_STREAM, Frame, HEAD_BYTES, Kind, write_head};
 use std::hint::black_box;
 
-/// Heads are parsed for every frame of every client, with a few loads each.
-const THREE_HEADS_NS: u64 = 20;
+/// Budget for parsing three frame headers, each of which takes a few memory loads.
+const BUDGET_NS: u64 = 20;
 
 pub fn measure(gauge: &mut Gauge) {
     let mut wire = Vec::new();
@@ -15,7 +15,7 @@ pub fn measure(gauge: &mut Gauge) {
         write_head(&mut wire, bytes, kind, flags, 7);
         wire.resize(wire.len() + bytes, 0);
     }
-    gauge.measure("frame: heads of a call", THREE_HEADS_NS, 10_000, |_| {
+    gauge.measure("frame: heads of a call", BUDGET_NS, 10_000, |_| {
         let mut rest = black_box(wire.as_slice());
         while let Some(frame) = Frame::parse(rest) {
             rest = &rest[HEAD_BYTES + black_box(frame).bytes..];

@@ -6,14 +6,14 @@ use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{Atoms, Head, Table, decode};
 use std::hint::black_box;
 
-/// The first block creates a table of six entries, whose text is all interned already.
-const FIRST_NS: u64 = 900;
+/// Budget for the first block, which adds six table entries whose strings are already interned.
+const FIRST_BLOCK_NS: u64 = 900;
 
-/// A later block is eight look-ups. Every request has one.
-const LATER_NS: u64 = 120;
+/// Budget for the block of each later request: eight table lookups.
+const LATER_BLOCK_NS: u64 = 120;
 
-/// Maximum size of a request's header list, and of the client text that a core keeps.
-const LIST_BYTES: usize = 16_384;
+/// Size limits of a request's header list and of a core's interned header strings.
+const HEADER_LIST_BYTES: usize = 16_384;
 const ATOM_BYTES: usize = 1 << 20;
 
 /// Fields that a client sends only once as literals.
@@ -29,10 +29,9 @@ const LITERALS: [(&str, &str); 6] = [
 /// `:method: POST` and `:scheme: http` of the static table (RFC 7541, appendix A).
 const METHOD_AND_SCHEME: [u8; 2] = [0x80 | 3, 0x80 | 6];
 
-/// The first index of the dynamic table.
-const DYNAMIC: u8 = 62;
+const FIRST_DYNAMIC_INDEX: u8 = 62;
 
-fn first() -> Vec<u8> {
+fn first_block() -> Vec<u8> {
     let mut block = METHOD_AND_SCHEME.to_vec();
     for (name, value) in LITERALS {
         block.push(0x40);
@@ -44,29 +43,29 @@ fn first() -> Vec<u8> {
     block
 }
 
-fn later() -> Vec<u8> {
+fn later_block() -> Vec<u8> {
     let mut block = METHOD_AND_SCHEME.to_vec();
-    block.extend((0..LITERALS.len() as u8).rev().map(|back| 0x80 | (DYNAMIC + back)));
+    block.extend((0..LITERALS.len() as u8).rev().map(|back| 0x80 | (FIRST_DYNAMIC_INDEX + back)));
     block
 }
 
 pub fn measure(gauge: &mut Gauge) {
-    let (first, later) = (first(), later());
+    let (first, later) = (first_block(), later_block());
     let mut atoms = Atoms::new(ATOM_BYTES);
     let mut strings = DecodeBuffers::default();
     let mut head = Head::default();
     // Pre-intern the fields through another connection, as on any server with more than one client.
     let mut other = Table::default();
     decode(&first, &mut other, &mut atoms, &mut strings, &mut head).expect("a good block");
-    gauge.measure("hpack: a client's first block", FIRST_NS, 10_000, |_| {
+    gauge.measure("hpack: a client's first block", FIRST_BLOCK_NS, 10_000, |_| {
         let mut table = Table::default();
-        head.clear(LIST_BYTES);
+        head.clear(HEADER_LIST_BYTES);
         let done = decode(black_box(&first), &mut table, &mut atoms, &mut strings, &mut head);
         black_box(done).expect("a good block");
         table.release(&mut atoms);
     });
-    gauge.measure("hpack: every later block", LATER_NS, 10_000, |_| {
-        head.clear(LIST_BYTES);
+    gauge.measure("hpack: every later block", LATER_BLOCK_NS, 10_000, |_| {
+        head.clear(HEADER_LIST_BYTES);
         let done = decode(black_box(&later), &mut other, &mut atoms, &mut strings, &mut head);
         black_box(done).expect("a good block");
     });

@@ -9,11 +9,11 @@ use nacre_shards::key::Core;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Both cores are awake: two sends, two flag reads, two receives.
+/// Budget with both cores awake: two sends, two flag reads, two receives.
 const ROUND_TRIP_NS: u64 = 250;
 
-/// Maximum number of messages taken in one turn.
-const BUDGET: usize = 64;
+/// Maximum number of messages received per event-loop iteration.
+const DRAIN_LIMIT: usize = 64;
 
 /// Stand-in with the size of a request from a home core to an owner core.
 type CoreRequest = [u64; 12];
@@ -26,13 +26,13 @@ pub fn measure(gauge: &mut Gauge) {
     let mut local = endpoints.pop().expect("two cores");
     gauge.measure("mesh: there and back", ROUND_TRIP_NS, 10_000, |at| {
         local.send_request(Core(1), [at as u64; 12]).expect("the lane is empty");
-        local.wake_written();
-        remote.drain(BUDGET, |_, message| {
+        local.wake_receivers();
+        remote.drain(DRAIN_LIMIT, |_, message| {
             black_box(message);
         });
         remote.send_reply(Core(0), [at as u64; 12]).expect("the lane is empty");
-        remote.wake_written();
-        local.drain(BUDGET, |_, message| {
+        remote.wake_receivers();
+        local.drain(DRAIN_LIMIT, |_, message| {
             black_box(message);
         });
     });

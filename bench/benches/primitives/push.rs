@@ -6,8 +6,7 @@ use nacre_shards::home::push::trace::{EventData, Trace, TraceEvent};
 use nacre_shards::response;
 use std::hint::black_box;
 
-/// Writes the digits of an id and two short chunks around the shared list. Does not copy the list
-/// and does not allocate.
+/// Budget for writing an id and two short chunks around the shared list; no copy, no allocation.
 const PUSH_NS: u64 = 60;
 
 /// Budget for tracing one push or acknowledgement: a sequential write of 40 bytes.

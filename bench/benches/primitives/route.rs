@@ -4,7 +4,7 @@ use nacre_bench::gauge::Gauge;
 use nacre_shards::key::{CoreMap, ServiceKey};
 use std::hint::black_box;
 
-/// Concatenates the key (two allocations) and hashes it byte by byte.
+/// Budget for concatenating the key (two allocations) and hashing it byte by byte.
 const ROUTE_NS: u64 = 200;
 
 pub fn measure(gauge: &mut Gauge) {

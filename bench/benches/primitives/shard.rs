@@ -16,18 +16,17 @@ use nacre_shards::owner::OwnerState;
 use nacre_shards::time::Now;
 use std::hint::black_box;
 
-/// A changed instance is checked, inserted in order into its service, and the subscribers are
-/// marked.
+/// Budget for validating a changed instance, inserting it in order and marking the subscribers.
 const REGISTER_NS: u64 = 3_000;
 
-/// The list is encoded already: a look-up and a reference to the shared body.
+/// Budget for a lookup that returns a reference to the already encoded instance list.
 const QUERY_NS: u64 = 1_500;
 
-/// Like a query, plus recording the home core's interest.
+/// Budget for a query plus recording that the client's core subscribes to the service.
 const SUBSCRIBE_NS: u64 = 1_800;
 
 const SERVICES: usize = 10_000;
-const INSTANCES_EACH: usize = 10;
+const INSTANCES_PER_SERVICE: usize = 10;
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
 /// Step between successive service indices. Coprime with `SERVICES`, so all are visited.
@@ -49,12 +48,12 @@ impl Fixture {
             ids: IdGenerator::new(Core(0)),
             names: (0..SERVICES).map(|at| format!("service-{at:06}")).collect(),
         };
-        (0..SERVICES * INSTANCES_EACH).for_each(|at| fixture.register(at, "0"));
+        (0..SERVICES * INSTANCES_PER_SERVICE).for_each(|at| fixture.register(at, "0"));
         fixture
     }
 
     fn register(&mut self, at: usize, version: &str) {
-        let at = at % (SERVICES * INSTANCES_EACH);
+        let at = at % (SERVICES * INSTANCES_PER_SERVICE);
         let ip = format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255);
         let request = InstanceRequest {
             namespace: Some("public".into()),

@@ -1,6 +1,5 @@
-//! Two threads exchange one byte: the time that this host needs to wake a core for a message, as a
-//! reference for one call in flight. Uses no code of nacre, so a fault in how its cores sleep
-//! cannot affect both figures.
+//! Measures this host's wake-up latency with two threads that exchange one byte: the baseline for
+//! one call in flight. Shares no code with nacre, so a bug in its parking cannot skew both figures.
 //!
 //! `bare_echo blocking|io_uring|epoll [SECONDS]`
 //!
@@ -16,8 +15,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 
-/// Significant digits of the histogram.
-const DIGITS: u8 = 3;
+const SIGNIFICANT_DIGITS: u8 = 3;
 
 enum WaitMode {
     Blocking,
@@ -86,13 +84,12 @@ impl Endpoint {
 
 #[allow(unsafe_code)]
 fn push(ring: &mut IoUring, request: &io_uring::squeue::Entry) -> io::Result<()> {
-    // SAFETY: the request writes one byte into this end, which waits for the completion before it
-    // does anything else.
+    // SAFETY: the request writes one byte into the calling `Endpoint`, which waits for the
+    // completion before it does anything else.
     unsafe { ring.submission().push(request) }.map_err(io::Error::other)
 }
 
-/// Pins the thread to a core. If the core does not exist the thread is not pinned, and the figure
-/// is that of a shared core.
+/// Pins the thread to a core. If that core does not exist, the threads may share a core.
 fn pin(core: usize) {
     let mut cores = CpuSet::new();
     cores.set(core);
@@ -119,7 +116,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     pin(1);
     let mut end = Endpoint::new(TcpStream::connect(address)?, &mode)?;
-    let mut times = hdrhistogram::Histogram::<u64>::new(DIGITS)?;
+    let mut times = hdrhistogram::Histogram::<u64>::new(SIGNIFICANT_DIGITS)?;
     let until = Instant::now() + Duration::try_from_secs_f64(seconds)?;
     while Instant::now() < until {
         let sent = Instant::now();

@@ -1,14 +1,12 @@
-//! An echo server on the server's socket engine without any protocol: the same sockets, cores and
-//! sleep as in nacre. It responds to each request of a fixed size with a fixed number of bytes.
-//! With the sizes of a real call a load generator measures the cost of the engine alone.
+//! An echo server on nacre's socket engine, with fixed request and response sizes and no protocol.
+//! Given the sizes of a real call, a load generator measures the cost of the engine alone.
 //!
 //! Budget: a HealthCheck on 1,000 connections may cost 1.3 times what it costs here.
 //!
 //! `bare_engine_echo ADDRESS [--cores 0,1] [--request-bytes N] [--answer-bytes N]`
 //!
-//! With `--request-bytes 0` (the default) each received chunk gets one response. For each line on
-//! standard input it prints the number of responses, CPU time and resident memory. It ends at the
-//! end of the input.
+//! With `--request-bytes 0` (the default) each received chunk gets one response. Each line on stdin
+//! prints the number of responses, CPU time and resident memory; EOF stops the server.
 
 use nacre_node::reactor::parker::Parker;
 use nacre_runtime::channels::CoreWaker;
@@ -67,7 +65,7 @@ impl Handler for Echo {
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let (config, cores) = arguments()?;
+    let (config, cores) = parse_arguments()?;
     check_free(config.address)?;
     let epoch = Epoch::now();
     let stop = Arc::new(AtomicBool::new(false));
@@ -125,7 +123,7 @@ fn report(responses: &AtomicU64) {
     println!("answers {answers} cpu_us {cpu_us} rss_kb {rss_kb}");
 }
 
-/// User and system time of this process, in ticks of 10 ms.
+/// User and system time of this process, with a resolution of 10 ms.
 fn cpu_time_us() -> Option<u64> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
@@ -139,7 +137,7 @@ fn resident_kb() -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-fn arguments() -> Result<(EchoConfig, Vec<usize>), Box<dyn std::error::Error>> {
+fn parse_arguments() -> Result<(EchoConfig, Vec<usize>), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let address = arguments.next().ok_or("which address?")?.parse()?;
     let (mut cores, mut request_bytes, mut response_bytes) = (vec![0], 0, 100);

@@ -1,5 +1,4 @@
-//! The cost of instances with heartbeats on their owner core: per heartbeat, per sweep, and in
-//! memory.
+//! The owner core's cost for instances with heartbeats: per heartbeat, per sweep, and in memory.
 //!
 //! `cargo run --profile dist -p nacre-bench --bin beats`. Measures the CPU time of this thread,
 //! which is less sensitive to a busy machine. HTTP and messages between cores are not included.
@@ -15,7 +14,7 @@ use nacre_shards::naming::host::IdGenerator;
 use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::owner::OwnerState;
 use nacre_shards::time::Now;
-use nacre_shards::validate::call::{CallContext, accept};
+use nacre_shards::validate::call::{CallContext, validate_call};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
@@ -59,7 +58,7 @@ fn register(
     let name = Name { service: service(at), ..Name::default() };
     let instance = Instance { ip: Some(ip(at).into()), port: 80, ..Instance::default() };
     let mut context = CallContext { rules, now: now(at_ms), ids };
-    let call = accept(Call::Register { name, instance }, &mut context).expect("legal");
+    let call = validate_call(Call::Register { name, instance }, &mut context).expect("legal");
     execute(state, at_ms, call);
 }
 
@@ -79,8 +78,7 @@ fn main() {
         register(&mut state, &rules, &mut ids, at, at_ms);
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
-    // Four rounds of heartbeats, each distributed over the period. Sweeps and heartbeats are
-    // measured separately.
+    // Four rounds of heartbeats, each spread over the period. Sweeps are timed separately.
     let (mut heartbeat_ns, mut sweep_ns, mut beats) = (0, 0, 0);
     let calls: Vec<CheckedCall> = (0..INSTANCES).map(heartbeat).collect();
     let mut next = 0;

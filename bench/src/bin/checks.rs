@@ -21,8 +21,7 @@ const INSTANCES: usize = 100_000;
 const PER_SERVICE: usize = 10;
 /// The interval at which the reactor advances the wheel: about the width of a bucket.
 const STEP_MS: u64 = 16;
-/// After this time every instance is checked once per second, the interval of instances that
-/// respond quickly.
+/// After this time every instance is checked once per second, the interval for fast responders.
 const WARM_UP_MS: u64 = 20_000;
 const MEASURED_MS: u64 = 10_000;
 
@@ -43,7 +42,7 @@ struct Core {
 }
 
 impl Core {
-    fn with<T>(
+    fn with_context<T>(
         &mut self,
         now_ms: u64,
         action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
@@ -60,21 +59,22 @@ impl Core {
         action(&mut self.checks, &mut context)
     }
 
-    /// One turn of the reactor: starts the checks that are due and returns their results at once.
-    /// One in a hundred instances is down.
+    /// Starts the due checks and completes them immediately; 1 % of the instances are down.
     fn step(&mut self, now_ms: u64) {
         while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
             let Timer::Check(at) = timer else { unreachable!("nothing else is in the wheel") };
-            self.with(now_ms, |checks, context| checks.on_timer(at, tick, context));
+            self.with_context(now_ms, |checks, context| checks.on_timer(at, tick, context));
         }
         let mut started = std::mem::take(&mut self.started);
         while self.checks.can_start() {
-            self.with(now_ms, |checks, context| checks.start(context, &mut started));
+            self.with_context(now_ms, |checks, context| checks.start(context, &mut started));
             self.completed += started.len();
             for check in started.drain(..) {
                 let down = check.to.port().is_multiple_of(100);
                 let outcome = if down { ProbeOutcome::Refused } else { ProbeOutcome::Passed };
-                self.with(now_ms, |checks, context| checks.done(check.id, outcome, context));
+                self.with_context(now_ms, |checks, context| {
+                    checks.on_probe_done(check.id, outcome, context)
+                });
             }
         }
         self.started = started;
@@ -106,7 +106,7 @@ fn main() {
         let (ip, check_port, healthy) = (&*ip, port, true);
         let subject =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 1 };
-        assert!(core.with(0, |checks, context| checks.put(&subject, context)));
+        assert!(core.with_context(0, |checks, context| checks.put(&subject, context)));
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
     let mut now_ms = 0;

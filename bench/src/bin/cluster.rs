@@ -3,8 +3,7 @@
 //!
 //!     cargo run --profile dist -p nacre-bench --bin cluster -- target/dist/nacre
 
-// These lints protect code on server cores; a benchmark may read the clock, block and spawn
-// threads.
+// This lint protects server cores; a benchmark may read the clock, block and spawn threads.
 #![allow(clippy::disallowed_methods)]
 
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -17,8 +16,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// HTTP ports of the nodes.
-const PORTS: [u16; 3] = [18_100, 18_200, 18_300];
+const HTTP_PORTS: [u16; 3] = [18_100, 18_200, 18_300];
 const PROVIDERS: u8 = 60;
 const WATCHERS: usize = 18;
 const CHANGES: u16 = 300;
@@ -36,7 +34,7 @@ struct Node {
 
 impl Node {
     fn start(binary: &Path, dir: &Path, port: u16) -> Result<Self> {
-        let members = PORTS.map(|port| format!("127.0.0.1:{port}")).join(",");
+        let members = HTTP_PORTS.map(|port| format!("127.0.0.1:{port}")).join(",");
         let log = fs::File::options().create(true).append(true).open(dir.join("log"))?;
         let child = Command::new(binary)
             .args(["--host", "127.0.0.1", "--port", &port.to_string(), "--data"])
@@ -90,7 +88,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Result<Duratio
 }
 
 fn connect(number: usize) -> Result<Client> {
-    let address = SocketAddr::from(([127, 0, 0, 1], PORTS[number % PORTS.len()] + 1_000));
+    let address = SocketAddr::from(([127, 0, 0, 1], HTTP_PORTS[number % HTTP_PORTS.len()] + 1_000));
     Ok(Client::connect(address, Profile::default())?)
 }
 
@@ -130,8 +128,9 @@ fn measure_push_latency() -> Result<()> {
 }
 
 /// The longest time without an acknowledged write while `victim` is killed.
-fn longest_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
-    let ports: Vec<u16> = PORTS.iter().copied().filter(|port| *port != PORTS[victim]).collect();
+fn longest_write_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
+    let ports: Vec<u16> =
+        HTTP_PORTS.iter().copied().filter(|port| *port != HTTP_PORTS[victim]).collect();
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -163,12 +162,12 @@ fn main() -> Result<()> {
     let dir = std::env::temp_dir().join(format!("nacre-cluster-{}", std::process::id()));
     fs::create_dir_all(&dir)?;
     let start = |port| Node::start(Path::new(&binary), &dir, port);
-    let mut nodes = PORTS.into_iter().map(start).collect::<Result<Vec<_>>>()?;
+    let mut nodes = HTTP_PORTS.into_iter().map(start).collect::<Result<Vec<_>>>()?;
     let took = wait_until("all nodes serve", || nodes.iter().all(Node::is_ready))?;
     println!("three new nodes serve after {took:?}");
     measure_push_latency()?;
     for victim in 0..nodes.len() {
-        let gap = longest_gap(&mut nodes, victim)?;
+        let gap = longest_write_gap(&mut nodes, victim)?;
         let node = &nodes[victim];
         nodes[victim] = Node::start(&node.binary, &node.dir, node.port)?;
         let took = wait_until("it serves again", || nodes[victim].is_ready())?;

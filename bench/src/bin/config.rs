@@ -1,9 +1,8 @@
 //! The cost of a publish and a query on the core that executes them, and the memory per config.
 //!
 //! `cargo run --profile dist -p nacre-bench --bin config`. Measures the CPU time of this thread;
-//! the log, messages between cores and gRPC are not included. Budgets: a publish ≤ 8 µs of a
-//! planned total of 25, a query ≤ 1 µs of 2.5, memory ≤ 1.6 × content of the 2 that the whole
-//! process may have.
+//! the log, messages between cores and gRPC are not included. Budgets (end-to-end in parentheses):
+//! a publish ≤ 8 µs (25), a query ≤ 1 µs (2.5), memory ≤ 1.6 × content (2 ×).
 
 use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_proto::request::{Kind, Request};
@@ -105,11 +104,11 @@ fn main() {
             records.clear();
         }
     });
-    queries(&tables);
+    measure_queries(&tables);
 }
 
-/// A query through the shard, including the parsing of its body: everything except gRPC.
-fn queries(tables: &Arc<Tables>) {
+/// Measures queries through the shard, including body parsing but not gRPC.
+fn measure_queries(tables: &Arc<Tables>) {
     let map = CoreMap { cores: 1 };
     let mut shard = Shard::new(Core(0), map, Settings::default(), 7).with_tables(tables.clone());
     let mut effects = Effects::default();

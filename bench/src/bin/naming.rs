@@ -23,7 +23,7 @@ use std::hint::black_box;
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 64_000;
-const MAP: CoreMap = CoreMap { cores: 1 };
+const CORE_MAP: CoreMap = CoreMap { cores: 1 };
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
 struct Fixture {
@@ -32,7 +32,7 @@ struct Fixture {
     ids: IdGenerator,
     names: Vec<String>,
     ips: Vec<String>,
-    instances_each: usize,
+    instances_per_service: usize,
     bytes_before: usize,
 }
 
@@ -41,24 +41,24 @@ impl Fixture {
         let address = |at: usize| format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255);
         let rules = NamingSettings::default();
         Self {
-            state: OwnerState::new(Core(0), MAP, 7, rules.clone()),
+            state: OwnerState::new(Core(0), CORE_MAP, 7, rules.clone()),
             rules,
             ids: IdGenerator::new(Core(0)),
             names: (0..INSTANCES / instances_each).map(|at| format!("service-{at:06}")).collect(),
             ips: (0..INSTANCES).map(address).collect(),
-            instances_each,
+            instances_per_service: instances_each,
             bytes_before: live_bytes(),
         }
     }
 
-    fn bytes(&self) -> usize {
+    fn bytes_per_instance(&self) -> usize {
         (live_bytes() - self.bytes_before) / INSTANCES
     }
 
     fn register(&mut self, at: usize, version: &str) {
         let request = InstanceRequest {
             namespace: Some("public".into()),
-            service_name: Some(self.names[at / self.instances_each].as_str().into()),
+            service_name: Some(self.names[at / self.instances_per_service].as_str().into()),
             group_name: Some("DEFAULT_GROUP".into()),
             operation: Some("registerInstance".into()),
             instance: Some(Instance {
@@ -120,7 +120,7 @@ impl Fixture {
     }
 
     fn withdraw(&mut self, at: usize) {
-        let name = &self.names[at / self.instances_each];
+        let name = &self.names[at / self.instances_per_service];
         let service = ServiceKey::new("public", "DEFAULT_GROUP", name).expect("a valid name");
         black_box(self.state.handle(
             NOW,
@@ -158,16 +158,16 @@ fn main() {
         println!("{INSTANCES} instances, {instances_each} a service");
         let mut fixture = Fixture::new(instances_each);
         measure("register, first", 3_000, INSTANCES, |at| fixture.register(at, "1"));
-        let published = fixture.bytes();
+        let published = fixture.bytes_per_instance();
         fixture.flush_directory();
-        let listed = fixture.bytes();
+        let listed = fixture.bytes_per_instance();
         measure("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
         let services = fixture.names.len();
         let cold = 1_500 + 300 * instances_each as u64;
         measure("query, first after a change", cold, services, |at| fixture.query(at));
         measure("query, all services in turn", 1_500, services, |at| fixture.query(at));
         measure("query, a hundred services", 500, INSTANCES, |at| fixture.query(at % 100));
-        let viewed = fixture.bytes();
+        let viewed = fixture.bytes_per_instance();
         measure("list, page of 10 anywhere", 2_000, 20_000, |at| fixture.list(at));
         let scan = 60 * services as u64;
         measure("watch, a suffix nobody has", scan, 20, |at| {

@@ -13,7 +13,7 @@ const GROUP: &str = "DEFAULT_GROUP";
 const POLL_TIMEOUT_MS: u32 = 120_000;
 
 /// Number of warm-up polls, so that the measurement counts only the marginal memory per poll.
-const WARM_UP: usize = 1_000;
+const WARM_UP_POLLS: usize = 1_000;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -24,14 +24,13 @@ fn main() -> Result<()> {
     };
     let polls: usize = polls.parse().map_err(Error::other)?;
     publish(address, "first")?;
-    for round in [WARM_UP.min(polls), polls] {
+    for round in [WARM_UP_POLLS.min(polls), polls] {
         let before = resident_bytes(pid)?;
         let mut held = Vec::with_capacity(round);
         for _ in 0..round {
             held.push(poll(address)?);
         }
-        // The server responds to this request after it has read all polls, so they are held by
-        // then.
+        // The server responds only after it has read all polls, so they are all pending by then.
         publish(address, "first")?;
         let bytes = resident_bytes(pid)?.saturating_sub(before) / round as u64;
         let started = now();

@@ -16,15 +16,14 @@ use std::io::{Error, Read, Result, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-const SOTW: &str =
+const SOTW_PATH: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
-const DELTA: &str =
+const DELTA_PATH: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
-const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
-const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
+const CLUSTERS_TYPE: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
+const ENDPOINTS_TYPE: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 
-/// The numbers of concurrent streams, measured in turn.
-const STREAMS: [usize; 4] = [1, 10, 100, 1_000];
+const STREAM_COUNTS: [usize; 4] = [1, 10, 100, 1_000];
 /// Number of changes measured for each stream count.
 const CHANGES: u32 = 50;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -48,16 +47,16 @@ impl Stream {
     }
 
     fn open_sotw(addr: SocketAddr) -> std::result::Result<Self, RawError> {
-        let mut messages = GrpcStream::<DiscoveryResponse>::open(addr, SOTW, &[], TIMEOUT)?;
-        let type_url = CLUSTERS.to_owned();
+        let mut messages = GrpcStream::<DiscoveryResponse>::open(addr, SOTW_PATH, &[], TIMEOUT)?;
+        let type_url = CLUSTERS_TYPE.to_owned();
         messages.send(&DiscoveryRequest { type_url, ..DiscoveryRequest::default() })?;
         let clusters = messages.next(TIMEOUT)?;
-        let names = clusters.resources.iter().map(|any| name(&any.value)).collect();
+        let names = clusters.resources.iter().map(|any| cluster_name(&any.value)).collect();
         let mut stream = Self::Sotw(messages, names);
         stream.ack_sotw(&clusters)?;
         if let Self::Sotw(messages, names) = &mut stream {
             messages.send(&DiscoveryRequest {
-                type_url: ENDPOINTS.to_owned(),
+                type_url: ENDPOINTS_TYPE.to_owned(),
                 resource_names: names.clone(),
                 ..DiscoveryRequest::default()
             })?;
@@ -71,19 +70,24 @@ impl Stream {
             version_info: response.version_info.clone(),
             response_nonce: response.nonce.clone(),
             type_url: response.type_url.clone(),
-            resource_names: if response.type_url == ENDPOINTS { names.clone() } else { vec![] },
+            resource_names: if response.type_url == ENDPOINTS_TYPE {
+                names.clone()
+            } else {
+                vec![]
+            },
             ..DiscoveryRequest::default()
         })
     }
 
     fn open_delta(addr: SocketAddr) -> std::result::Result<Self, RawError> {
-        let mut messages = GrpcStream::<DeltaDiscoveryResponse>::open(addr, DELTA, &[], TIMEOUT)?;
-        let type_url = CLUSTERS.to_owned();
+        let mut messages =
+            GrpcStream::<DeltaDiscoveryResponse>::open(addr, DELTA_PATH, &[], TIMEOUT)?;
+        let type_url = CLUSTERS_TYPE.to_owned();
         messages.send(&DeltaDiscoveryRequest { type_url, ..DeltaDiscoveryRequest::default() })?;
         let clusters = messages.next(TIMEOUT)?;
         ack_delta(&mut messages, &clusters)?;
         messages.send(&DeltaDiscoveryRequest {
-            type_url: ENDPOINTS.to_owned(),
+            type_url: ENDPOINTS_TYPE.to_owned(),
             resource_names_subscribe: clusters
                 .resources
                 .into_iter()
@@ -122,7 +126,7 @@ fn ack_delta(
     })
 }
 
-fn name(cluster: &[u8]) -> String {
+fn cluster_name(cluster: &[u8]) -> String {
     Cluster::decode(cluster).map(|cluster| cluster.name).unwrap_or_default()
 }
 
@@ -164,7 +168,7 @@ fn main() -> Result<()> {
     let grpc = SocketAddr::new(http.ip(), http.port() + 1_000);
     let mut streams: Vec<Stream> = Vec::new();
     let mut weight = 1;
-    for wanted in STREAMS {
+    for wanted in STREAM_COUNTS {
         let (before, had) = (resident_bytes(pid)?, streams.len());
         while streams.len() < wanted {
             let mut stream = Stream::open(grpc, protocol == "delta")?;

@@ -36,14 +36,13 @@ const FSYNC_BYTES: usize = 4_096;
 const PACED_FSYNCS: usize = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Stand-in state machine that writes as much to disk as the server's: a config and a history
-/// record per command.
+/// Mock state machine that, like the server's, writes a config and a history record per command.
 #[derive(Default)]
-struct Configs {
+struct MockMachine {
     contents: HashMap<u64, Bytes, ahash::RandomState>,
 }
 
-impl Machine for Configs {
+impl Machine for MockMachine {
     type Output = u64;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> u64 {
@@ -59,7 +58,7 @@ impl Machine for Configs {
         position
     }
 
-    fn settle(&mut self) {}
+    fn publish_applied(&mut self) {}
 
     fn clear(&mut self) {
         self.contents.clear();
@@ -73,7 +72,7 @@ impl Machine for Configs {
         Ok(())
     }
 
-    fn loaded(&mut self) {}
+    fn finish_load(&mut self) {}
 }
 
 fn command(number: u64) -> Bytes {
@@ -93,7 +92,7 @@ fn now() -> Instant {
     Instant::now()
 }
 
-fn cpu() -> Duration {
+fn cpu_time() -> Duration {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let stat = read("/proc/self/stat");
     let fields: Vec<&str> =
@@ -118,12 +117,12 @@ fn fdatasync_us(dir: &Path, times: usize, pause: Duration) -> Histogram<u64> {
     latencies
 }
 
-async fn many_in_flight(group: &Group<Configs>, seconds: u64) {
+async fn many_in_flight(group: &Group<MockMachine>, seconds: u64) {
     let until = now() + Duration::from_secs(seconds);
     let next = Rc::new(Cell::new(0));
     let latencies = Rc::new(RefCell::new(Histogram::<u64>::new(3).expect("three digits")));
     let before = group.status().counters;
-    let (start, start_cpu) = (now(), cpu());
+    let (start, start_cpu) = (now(), cpu_time());
     let mut clients = Vec::new();
     for _ in 0..IN_FLIGHT {
         let (group, next, latencies) = (group.clone(), next.clone(), latencies.clone());
@@ -140,7 +139,7 @@ async fn many_in_flight(group: &Group<Configs>, seconds: u64) {
     for client in clients {
         client.await;
     }
-    let (took, used) = (start.elapsed(), cpu() - start_cpu);
+    let (took, used) = (start.elapsed(), cpu_time() - start_cpu);
     let after = group.status().counters;
     let commands = after.commands - before.commands;
     let checkpoints = after.checkpoints - before.checkpoints;
@@ -166,7 +165,7 @@ async fn many_in_flight(group: &Group<Configs>, seconds: u64) {
     );
 }
 
-async fn one_in_flight(group: &Group<Configs>, seconds: u64) -> Histogram<u64> {
+async fn one_in_flight(group: &Group<MockMachine>, seconds: u64) -> Histogram<u64> {
     let until = now() + Duration::from_secs(seconds);
     let mut took = Histogram::new(3).expect("three digits");
     let mut number = 0;
@@ -179,11 +178,11 @@ async fn one_in_flight(group: &Group<Configs>, seconds: u64) -> Histogram<u64> {
     took
 }
 
-fn start(dir: &Path) -> Disk {
+fn start_disk(dir: &Path) -> Disk {
     Disk::start(Arc::new(Directory::new(dir).expect("a folder"))).expect("threads")
 }
 
-fn on_a_core<T: Send + 'static, F: Future<Output = T> + 'static>(
+fn run_on_executor<T: Send + 'static, F: Future<Output = T> + 'static>(
     work: impl FnOnce() -> F + Send + 'static,
 ) -> T {
     executor::spawn_thread("raft", None, work)
@@ -216,7 +215,7 @@ fn main() {
     };
     let seconds = arguments.next().map_or(10, |text| text.parse().expect("whole seconds"));
     if arguments.next().is_some() {
-        write(Path::new(&dir), seconds);
+        write_and_exit(Path::new(&dir), seconds);
     }
     let dir = Path::new(&dir).join("raft-bench");
     let _ = fs::remove_dir_all(&dir);
@@ -227,16 +226,16 @@ fn main() {
     child.arg(&dir).arg(seconds.to_string()).arg("write");
     assert!(child.status().expect("it runs").success());
     print_fdatasync(&dir, "after");
-    restart(&dir);
+    measure_restart(&dir);
     let _ = fs::remove_dir_all(&dir);
 }
 
 /// Runs the write benchmarks, then exits without a clean shutdown.
-fn write(dir: &Path, seconds: u64) -> ! {
+fn write_and_exit(dir: &Path, seconds: u64) -> ! {
     let started = now();
-    let disk = start(dir);
-    on_a_core(move || async move {
-        let group = Group::open(disk, Settings::default(), Configs::default()).await;
+    let disk = start_disk(dir);
+    run_on_executor(move || async move {
+        let group = Group::open(disk, Settings::default(), MockMachine::default()).await;
         let group = group.expect("a fresh group");
         println!("start on an empty folder: {:.1} ms", started.elapsed().as_secs_f64() * 1e3);
         print_latencies("one in flight", &one_in_flight(&group, seconds.min(5)).await);
@@ -248,17 +247,17 @@ fn write(dir: &Path, seconds: u64) -> ! {
     std::process::exit(0)
 }
 
-fn restart(dir: &Path) {
-    let (started, start_cpu) = (now(), cpu());
-    let disk = start(dir);
-    on_a_core(move || async move {
-        let group = Group::open(disk, Settings::default(), Configs::default()).await;
+fn measure_restart(dir: &Path) {
+    let (started, start_cpu) = (now(), cpu_time());
+    let disk = start_disk(dir);
+    run_on_executor(move || async move {
+        let group = Group::open(disk, Settings::default(), MockMachine::default()).await;
         let group = group.expect("what a kill leaves");
         println!(
             "start after a kill, {} configs: {:.0} ms, {} ms of CPU",
             group.with(|configs| configs.contents.len()),
             started.elapsed().as_secs_f64() * 1e3,
-            (cpu() - start_cpu).as_millis(),
+            (cpu_time() - start_cpu).as_millis(),
         );
         group.stop().await;
     });

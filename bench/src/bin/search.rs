@@ -27,8 +27,8 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 const CONFIGS: usize = 1_000_000;
 const GROUPS: usize = 100;
 const SERVICES: usize = 100_000;
-const SIZE: usize = 100;
-/// Must match the server's constant.
+const PAGE_SIZE: usize = 100;
+/// These three limits must match the server's constants.
 const STEP_NAMES: usize = 8_192;
 const STEP_GROUPS: usize = 64;
 const ROWS_ORDERED_MAX: usize = 4_096;
@@ -76,7 +76,7 @@ fn page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
     while !ranges.step(STEP_GROUPS) {}
     let total = ranges.total();
     let keys = match total > ROWS_ORDERED_MAX {
-        true => ranges.page(from, SIZE),
+        true => ranges.page(from, PAGE_SIZE),
         false => ranges.page(0, total),
     };
     let mut found: Vec<_> = keys.iter().filter_map(|key| tables.get(key.name())).collect();
@@ -94,7 +94,7 @@ fn filter(data_id: &str, group: &str) -> Filter {
 }
 
 /// Measures the memory and the merge time of a list of `CONFIGS` names.
-fn names_cost(what: &str, key: impl Fn(usize) -> ConfigKey) {
+fn measure_name_index(what: &str, key: impl Fn(usize) -> ConfigKey) {
     let bytes = live_bytes();
     let all = (0..CONFIGS).map(|at| (key(at), true)).collect();
     let (mut names, before) = (Names::default(), cpu_us());
@@ -104,8 +104,8 @@ fn names_cost(what: &str, key: impl Fn(usize) -> ConfigKey) {
     println!("{what}: {} bytes each; merged in {took_ms:.0} ms", (live_bytes() - bytes) / CONFIGS);
 }
 
-/// Pages of 100 services, filtered by text that few, many or all names contain.
-fn services() {
+/// Measures pages of 100 services, filtered by text that few, many or all names contain.
+fn measure_service_search() {
     let joined = |at: usize| format!("com.example.team-{:03}.Service{at:06}-prod", at % 500);
     let texts = ["e012345-", "team-42", "9", "com.", "-prod", "nobody"];
     measure_services("services", joined, &texts);
@@ -133,7 +133,7 @@ fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) 
     for text in texts {
         let (mut turn, mut count) = (0, 0);
         measure(&format!("{what} with {text}, a page anywhere"), 500, |_| {
-            let page = Page { page_no: 1 + turn % 9, page_size: SIZE as i64 };
+            let page = Page { page_no: 1 + turn % 9, page_size: PAGE_SIZE as i64 };
             (count, _) = black_box(directory.search("public", text, "", Case::Sensitive, page));
             turn += 1;
         });
@@ -143,7 +143,7 @@ fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) 
 }
 
 fn main() {
-    services();
+    measure_service_search();
     let tables = Tables::default();
     let mut writer = TablesWriter::default();
     let md5 = Md5::digest("some.key=and.its.value");
@@ -151,8 +151,8 @@ fn main() {
     let before = cpu_us();
     writer.publish(&tables);
     println!("{CONFIGS} configs shown for the first time: {:.0} ms", (cpu_us() - before) / 1_000.0);
-    names_cost("names that begin alike", key);
-    names_cost("names without any order", |at| {
+    measure_name_index("names that begin alike", key);
+    measure_name_index("names without any order", |at| {
         let data_id = format!("{}.json", Md5::digest(&at.to_string()).to_hex());
         ConfigKey::new(ConfigName { data_id: &data_id, group: "GROUP", namespace: "public" })
             .expect("a valid name")
@@ -170,16 +170,16 @@ fn main() {
         assert_eq!(page(&tables, &filter(&prefix, ""), 0).0, 50);
     });
     measure("prefix of all, a page anywhere", 2_000, |turn| {
-        let from = turn * 7_919 % (CONFIGS - SIZE);
-        assert_eq!(page(&tables, &filter("app-*", ""), from), (CONFIGS, SIZE));
+        let from = turn * 7_919 % (CONFIGS - PAGE_SIZE);
+        assert_eq!(page(&tables, &filter("app-*", ""), from), (CONFIGS, PAGE_SIZE));
     });
     measure("everything, a page anywhere", 2_000, |turn| {
-        let from = turn * 7_919 % (CONFIGS - SIZE);
-        assert_eq!(page(&tables, &filter("", ""), from), (CONFIGS, SIZE));
+        let from = turn * 7_919 % (CONFIGS - PAGE_SIZE);
+        assert_eq!(page(&tables, &filter("", ""), from), (CONFIGS, PAGE_SIZE));
     });
     measure("a whole group of 10,000", 2_000, |turn| {
         let group = format!("GROUP_{:02}", turn % GROUPS);
-        assert_eq!(page(&tables, &filter("", &group), 900), (CONFIGS / GROUPS, SIZE));
+        assert_eq!(page(&tables, &filter("", &group), 900), (CONFIGS / GROUPS, PAGE_SIZE));
     });
     for (data_id, group) in
         [("*9*9*properties", "*GROUP*"), ("*nothing-like-it*", ""), ("*", "*_7")]
@@ -187,7 +187,7 @@ fn main() {
         let filter = filter(data_id, group);
         let longest_us = std::cell::Cell::new(0.0);
         measure(&format!("{data_id} in {group}, every name looked at"), 20, |_| {
-            let page = 0..SIZE;
+            let page = 0..PAGE_SIZE;
             let scan = NameScan::new(&filter, &tables, ROWS_ORDERED_MAX, page);
             let mut scan = scan.expect("names alone decide");
             loop {
@@ -204,7 +204,7 @@ fn main() {
     }
     measure("a content, beside the core", 5, |_| {
         let filter = Filter { content: Pattern::containing("of-none"), ..filter("", "") };
-        let walk = FullScan::run(&tables, SIZE, |entry| filter.matches(entry));
+        let walk = FullScan::run(&tables, PAGE_SIZE, |entry| filter.matches(entry));
         assert_eq!(walk.total(), 0);
     });
     measure("one more name, shown", 500, |turn| {

@@ -48,7 +48,7 @@ impl Client {
 
     /// Registers one ephemeral instance for this connection.
     pub fn register(&self, service: &ServiceName, instance: &Instance) -> Result<(), ClientError> {
-        self.instance(service, instance, "registerInstance")
+        self.call_instance(service, instance, "registerInstance")
     }
 
     /// Removes this connection's registration for the service.
@@ -57,10 +57,10 @@ impl Client {
         service: &ServiceName,
         instance: &Instance,
     ) -> Result<(), ClientError> {
-        self.instance(service, instance, "deregisterInstance")
+        self.call_instance(service, instance, "deregisterInstance")
     }
 
-    fn instance(
+    fn call_instance(
         &self,
         service: &ServiceName,
         instance: &Instance,
@@ -94,13 +94,13 @@ impl Client {
         self.call::<BatchInstanceResponse, _>(&request).map(drop)
     }
 
-    /// Subscribes and returns the list of the response. Empty `clusters` means all.
+    /// Subscribes and returns the current instance list. Empty `clusters` means all.
     pub fn subscribe(
         &self,
         service: &ServiceName,
         clusters: &str,
     ) -> Result<ServiceInfo, ClientError> {
-        self.subscription(service, clusters, true)
+        self.call_subscribe(service, clusters, true)
     }
 
     pub fn unsubscribe(
@@ -108,10 +108,10 @@ impl Client {
         service: &ServiceName,
         clusters: &str,
     ) -> Result<ServiceInfo, ClientError> {
-        self.subscription(service, clusters, false)
+        self.call_subscribe(service, clusters, false)
     }
 
-    fn subscription(
+    fn call_subscribe(
         &self,
         service: &ServiceName,
         clusters: &str,
@@ -147,8 +147,7 @@ impl Client {
         response.service_info.ok_or(ClientError::Missing("serviceInfo"))
     }
 
-    /// Sends a `ServiceListRequest`; pages count from 1. Returns the total number of names and
-    /// those of the page.
+    /// Returns the total number of services and the names on one page. Pages count from 1.
     pub fn list(
         &self,
         namespace: &str,
@@ -168,22 +167,21 @@ impl Client {
         Ok((response.count, response.service_names.ok_or(ClientError::Missing("serviceNames"))?))
     }
 
-    /// Starts a fuzzy watch of `namespace>>group>>service`. `known` has the service keys that the
-    /// client knows already.
+    /// Starts a fuzzy watch of `namespace>>group>>service`; `known` lists the cached service keys.
     pub fn fuzzy_watch(
         &self,
         pattern: &str,
         known: &[String],
         initializing: bool,
     ) -> Result<(), ClientError> {
-        self.fuzzy(pattern, known, initializing, "WATCH")
+        self.call_fuzzy_watch(pattern, known, initializing, "WATCH")
     }
 
-    pub fn fuzzy_cancel(&self, pattern: &str) -> Result<(), ClientError> {
-        self.fuzzy(pattern, &[], false, "CANCEL_WATCH")
+    pub fn cancel_fuzzy_watch(&self, pattern: &str) -> Result<(), ClientError> {
+        self.call_fuzzy_watch(pattern, &[], false, "CANCEL_WATCH")
     }
 
-    fn fuzzy(
+    fn call_fuzzy_watch(
         &self,
         pattern: &str,
         known: &[String],

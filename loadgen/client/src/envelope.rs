@@ -1,7 +1,6 @@
 //! The protobuf `Payload` around every JSON body, and the gRPC prefix around that.
 //!
-//! Written by hand and separate from the server's codec, so that both cannot have the same bug
-//! (`grpc-protocol.md` 1.1, 2).
+//! Separate from the server's codec, so that they share no bugs (`grpc-protocol.md` 1.1, 2).
 
 use std::fmt;
 
@@ -33,14 +32,13 @@ pub struct Envelope<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnvelopeError {
-    /// A length or varint exceeds the end.
+    /// The input ends inside a field.
     Truncated,
     /// A varint of more than ten bytes, or field number zero.
-    Varint,
-    /// A text field is not UTF-8.
-    Text,
+    InvalidVarint,
+    InvalidUtf8,
     /// A group or an unknown wire type.
-    WireType,
+    InvalidWireType,
     /// The gRPC compressed flag is set, although the client offers no compression.
     Compressed,
 }
@@ -49,9 +47,9 @@ impl fmt::Display for EnvelopeError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
             Self::Truncated => "payload ends inside a field",
-            Self::Varint => "payload has a malformed varint",
-            Self::Text => "payload text is not UTF-8",
-            Self::WireType => "payload has an unknown wire type",
+            Self::InvalidVarint => "payload has a malformed varint",
+            Self::InvalidUtf8 => "payload text is not UTF-8",
+            Self::InvalidWireType => "payload has an unknown wire type",
             Self::Compressed => "message is compressed though none was offered",
         })
     }
@@ -128,15 +126,15 @@ fn decode_metadata<'a>(bytes: &'a [u8], envelope: &mut Envelope<'a>) -> Result<(
     let mut fields = Fields(bytes);
     while let Some((key, value)) = fields.next()? {
         match key {
-            METADATA_TYPE => envelope.kind = text(value)?,
-            METADATA_CLIENT_IP => envelope.client_ip = text(value)?,
+            METADATA_TYPE => envelope.kind = parse_utf8(value)?,
+            METADATA_CLIENT_IP => envelope.client_ip = parse_utf8(value)?,
             METADATA_HEADERS => {
                 let mut pair = ("", "");
                 let mut entry = Fields(value);
                 while let Some((key, value)) = entry.next()? {
                     match key {
-                        ENTRY_KEY => pair.0 = text(value)?,
-                        ENTRY_VALUE => pair.1 = text(value)?,
+                        ENTRY_KEY => pair.0 = parse_utf8(value)?,
+                        ENTRY_VALUE => pair.1 = parse_utf8(value)?,
                         _ => {}
                     }
                 }
@@ -148,8 +146,7 @@ fn decode_metadata<'a>(bytes: &'a [u8], envelope: &mut Envelope<'a>) -> Result<(
     Ok(())
 }
 
-/// Splits the first gRPC message off `bytes`: returns it and the number of bytes it used. `None`
-/// when it is incomplete.
+/// Returns the first gRPC message in `bytes` and its length with the prefix; `None` if incomplete.
 pub fn split_message(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, EnvelopeError> {
     let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
     if prefix[0] != 0 {
@@ -167,7 +164,7 @@ impl<'a> Fields<'a> {
         while !self.0.is_empty() {
             let key = self.varint()?;
             if key >> 3 == 0 {
-                return Err(EnvelopeError::Varint);
+                return Err(EnvelopeError::InvalidVarint);
             }
             match key & 7 {
                 0 => drop(self.varint()?),
@@ -177,7 +174,7 @@ impl<'a> Fields<'a> {
                     return Ok(Some((key, self.take(len)?)));
                 }
                 5 => drop(self.take(4)?),
-                _ => return Err(EnvelopeError::WireType),
+                _ => return Err(EnvelopeError::InvalidWireType),
             }
         }
         Ok(None)
@@ -198,12 +195,12 @@ impl<'a> Fields<'a> {
                 return Ok(value);
             }
         }
-        Err(EnvelopeError::Varint)
+        Err(EnvelopeError::InvalidVarint)
     }
 }
 
-fn text(bytes: &[u8]) -> Result<&str, EnvelopeError> {
-    std::str::from_utf8(bytes).map_err(|_| EnvelopeError::Text)
+fn parse_utf8(bytes: &[u8]) -> Result<&str, EnvelopeError> {
+    std::str::from_utf8(bytes).map_err(|_| EnvelopeError::InvalidUtf8)
 }
 
 fn field_len(len: usize) -> usize {
@@ -240,13 +237,13 @@ mod tests {
     const JAVA_SERVER_CHECK: &str = "0000000047121f1a12536572766572436865636b5265717565737442093139\
         322e302e322e321a2412227b2268656164657273223a7b7d2c226d6f64756c65223a22696e7465726e616c227d";
 
-    fn hex(text: &str) -> Vec<u8> {
+    fn decode_hex(text: &str) -> Vec<u8> {
         let digits: Vec<u8> =
-            text.bytes().filter(|b| !b.is_ascii_whitespace()).map(digit).collect();
+            text.bytes().filter(|b| !b.is_ascii_whitespace()).map(hex_digit).collect();
         digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
     }
 
-    fn digit(byte: u8) -> u8 {
+    fn hex_digit(byte: u8) -> u8 {
         if byte.is_ascii_digit() { byte - b'0' } else { byte - b'a' + 10 }
     }
 
@@ -255,7 +252,7 @@ mod tests {
         let mut out = Vec::new();
         let body = br#"{"headers":{},"module":"internal"}"#;
         encode_message("ServerCheckRequest", "192.0.2.2", &[], body, &mut out);
-        assert_eq!(out, hex(JAVA_SERVER_CHECK));
+        assert_eq!(out, decode_hex(JAVA_SERVER_CHECK));
     }
 
     #[test]

@@ -1,10 +1,8 @@
-//! A Nacos client over gRPC for tests: blocking calls, a queue of pushes, configurable
-//! acknowledgements.
+//! A Nacos gRPC client for tests: blocking calls, a queue of pushes, configurable acknowledgements.
 //!
-//! One background thread runs the sockets and HTTP/2 of all clients of the process. A test thread
-//! only waits on bounded channels with a deadline, so a server that does not respond causes a
-//! [`ClientError::Timeout`] and no hang. HTTP/2 is the `h2` crate, which the server does not use
-//! for gRPC.
+//! One background thread drives the sockets of all clients. Test threads wait only on channels with
+//! a deadline, so an unresponsive server causes a [`ClientError::Timeout`] instead of a hang.
+//! HTTP/2 comes from the `h2` crate, which the server does not use for gRPC.
 
 mod calls;
 pub mod clock;
@@ -31,9 +29,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// Maximum number of queued pushes, more than any test leaves unread. Further pushes are dropped,
-/// and counted by [`Client::pushes_lost`]. Each client allocates the whole queue, and some tests
-/// have thousands of clients.
+/// Capacity of the push queue; overflow is dropped and counted by [`Client::pushes_lost`]. Kept
+/// small because each client allocates the whole queue, and some tests have thousands of clients.
 pub const PUSHES_MAX: usize = 2_048;
 
 /// Timeout of a call. SDKs wait 3 s; the margin is for busy test machines.
@@ -109,8 +106,7 @@ impl Profile {
     }
 }
 
-/// How pushes are acknowledged, except `ClientDetectionRequest` (see
-/// [`Client::set_answer_detection`]).
+/// How pushes are acknowledged. For `ClientDetectionRequest`, see [`Client::set_answer_detection`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AckMode {
     /// Acknowledge each push as soon as it is read.

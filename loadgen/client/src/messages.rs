@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-const STREAM: u32 = 1;
+const STREAM_ID: u32 = 1;
 /// The flow-control window offered to the server. No test reads more.
 const WINDOW_BYTES: u32 = 1 << 30;
 /// The compression flag and the length before each message.
@@ -30,8 +30,8 @@ impl<R: Message + Default> GrpcStream<R> {
     ) -> Result<Self, RawError> {
         let mut peer = RawPeer::handshake(addr, timeout)?;
         let block = header_block_with(path, fields);
-        peer.send_frame(kind::HEADERS, flag::END_HEADERS, STREAM, &block)?;
-        for stream in [0, STREAM] {
+        peer.send_frame(kind::HEADERS, flag::END_HEADERS, STREAM_ID, &block)?;
+        for stream in [0, STREAM_ID] {
             peer.send_frame(kind::WINDOW_UPDATE, 0, stream, &WINDOW_BYTES.to_be_bytes())?;
         }
         Ok(Self { peer, bytes: Vec::new(), response_type: PhantomData })
@@ -45,7 +45,7 @@ impl<R: Message + Default> GrpcStream<R> {
         bytes.extend_from_slice(&body);
         let mut frames = Vec::with_capacity(bytes.len() + 64);
         for chunk in bytes.chunks(FRAME_BYTES_MAX) {
-            frame::put_frame(kind::DATA, 0, STREAM, chunk, &mut frames);
+            frame::put_frame(kind::DATA, 0, STREAM_ID, chunk, &mut frames);
         }
         self.peer.send(&frames)
     }
@@ -63,26 +63,27 @@ impl<R: Message + Default> GrpcStream<R> {
                 }
             }
             let is_end = |frame: &Frame| {
-                frame.is(kind::RST_STREAM, STREAM)
-                    || frame.is(kind::HEADERS, STREAM) && frame.head.has(flag::END_STREAM)
+                frame.is(kind::RST_STREAM, STREAM_ID)
+                    || frame.is(kind::HEADERS, STREAM_ID) && frame.head.has(flag::END_STREAM)
             };
-            let is_relevant = |frame: &Frame| frame.is(kind::DATA, STREAM) || is_end(frame);
+            let is_relevant = |frame: &Frame| frame.is(kind::DATA, STREAM_ID) || is_end(frame);
             let frame = self.peer.expect(timeout, is_relevant)?;
             if is_end(&frame) {
                 return Err(std::io::Error::other("the server ended the stream").into());
             }
-            self.bytes
-                .extend_from_slice(frame::unpadded(&frame.head, &frame.payload).unwrap_or(&[]));
+            self.bytes.extend_from_slice(
+                frame::strip_padding(&frame.head, &frame.payload).unwrap_or(&[]),
+            );
         }
     }
 
     pub fn half_close(&mut self) -> Result<(), RawError> {
-        self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM, &[])
+        self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM_ID, &[])
     }
 
     /// The response of a unary call, or the status and its text if the call fails.
     pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
-        let response = self.peer.read_response(STREAM, timeout)?;
+        let response = self.peer.read_response(STREAM_ID, timeout)?;
         Ok(match response.header("grpc-status").unwrap_or_default() {
             "0" => {
                 let message = response.data.get(PREFIX_BYTES..).unwrap_or_default();
@@ -94,9 +95,9 @@ impl<R: Message + Default> GrpcStream<R> {
         })
     }
 
-    /// The status with which the server ends the stream, and its text.
+    /// Waits for the server to end the stream and returns `"<grpc-status> <grpc-message>"`.
     pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
-        let response = self.peer.read_response(STREAM, timeout)?;
+        let response = self.peer.read_response(STREAM_ID, timeout)?;
         let text = response.header("grpc-message").unwrap_or_default();
         Ok(format!("{} {text}", response.header("grpc-status").unwrap_or_default()))
     }

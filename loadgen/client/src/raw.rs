@@ -1,8 +1,7 @@
 //! A raw HTTP/2 peer that sends arbitrary bytes and reads frames one by one.
 //!
-//! Used to simulate misbehaving clients: floods, truncated frames, requests without END_STREAM,
-//! stalls. It blocks on one socket and keeps no state except the HPACK decoder. Every wait has a
-//! deadline.
+//! Simulates misbehaving clients: floods, truncated frames, requests without END_STREAM, stalls.
+//! Blocks on one socket, always with a deadline, and keeps no state except the HPACK decoder.
 
 use crate::clock;
 use crate::envelope;
@@ -109,8 +108,7 @@ impl RawPeer {
         Ok(Self { stream, unread: Vec::new(), decoder, pool })
     }
 
-    /// Opens a connection, sends the preface and empty SETTINGS, and acknowledges the server's
-    /// SETTINGS.
+    /// Connects, sends the preface and empty SETTINGS, and acknowledges the server's SETTINGS.
     pub fn handshake(addr: SocketAddr, timeout: Duration) -> Result<Self, RawError> {
         let mut peer = Self::connect(addr)?;
         peer.send_preface(&[])?;
@@ -128,7 +126,6 @@ impl RawPeer {
         Ok(self.stream.write_all(bytes)?)
     }
 
-    /// Sends the preface and SETTINGS.
     pub fn send_preface(&mut self, settings: &[(u16, u32)]) -> Result<(), RawError> {
         let mut bytes = frame::PREFACE.to_vec();
         frame::put_settings(settings, &mut bytes);
@@ -245,7 +242,7 @@ impl RawPeer {
                 kind::DATA => {
                     response
                         .data
-                        .extend_from_slice(frame::unpadded(&head, &payload).unwrap_or(&[]));
+                        .extend_from_slice(frame::strip_padding(&head, &payload).unwrap_or(&[]));
                 }
                 kind::RST_STREAM => {
                     response.reset = frame::read_u31(&payload);
@@ -266,7 +263,7 @@ impl RawPeer {
         stream: u32,
         response: &mut RawResponse,
     ) -> Result<(), RawError> {
-        let block = frame::unpadded(head, payload).unwrap_or(&[]);
+        let block = frame::strip_padding(head, payload).unwrap_or(&[]);
         let mut fields = Vec::new();
         self.decoder
             .decode(block, &mut self.pool, |name, value| {

@@ -25,7 +25,7 @@ const COMMANDS_MAX: usize = 1_024;
 /// Timeout of the TCP connect and HTTP/2 handshake, with a margin for busy machines.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Windows of a Java client: 1 MiB for a stream and for the connection.
+/// The HTTP/2 receive window per stream and per connection, as in the Java SDK.
 const WINDOW_BYTES: u32 = 1 << 20;
 
 /// Maximum size of a response: Nacos' own message limit, 10 MiB.
@@ -59,7 +59,7 @@ impl Session {
     ) -> Result<Self, ClientError> {
         let (reply, connected) = sync_channel(1);
         let authority = addr.to_string();
-        reactor().spawn(async move {
+        shared_runtime().spawn(async move {
             let result = tokio::time::timeout(CONNECT_TIMEOUT, handshake(addr)).await;
             let timeout = ClientError::Timeout { waiting_for: "connect", after: CONNECT_TIMEOUT };
             // If the test no longer waits, the receiver is gone and the connection is dropped here.
@@ -71,7 +71,7 @@ impl Session {
         let closed = Arc::new(OnceLock::new());
         let (close_guard, gone) = sync_channel::<()>(1);
         let close_reason = closed.clone();
-        let connection = reactor().spawn(async move {
+        let connection = shared_runtime().spawn(async move {
             let _until_gone = close_guard;
             let reason = match connection.await {
                 Ok(()) => "closed by the peer".to_owned(),
@@ -90,7 +90,7 @@ impl Session {
             stream_sender: None,
             commands: commands.downgrade(),
         };
-        reactor().spawn(driver.run(inbox));
+        shared_runtime().spawn(driver.run(inbox));
         let connection = connection.abort_handle();
         Ok(Self {
             commands,
@@ -239,7 +239,8 @@ impl Driver {
 
     fn open_stream(&mut self) -> Result<(), ClientError> {
         let request = self.request("/BiRequestStream/requestBiStream")?;
-        let (response, stream) = self.requests.send_request(request, false).map_err(closed)?;
+        let (response, stream) =
+            self.requests.send_request(request, false).map_err(to_closed_error)?;
         self.stream_sender = Some(stream);
         let Some(pushes) = self.pushes.take() else { return Ok(()) };
         let reader = StreamReader {
@@ -263,12 +264,12 @@ async fn call(
     request: Request<()>,
     message: Vec<u8>,
 ) -> Result<CallResponse, ClientError> {
-    let mut ready = requests.ready().await.map_err(closed)?;
-    let (response, mut stream) = ready.send_request(request, false).map_err(closed)?;
+    let mut ready = requests.ready().await.map_err(to_closed_error)?;
+    let (response, mut stream) = ready.send_request(request, false).map_err(to_closed_error)?;
     // Ignore send errors: a server may respond early (request too large, unknown method) and reset
     // the sending half.
     let _ = stream.send_data(message.into(), true);
-    let response = response.await.map_err(closed)?;
+    let response = response.await.map_err(to_closed_error)?;
     let status = response.status();
     if status != http::StatusCode::OK {
         return Err(ClientError::Grpc { status: -1, message: format!("HTTP {status}") });
@@ -279,14 +280,14 @@ async fn call(
     let mut body = response.into_body();
     let mut bytes = BytesMut::new();
     while let Some(chunk) = body.data().await {
-        let chunk = chunk.map_err(closed)?;
+        let chunk = chunk.map_err(to_closed_error)?;
         let _ = body.flow_control().release_capacity(chunk.len());
         bytes.extend_from_slice(&chunk);
         if bytes.len() > RESPONSE_BYTES_MAX + envelope::PREFIX_BYTES {
             return Err(ClientError::Closed("answer over 10 MiB".into()));
         }
     }
-    match body.trailers().await.map_err(closed)? {
+    match body.trailers().await.map_err(to_closed_error)? {
         None => return Err(ClientError::Grpc { status: -1, message: "no trailers".into() }),
         Some(trailers) if !trailers.contains_key("grpc-status") => {
             return Err(ClientError::Grpc { status: -1, message: "no grpc-status".into() });
@@ -310,12 +311,12 @@ fn grpc_status(headers: &HeaderMap) -> Option<ClientError> {
     (status != 0).then_some(ClientError::Grpc { status, message })
 }
 
-fn closed(error: h2::Error) -> ClientError {
+fn to_closed_error(error: h2::Error) -> ClientError {
     ClientError::Closed(error.to_string())
 }
 
-/// The background thread that all clients of this process share.
-fn reactor() -> &'static Handle {
+/// The tokio runtime, on one background thread, that all clients of this process share.
+fn shared_runtime() -> &'static Handle {
     static REACTOR: OnceLock<Handle> = OnceLock::new();
     REACTOR.get_or_init(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()

@@ -1,5 +1,4 @@
-//! A TCP socket that the HTTP/2 layer and the test share, so that the test can stop reading or
-//! reset the connection.
+//! A TCP socket shared by the HTTP/2 layer and the test, which can pause reads or reset it.
 
 use std::io;
 use std::pin::Pin;
@@ -39,8 +38,7 @@ impl Socket {
     }
 }
 
-/// The HTTP/2 layer's reference to the socket. The socket closes when the last reference is
-/// dropped.
+/// The HTTP/2 layer's reference to the socket, which closes when the last reference is dropped.
 pub(super) struct SocketIo {
     socket: Arc<Socket>,
     resume_wait: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
@@ -100,8 +98,7 @@ impl AsyncWrite for SocketIo {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // The descriptor closes with the last reference; the kernel sends FIN after all written
-        // bytes.
+        // The descriptor closes with the last reference; the kernel then sends FIN after the data.
         Poll::Ready(Ok(()))
     }
 }

@@ -1,5 +1,4 @@
-//! The receiving half of the stream: queues every push for the test and acknowledges it as
-//! configured.
+//! The receiving half of the push stream: queues pushes for the test and acknowledges them.
 
 use super::session::Command;
 use super::{AckMode, Push};
@@ -15,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::mpsc as queue;
 
 /// Value of `ack_after_ms` that encodes `AckMode::Manual`; 0 encodes `Auto`.
-const MANUAL: u64 = u64::MAX;
+const MANUAL_ACK: u64 = u64::MAX;
 
 /// How pushes are acknowledged. Shared with the test thread, which may change it.
 #[derive(Debug)]
@@ -40,8 +39,8 @@ impl AckPolicy {
     pub(super) fn set_ack_mode(&self, mode: AckMode) {
         let after = match mode {
             AckMode::Auto => 0,
-            AckMode::Delay(delay) => u64::try_from(delay.as_millis()).unwrap_or(MANUAL),
-            AckMode::Manual => MANUAL,
+            AckMode::Delay(delay) => u64::try_from(delay.as_millis()).unwrap_or(MANUAL_ACK),
+            AckMode::Manual => MANUAL_ACK,
         };
         self.ack_after_ms.store(after, Ordering::SeqCst);
     }
@@ -54,7 +53,7 @@ impl AckPolicy {
         self.pushes_lost.load(Ordering::SeqCst)
     }
 
-    /// The delay before a push of this type is acknowledged; `None` if it is not.
+    /// The delay before a push of this type is acknowledged; `None` for no automatic ack.
     fn ack_after(&self, kind: &str) -> Option<Duration> {
         match kind {
             "SetupAckRequest" => None,
@@ -62,7 +61,7 @@ impl AckPolicy {
                 self.answer_detection.load(Ordering::SeqCst).then_some(Duration::ZERO)
             }
             _ => match self.ack_after_ms.load(Ordering::SeqCst) {
-                MANUAL => None,
+                MANUAL_ACK => None,
                 after => Some(Duration::from_millis(after)),
             },
         }
@@ -127,7 +126,7 @@ pub(super) fn ack_kind(push_kind: &str) -> String {
     format!("{}Response", push_kind.strip_suffix("Request").unwrap_or(push_kind))
 }
 
-/// The body of an acknowledgement, as Java writes it.
+/// The body of an acknowledgement, as the Java SDK writes it.
 pub(super) fn ack_body(request_id: &str, result_code: i64) -> Vec<u8> {
     let success = result_code == 200;
     serde_json::json!({
@@ -140,8 +139,8 @@ pub(super) fn ack_body(request_id: &str, result_code: i64) -> Vec<u8> {
 fn request_id(body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
-    struct WithId {
+    struct RequestIdField {
         request_id: Option<String>,
     }
-    serde_json::from_slice::<WithId>(body).ok()?.request_id
+    serde_json::from_slice::<RequestIdField>(body).ok()?.request_id
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 struct FleetArgs {
     #[command(flatten)]
     common: CommonArgs,
-    /// Clients
+    /// Number of clients
     #[arg(long, default_value_t = 10_000)]
     clients: usize,
     /// Clients to connect before memory is measured for the first time
@@ -21,16 +21,16 @@ struct FleetArgs {
     /// Instances and subscribers of each service
     #[arg(long, default_value_t = 10)]
     per_service: usize,
-    /// HealthCheck period of each client; 0s for none
+    /// Interval between each client's HealthCheck requests; 0s for none
     #[arg(long, default_value = "5s", value_parser = parse_duration)]
     keepalive: Duration,
     /// Pause before each measurement of memory
     #[arg(long, default_value = "2s", value_parser = parse_duration)]
     settle: Duration,
-    /// Time to hold the clients while they change
+    /// How long the clients stay connected and change their metadata
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     hold: Duration,
-    /// How long to wait for clients and the final state when nothing changes any more
+    /// Timeout without progress while waiting for clients and the final state
     #[arg(long, default_value = "15s", value_parser = parse_duration)]
     patience: Duration,
 }
@@ -55,7 +55,7 @@ impl FleetArgs {
 pub(super) struct Fleet {
     #[command(flatten)]
     crowd: FleetArgs,
-    /// Time between one client's change of metadata and the next one's; 0s for none
+    /// Interval between metadata changes, each by another client; 0s for none
     #[arg(long, default_value = "100ms", value_parser = parse_duration)]
     change_every: Duration,
 }
@@ -146,7 +146,7 @@ impl Reconnect {
 pub(super) struct NodeLoss {
     #[command(flatten)]
     crowd: FleetArgs,
-    /// File to create when all clients are complete and a node may be stopped
+    /// File to create once all clients are registered and subscribed, so a node may be stopped
     #[arg(long)]
     ready_file: Option<PathBuf>,
     /// How long to wait for the loss of a node
@@ -190,7 +190,7 @@ pub(super) struct Rolling {
     /// Clients of small unrelated services, which change before and during the deployment
     #[arg(long, default_value_t = 100)]
     bystanders: usize,
-    /// Time between one bystander's change and the next one's
+    /// Interval between changes, each by another bystander
     #[arg(long, default_value = "5ms", value_parser = parse_duration)]
     bystander_every: Duration,
     /// Time before the deployment, in which bystanders are measured alone
@@ -234,7 +234,7 @@ impl Rolling {
 pub(super) struct Mixed {
     #[command(flatten)]
     crowd: FleetArgs,
-    /// Time between one client's change of metadata and the next one's; 0s for none
+    /// Interval between metadata changes, each by another client; 0s for none
     #[arg(long, default_value = "100ms", value_parser = parse_duration)]
     change_every: Duration,
     /// Queries, lists and short registrations per second

@@ -10,8 +10,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Default duration of the baseline phase, in which unrelated clients are measured without a
-/// fan-out.
+/// Default length of the baseline phase, which measures unrelated clients without a fan-out.
 const DEFAULT_QUIET: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
@@ -71,7 +70,7 @@ impl Unary {
 pub(super) struct Idle {
     #[command(flatten)]
     common: CommonArgs,
-    /// Clients to hold
+    /// Number of idle clients
     #[arg(long, default_value_t = 15_000)]
     clients: usize,
     /// Clients to connect before memory is measured for the first time
@@ -80,7 +79,7 @@ pub(super) struct Idle {
     /// Pause before each measurement of memory
     #[arg(long, default_value = "2s", value_parser = parse_duration)]
     settle: Duration,
-    /// Time to hold the clients; detections begin after 20 s
+    /// How long the clients stay connected; the server starts probing idle clients after 20 s
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     hold: Duration,
 }
@@ -116,11 +115,11 @@ pub(super) struct Fanout {
     /// Clients of other services that change meanwhile, to measure what a broadcast costs them
     #[arg(long, default_value_t = 0)]
     bystanders: usize,
-    /// Time between one bystander's change and the next one's
+    /// Interval between changes, each by another bystander
     #[arg(long, default_value = "5ms", value_parser = parse_duration)]
     bystander_every: Duration,
-    /// Time without a broadcast after everybody has subscribed, in which bystanders are measured
-    /// alone [default: 5s with bystanders, else none]
+    /// Length of the baseline phase, which measures bystanders without a broadcast [default: 5s
+    /// with bystanders, else none]
     #[arg(long, value_parser = parse_duration)]
     quiet: Option<Duration>,
 }
@@ -131,9 +130,9 @@ impl Fanout {
             let plan = fanout::Plan {
                 subscribers: self.subscribers.max(1),
                 changes: self.changes.max(1),
-                every: self.every,
+                interval: self.every,
                 bystanders: self.bystanders,
-                bystander_every: self.bystander_every,
+                bystander_interval: self.bystander_every,
                 quiet: self.quiet.unwrap_or(if self.bystanders > 0 {
                     DEFAULT_QUIET
                 } else {
@@ -174,7 +173,7 @@ pub(super) struct Config {
     /// Measured time
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     hold: Duration,
-    /// How long to wait for the last content when nothing changes any more
+    /// Timeout without progress while waiting for listeners to receive the final content
     #[arg(long, default_value = "15s", value_parser = parse_duration)]
     patience: Duration,
 }
@@ -202,7 +201,7 @@ impl Config {
 
 #[derive(Args)]
 pub(super) struct Echo {
-    /// HOST:PORT exactly
+    /// HOST:PORT of the echo server; no port offset is added
     address: SocketAddr,
     /// Bytes of a request [default: those of a HealthCheck]
     #[arg(long, default_value_t = echo::REQUEST_BYTES, hide_default_value = true)]
@@ -225,7 +224,7 @@ pub(super) struct Echo {
     /// Process of the server, a number or @FILE: adds its CPU and memory to the report
     #[arg(long = "server-pid")]
     pid: Option<String>,
-    /// Folder for the result file
+    /// Directory for the result file
     #[arg(long)]
     out: Option<PathBuf>,
 }
@@ -312,7 +311,7 @@ pub(super) struct Closes {
     /// How long the server may take to close a connection, and the kernel to release the last one
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     patience: Duration,
-    /// Nothing else runs on this machine: check its open files and memory, too
+    /// The host is dedicated to this run: also check system-wide open files and memory
     #[arg(long)]
     alone: bool,
 }

@@ -14,7 +14,7 @@ const VERSUS: &str = "vs";
 
 #[derive(Args)]
 pub(super) struct ReportFiles {
-    /// Result files, or folders of them
+    /// Result files, or directories of them
     #[arg(required = true)]
     files: Vec<PathBuf>,
     /// Draw the curves into this file

@@ -4,7 +4,7 @@ use crate::engine::Address;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The kernel's default port range, used when the actual one cannot be read.
-const PORTS_DEFAULT: (usize, usize) = (32_768, 60_999);
+const DEFAULT_PORT_RANGE: (usize, usize) = (32_768, 60_999);
 
 /// Source addresses. On loopback every address in 127/8 is available.
 #[derive(Default)]
@@ -45,7 +45,7 @@ fn clients_per_source() -> usize {
     let mut bounds = text.split_whitespace().map(|bound| bound.parse::<usize>().ok());
     let (low, high) = match (bounds.next().flatten(), bounds.next().flatten()) {
         (Some(low), Some(high)) if low < high => (low, high),
-        _ => PORTS_DEFAULT,
+        _ => DEFAULT_PORT_RANGE,
     };
     ((high - low) / 2 * 2 / 3).max(1)
 }

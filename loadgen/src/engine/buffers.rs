@@ -6,20 +6,19 @@ use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::io;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Buffers per ring. A turn uses a few hundred at most; more would only hurt cache locality.
+/// Buffers per ring. One loop iteration uses a few hundred at most; more would hurt cache locality.
 pub(super) const COUNT: u16 = 1_024;
 
 /// Bytes per buffer: enough for several responses, or for one push of ten instances.
-const BYTES: usize = 4_096;
+const BUFFER_BYTES: usize = 4_096;
 
 /// The id of the buffer group. Each io_uring has only this one.
-pub(super) const GROUP: u16 = 0;
+pub(super) const GROUP_ID: u16 = 0;
 
 /// Size of a kernel page; the ring must be page-aligned.
 const PAGE_BYTES: usize = 4_096;
 
-/// The buffers, and the ring with the ids of the free ones. Must outlive the io_uring with which it
-/// is registered.
+/// The buffers and the ring of free buffer ids. Must outlive the io_uring it is registered with.
 pub(super) struct Buffers {
     entries: *mut BufRingEntry,
     memory: *mut u8,
@@ -43,7 +42,7 @@ impl Buffers {
         // SAFETY: the ring memory is page-aligned, of the stated length, and lives in `self`,
         // which `Ring` drops after its io_uring.
         unsafe {
-            submitter.register_buf_ring_with_flags(self.entries as u64, COUNT, GROUP, 0)?;
+            submitter.register_buf_ring_with_flags(self.entries as u64, COUNT, GROUP_ID, 0)?;
         }
         for id in 0..COUNT {
             self.put(id);
@@ -54,10 +53,10 @@ impl Buffers {
 
     /// The bytes that the kernel wrote into a buffer.
     pub(super) fn get(&self, id: u16, len: usize) -> &[u8] {
-        assert!(id < COUNT && len <= BYTES, "the kernel names only buffers it was given");
+        assert!(id < COUNT && len <= BUFFER_BYTES, "the kernel names only buffers it was given");
         // SAFETY: in bounds by the assertion; the kernel has handed this buffer back and does
         // not write to it until `put` and `publish`, which need `&mut self`.
-        unsafe { std::slice::from_raw_parts(self.memory.add(usize::from(id) * BYTES), len) }
+        unsafe { std::slice::from_raw_parts(self.memory.add(usize::from(id) * BUFFER_BYTES), len) }
     }
 
     /// Returns a buffer to the ring; the kernel sees it after [`Buffers::publish`].
@@ -67,8 +66,8 @@ impl Buffers {
         // SAFETY: `at` is inside the ring; the kernel reads an entry only below the tail.
         unsafe {
             let entry = &mut *self.entries.add(at);
-            entry.set_addr(self.memory.add(usize::from(id) * BYTES) as u64);
-            entry.set_len(BYTES as u32);
+            entry.set_addr(self.memory.add(usize::from(id) * BUFFER_BYTES) as u64);
+            entry.set_len(BUFFER_BYTES as u32);
             entry.set_bid(id);
         }
         self.tail = self.tail.wrapping_add(1);
@@ -99,5 +98,6 @@ fn ring_layout() -> Layout {
 }
 
 fn memory_layout() -> Layout {
-    Layout::from_size_align(usize::from(COUNT) * BYTES, PAGE_BYTES).expect("a small alignment")
+    Layout::from_size_align(usize::from(COUNT) * BUFFER_BYTES, PAGE_BYTES)
+        .expect("a small alignment")
 }

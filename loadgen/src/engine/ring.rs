@@ -11,14 +11,14 @@ use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 use std::time::Duration;
 
-/// Size of the submission queue. Longer turns are submitted in parts.
+/// Size of the submission queue. Larger batches are submitted in parts.
 const SQ_ENTRIES: u32 = 4_096;
 
-/// Size of the completion queue: the sends and receives of a turn under high load.
+/// Size of the completion queue: the sends and receives of one loop iteration under high load.
 const CQ_ENTRIES: u32 = 16_384;
 
 /// Value that enables a socket option. Static, because the kernel reads it asynchronously.
-static ON: i32 = 1;
+static SOCKOPT_ON: i32 = 1;
 
 /// The purpose of an entry, stored in the top byte of its user data.
 #[repr(u8)]
@@ -47,8 +47,7 @@ struct Slot {
     /// zero, so that no address, buffer or close of the previous use affects the next one.
     in_flight: u8,
     open: bool,
-    /// A connect is requested and starts as soon as no operation is outstanding; its addresses are
-    /// stored.
+    /// A connect to `addresses` is waiting for `in_flight` to reach zero.
     connect_pending: bool,
 }
 
@@ -66,7 +65,7 @@ pub(super) struct Ring {
     rearm: VecDeque<(u32, u16)>,
     /// Addresses of abandoned connects, which entries that are not yet submitted may point to.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
-    retired: Vec<Box<(Address, Option<Address>)>>,
+    retired_addresses: Vec<Box<(Address, Option<Address>)>>,
     /// Whether a poll for completions of the other rings is active.
     polls_others: bool,
 }
@@ -93,7 +92,16 @@ impl Ring {
         let (queued, completed, retired) = (Vec::new(), Vec::new(), Vec::new());
         let rearm = VecDeque::new();
         let polls_others = false;
-        Ok(Self { uring, slots, buffers, queued, completed, rearm, retired, polls_others })
+        Ok(Self {
+            uring,
+            slots,
+            buffers,
+            queued,
+            completed,
+            rearm,
+            retired_addresses: retired,
+            polls_others,
+        })
     }
 
     pub(super) fn descriptor(&self) -> RawFd {
@@ -114,7 +122,7 @@ impl Ring {
         slot.generation = slot.generation.wrapping_add(1);
         slot.open = true;
         slot.connect_pending = true;
-        self.retired.extend(slot.addresses.replace(Box::new((to, from))));
+        self.retired_addresses.extend(slot.addresses.replace(Box::new((to, from))));
         self.begin_connect(at);
     }
 
@@ -132,13 +140,13 @@ impl Ring {
         let target = DestinationSlot::try_from_slot_target(at).expect("slots are few");
         let socket =
             opcode::Socket::new(to.family(), libc::SOCK_STREAM, 0).file_index(Some(target)).build();
-        self.prepare(at, socket);
+        self.queue_linked(at, socket);
         self.set_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
         if let Some((from_raw, from_len)) = from_raw {
             // The kernel then chooses the port at connect, so that only the pair of addresses must
             // be unique, not the source alone.
             self.set_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
-            self.prepare(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
+            self.queue_linked(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
         }
         let connect = opcode::Connect::new(Fixed(at), to_raw, to_len).build();
         self.queue(at, Operation::Connect, connect);
@@ -149,15 +157,14 @@ impl Ring {
             Fixed(at),
             level as u32,
             name as u32,
-            (&raw const ON).cast(),
+            (&raw const SOCKOPT_ON).cast(),
             size_of::<i32>() as u32,
         );
-        self.prepare(at, option.build());
+        self.queue_linked(at, option.build());
     }
 
-    /// Queues a step that precedes a connect. It has no completion if it succeeds, and the next
-    /// step waits for it.
-    fn prepare(&mut self, at: u32, entry: Entry) {
+    /// Queues a step before a connect, linked to the next step. Only a failure has a completion.
+    fn queue_linked(&mut self, at: u32, entry: Entry) {
         self.queue(at, Operation::Prepare, entry.flags(Flags::IO_LINK | Flags::SKIP_SUCCESS));
     }
 
@@ -203,7 +210,7 @@ impl Ring {
     }
 
     fn receive(&mut self, at: u32) {
-        let entry = opcode::RecvMulti::new(Fixed(at), buffers::GROUP).build();
+        let entry = opcode::RecvMulti::new(Fixed(at), buffers::GROUP_ID).build();
         self.queue(at, Operation::Receive, entry);
     }
 
@@ -227,7 +234,7 @@ impl Ring {
         if !idle {
             self.uring.submit()?;
         }
-        self.retired.clear();
+        self.retired_addresses.clear();
         let more = self.uring.submission().taskrun() || self.must_rearm();
         Ok(more || !self.uring.completion().is_empty())
     }
@@ -235,7 +242,7 @@ impl Ring {
     pub(super) fn submit_and_wait(&mut self, timeout: Duration) -> io::Result<()> {
         self.push_queued()?;
         let done = self.enter(timeout);
-        self.retired.clear();
+        self.retired_addresses.clear();
         done
     }
 
@@ -258,9 +265,8 @@ impl Ring {
         }
     }
 
-    /// Moves queued entries into the submission queue, and submits when it is full. The kernel
-    /// would cut a linked chain at that boundary, so a batch stops early enough to keep chains
-    /// whole.
+    /// Moves queued entries into the submission queue, and submits when it is full. A batch never
+    /// ends inside a linked chain, because the kernel would cut the chain there.
     fn push_queued(&mut self) -> io::Result<()> {
         let mut rest = &self.queued[..];
         while !rest.is_empty() {
@@ -303,8 +309,7 @@ impl Ring {
         }
     }
 
-    /// Returns true if receives still await re-arming by [`Self::reap`]. No completion will wake
-    /// the thread for them.
+    /// Whether receives await re-arming by [`Self::reap`]; no completion wakes the thread for them.
     pub(super) fn must_rearm(&self) -> bool {
         !self.rearm.is_empty()
     }
@@ -335,8 +340,7 @@ impl Ring {
                     on_event(at, Event::Connected);
                 }
             }
-            // A failed step cancels those linked after it, so its own error code is the one to
-            // report.
+            // A failed step cancels the steps linked after it, so report only its own error.
             job if job == Operation::Prepare as u64
                 && current
                 && result < 0

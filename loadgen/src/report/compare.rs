@@ -13,13 +13,12 @@ use std::io;
 /// Minimum number of values above a quantile for it to be compared.
 const TAIL_VALUES_MIN: f64 = 10.0;
 
-/// Minimum spread of any comparison, covering histogram precision, clock resolution and scheduling
-/// noise.
+/// Minimum spread of a comparison: covers histogram precision, clock resolution and scheduling.
 const SPREAD_MIN: f64 = 0.01;
 
-/// Minimum spread when a side has one run: the difference between repeats on a machine of two cores
-/// that server and generator share.
-const SPREAD_SINGLE: f64 = 0.15;
+/// Minimum spread when a side has one run: the variation between repeats when server and
+/// generator share two cores.
+const SPREAD_MIN_SINGLE_RUN: f64 = 0.15;
 
 /// Two-sided 99 % quantiles of Student's distribution, by degrees of freedom from 1.
 const STUDENT_T: [f64; 30] = [
@@ -31,9 +30,8 @@ const STUDENT_T: [f64; 30] = [
 /// Quantile for degrees of freedom beyond the table, where it hardly changes.
 const STUDENT_T_LARGE: f64 = 2.704;
 
-/// Name suffixes of the figures that are compared, and whether higher is better (true only for
-/// rates).
-const FIGURES: [(&str, bool); 4] = [
+/// Name suffixes of the figures that are compared, and whether higher is better.
+const COMPARED_FIGURES: [(&str, bool); 4] = [
     ("_per_s", true),
     ("_bytes_per_client", false),
     ("_us_per_request", false),
@@ -80,7 +78,7 @@ impl Line {
             let error = (pooled * (1.0 / old_n + 1.0 / new_n)).sqrt();
             spread = error * STUDENT_T.get(degrees - 1).copied().unwrap_or(STUDENT_T_LARGE);
         }
-        let spread_min: f64 = if single { SPREAD_SINGLE } else { SPREAD_MIN };
+        let spread_min: f64 = if single { SPREAD_MIN_SINGLE_RUN } else { SPREAD_MIN };
         let change = new_mean - old_mean;
         Some(Self {
             label,
@@ -114,8 +112,7 @@ impl Line {
     }
 }
 
-/// Returns the mean and variance of the logarithms; `None` if there are no samples or one is not
-/// positive.
+/// The mean and variance of the logarithms; `None` if `samples` is empty or one is not positive.
 fn log_stats(samples: &[f64]) -> Option<(f64, f64)> {
     if samples.is_empty() || samples.iter().any(|value| *value <= 0.0) {
         return None;
@@ -135,7 +132,7 @@ pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Compariso
         let key = (run.scenario.as_str(), run.workload.as_str());
         if !seen.contains(&key) {
             seen.push(key);
-            let select = |runs| Vec::from_iter(matching(runs, key));
+            let select = |runs| Vec::from_iter(matching_runs(runs, key));
             let sides = (select(old), select(new));
             if !sides.0.is_empty() {
                 compare_workload(&sides.0, &sides.1, fail_over, &mut result);
@@ -152,7 +149,7 @@ pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Compariso
     Ok(result)
 }
 
-fn matching<'a>(runs: &'a [Run], key: (&str, &str)) -> impl Iterator<Item = &'a Run> {
+fn matching_runs<'a>(runs: &'a [Run], key: (&str, &str)) -> impl Iterator<Item = &'a Run> {
     runs.iter().filter(move |run| (run.scenario.as_str(), run.workload.as_str()) == key)
 }
 
@@ -179,7 +176,8 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
         }
     }
     for name in new[0].figures.keys() {
-        let Some((_, higher_is_better)) = FIGURES.iter().find(|(end, _)| name.ends_with(end))
+        let Some((_, higher_is_better)) =
+            COMPARED_FIGURES.iter().find(|(end, _)| name.ends_with(end))
         else {
             continue;
         };
@@ -196,8 +194,7 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
     }
 }
 
-/// The repeats of one series on one side: a histogram per run, or per interval if there is a single
-/// run.
+/// The repeats of one series on one side: a histogram per run, or per interval for a single run.
 struct Samples(Vec<hdrhistogram::Histogram<u64>>);
 
 impl Samples {
@@ -249,8 +246,7 @@ mod tests {
         let mut report = Report::new("t", "unary", "w".into());
         report.series("latency", "latency", &series);
         report.figure("requests_per_s", 1e9 / ns as f64, "r", String::new());
-        // Tests run in parallel and create runs of equal parameters, so each file gets its own
-        // directory.
+        // Tests create identical runs in parallel, so each file gets its own directory.
         static NEXT_DIR: AtomicU64 = AtomicU64::new(0);
         let number = NEXT_DIR.fetch_add(1, Ordering::Relaxed);
         let name = format!("nacre-compare-{}-{number}", std::process::id());

@@ -10,8 +10,8 @@ use std::fmt::Write;
 const WIDTH: f64 = 760.0;
 const PANEL: f64 = 300.0;
 const MARGIN: f64 = 80.0;
-const GAP: f64 = 70.0;
-const LEGEND_LINE: f64 = 18.0;
+const PANEL_GAP: f64 = 70.0;
+const LEGEND_LINE_HEIGHT: f64 = 18.0;
 
 /// Maximum length of a curve's name in characters.
 const LEGEND_COLUMNS: usize = 115;
@@ -82,7 +82,7 @@ pub fn svg(runs: &[Run]) -> String {
     let left_out = curves.len().saturating_sub(CURVES_MAX);
     curves.truncate(CURVES_MAX);
     let lines = curves.len() + usize::from(left_out > 0);
-    let height = 2.0 * (PANEL + GAP) + MARGIN + LEGEND_LINE * lines as f64;
+    let height = 2.0 * (PANEL + PANEL_GAP) + MARGIN + LEGEND_LINE_HEIGHT * lines as f64;
     let width = WIDTH + 2.0 * MARGIN;
     let mut out = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" \
@@ -90,8 +90,8 @@ pub fn svg(runs: &[Run]) -> String {
          <rect width=\"{width}\" height=\"{height}\" fill=\"white\"/>\n"
     );
     draw_percentiles(&curves, MARGIN, &mut out);
-    draw_over_time(&curves, MARGIN + PANEL + GAP, &mut out);
-    let mut y = 2.0 * (PANEL + GAP) + MARGIN - 20.0;
+    draw_over_time(&curves, MARGIN + PANEL + PANEL_GAP, &mut out);
+    let mut y = 2.0 * (PANEL + PANEL_GAP) + MARGIN - 20.0;
     for curve in &curves {
         let (colour, dashes, name) =
             (curve.colour, curve.dashes, escape_xml(&truncate_name(&curve.name)));
@@ -101,11 +101,11 @@ pub fn svg(runs: &[Run]) -> String {
              stroke-width=\"2\" stroke-dasharray=\"{dashes}\"/>",
             MARGIN + 30.0
         );
-        text(MARGIN + 38.0, y + 4.0, "start", &name, &mut out);
-        y += LEGEND_LINE;
+        draw_text(MARGIN + 38.0, y + 4.0, "start", &name, &mut out);
+        y += LEGEND_LINE_HEIGHT;
     }
     if left_out > 0 {
-        text(MARGIN, y + 4.0, "start", &format!("{left_out} more series not drawn"), &mut out);
+        draw_text(MARGIN, y + 4.0, "start", &format!("{left_out} more series not drawn"), &mut out);
     }
     out + "</svg>\n"
 }
@@ -115,14 +115,14 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let totals = curves.iter().map(|curve| &curve.total);
     let extremes = totals.flat_map(|total| [total.value_at_quantile(0.0), total.max()]);
     let axis = LogAxis::spanning(extremes);
-    frame("latency by percentile", &axis, top, out);
+    draw_frame("latency by percentile", &axis, top, out);
     let x = |nines: f64| MARGIN + WIDTH * nines / NINES_MAX;
     for (nines, label) in
         [(0.0, "0 %"), (1.0, "90 %"), (2.0, "99 %"), (3.0, "99.9 %"), (4.0, "99.99 %")]
     {
-        tick(x(nines), label, top, out);
+        draw_tick(x(nines), label, top, out);
     }
-    tick(x(5.0), "99.999 %", top, out);
+    draw_tick(x(5.0), "99.999 %", top, out);
     for curve in curves {
         let total = &curve.total;
         let points = (0..=CURVE_POINTS).filter_map(|at| {
@@ -132,7 +132,7 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
             (total.len() as f64 * beyond >= 1.0)
                 .then(|| (x(nines), top + axis.y(total.value_at_quantile(1.0 - beyond))))
         });
-        line(curve, "2", points, out);
+        draw_line(curve, "2", points, out);
     }
 }
 
@@ -152,26 +152,26 @@ fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
         drawn.push(points);
     }
     let axis = LogAxis::spanning(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
-    frame("latency over time: p50 thin, p99 thick", &axis, top, out);
+    draw_frame("latency over time: p50 thin, p99 thick", &axis, top, out);
     let x = |at: f64| MARGIN + WIDTH * at / seconds.max(1e-9);
     for part in 0..=4 {
         let at = seconds * f64::from(part) / 4.0;
-        tick(x(at), &format!("{at:.1} s"), top, out);
+        draw_tick(x(at), &format!("{at:.1} s"), top, out);
     }
     for (curve, points) in curves.iter().zip(&drawn) {
-        line(curve, "1", points.iter().map(|p| (x(p.0), top + axis.y(p.1))), out);
-        line(curve, "2.5", points.iter().map(|p| (x(p.0), top + axis.y(p.2))), out);
+        draw_line(curve, "1", points.iter().map(|p| (x(p.0), top + axis.y(p.1))), out);
+        draw_line(curve, "2.5", points.iter().map(|p| (x(p.0), top + axis.y(p.2))), out);
     }
 }
 
-/// The panel's border and title, and a line for each decade.
-fn frame(title: &str, axis: &LogAxis, top: f64, out: &mut String) {
+/// Draws the panel's border and title, and a grid line for each power of ten.
+fn draw_frame(title: &str, axis: &LogAxis, top: f64, out: &mut String) {
     let _ = writeln!(
         out,
         "<rect x=\"{MARGIN}\" y=\"{top}\" width=\"{WIDTH}\" height=\"{PANEL}\" fill=\"none\" \
          stroke=\"#888\"/>"
     );
-    text(MARGIN, top - 10.0, "start", title, out);
+    draw_text(MARGIN, top - 10.0, "start", title, out);
     for decade in axis.low as i32..=axis.high as i32 {
         let ns = 10u64.saturating_pow(decade.unsigned_abs());
         let y = top + axis.y(ns);
@@ -180,25 +180,25 @@ fn frame(title: &str, axis: &LogAxis, top: f64, out: &mut String) {
             "<line x1=\"{MARGIN}\" x2=\"{}\" y1=\"{y:.1}\" y2=\"{y:.1}\" stroke=\"#ddd\"/>",
             MARGIN + WIDTH
         );
-        text(MARGIN - 6.0, y + 4.0, "end", &human_ns(ns), out);
+        draw_text(MARGIN - 6.0, y + 4.0, "end", &human_ns(ns), out);
     }
 }
 
-fn tick(x: f64, label: &str, top: f64, out: &mut String) {
+fn draw_tick(x: f64, label: &str, top: f64, out: &mut String) {
     let bottom = top + PANEL;
     let _ = writeln!(
         out,
         "<line x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"{top}\" y2=\"{bottom}\" stroke=\"#ddd\"/>"
     );
-    text(x, bottom + 16.0, "middle", label, out);
+    draw_text(x, bottom + 16.0, "middle", label, out);
 }
 
-fn text(x: f64, y: f64, anchor: &str, content: &str, out: &mut String) {
+fn draw_text(x: f64, y: f64, anchor: &str, content: &str, out: &mut String) {
     let _ =
         writeln!(out, "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{content}</text>");
 }
 
-fn line(
+fn draw_line(
     curve: &Curve<'_>,
     width: &str,
     points: impl Iterator<Item = (f64, f64)>,
@@ -264,7 +264,7 @@ mod tests {
         assert_eq!((lines[1].len(), lines[2].len()), (3, 3));
         for (x, y) in lines.iter().flatten() {
             assert!((MARGIN..=MARGIN + WIDTH).contains(x), "{x}");
-            assert!((MARGIN..=MARGIN + 2.0 * PANEL + GAP).contains(y), "{y}");
+            assert!((MARGIN..=MARGIN + 2.0 * PANEL + PANEL_GAP).contains(y), "{y}");
         }
     }
 

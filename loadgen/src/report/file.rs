@@ -1,8 +1,5 @@
-//! The result file of a run: an HdrHistogram log (V2), which other tools can read, with everything
-//! else as JSON in one comment line.
-//!
-//! Values are nanoseconds. An entry's tag is the name of its series, and each entry is one
-//! interval. All entries of a tag together cover the run.
+//! The result file of a run: a standard HdrHistogram log (V2), with all other data as JSON in one
+//! comment line. Values are nanoseconds. Each entry is one interval, tagged with its series' name.
 
 use super::{Report, human_ns, merge_histograms, table};
 use crate::series::TimeSlice;
@@ -34,14 +31,14 @@ impl Report {
     pub fn write(&self, dir: &Path, name: &str) -> io::Result<PathBuf> {
         fs::create_dir_all(dir)?;
         let path = dir.join(format!("{name}.{EXTENSION}"));
-        fs::write(&path, self.log()?)?;
+        fs::write(&path, self.encode_log()?)?;
         Ok(path)
     }
 
-    fn log(&self) -> io::Result<Vec<u8>> {
+    fn encode_log(&self) -> io::Result<Vec<u8>> {
         let document = json!({
             "target": self.target, "scenario": self.scenario, "workload": self.workload,
-            "context": context(), "figures": self.figures, "notes": self.notes,
+            "context": run_context(), "figures": self.figures, "notes": self.notes,
             "faults": self.failures,
         });
         let mut bytes = format!("{COMMENT_PREFIX}{document}\n").into_bytes();
@@ -64,7 +61,7 @@ impl Report {
 }
 
 /// The environment of the run: host, kernel, command, commit.
-fn context() -> Value {
+fn run_context() -> Value {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let command: Vec<_> = std::env::args().collect();
@@ -83,7 +80,6 @@ fn context() -> Value {
     })
 }
 
-/// A parsed result file.
 #[derive(Debug)]
 pub struct Run {
     pub path: PathBuf,
@@ -136,7 +132,7 @@ impl Run {
             figures: object(take("figures")),
             notes: strings(take("notes")),
             failures: strings(take("faults")),
-            series: series(bytes)?,
+            series: parse_series(bytes)?,
         })
     }
 
@@ -145,7 +141,7 @@ impl Run {
         let mut files = Vec::new();
         for path in paths {
             if path.is_dir() {
-                collect(path, DEPTH_MAX, &mut files)?;
+                collect_result_files(path, DEPTH_MAX, &mut files)?;
             } else {
                 files.push(path.clone());
             }
@@ -188,8 +184,8 @@ impl Run {
     }
 }
 
-/// Collects the result files of a directory and its subdirectories, sorted.
-fn collect(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
+/// Recurses at most `depth` levels; the files are added in sorted order.
+fn collect_result_files(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
     let entries = fs::read_dir(dir)?.map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<PathBuf>>>()?;
     paths.sort();
@@ -197,14 +193,14 @@ fn collect(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()>
         if path.extension().is_some_and(|extension| extension == EXTENSION) {
             files.push(path);
         } else if depth > 0 && path.is_dir() {
-            collect(&path, depth - 1, files)?;
+            collect_result_files(&path, depth - 1, files)?;
         }
     }
     Ok(())
 }
 
-/// The histograms of a log, by tag.
-fn series(bytes: &[u8]) -> Result<Vec<(String, Vec<TimeSlice>)>, String> {
+/// Parses the histograms of a log, grouped by tag.
+fn parse_series(bytes: &[u8]) -> Result<Vec<(String, Vec<TimeSlice>)>, String> {
     let mut all: Vec<(String, Vec<TimeSlice>)> = Vec::new();
     for entry in IntervalLogIterator::new(bytes) {
         let LogEntry::Interval(entry) = entry.map_err(|error| format!("{error:?}"))? else {
@@ -273,7 +269,7 @@ mod tests {
         report.series("latency", "latency", &series);
         report.figure("requests_per_s", 4.25, "requests/s", "4".into());
         report.fail("something".into());
-        let run = Run::parse(Path::new("f"), &report.log().unwrap()).unwrap();
+        let run = Run::parse(Path::new("f"), &report.encode_log().unwrap()).unwrap();
         assert_eq!(run.title(), report.title());
         assert_eq!(run.failures, ["something"]);
         assert_eq!(run.figures["requests_per_s"], 4.25);
@@ -291,7 +287,7 @@ mod tests {
         let mut histogram = latency_histogram();
         record(&mut histogram, 5);
         report.histogram("a", "a", &histogram, Duration::from_secs(1));
-        let good = String::from_utf8(report.log().unwrap()).unwrap();
+        let good = String::from_utf8(report.encode_log().unwrap()).unwrap();
         let parse = |text: &str| Run::parse(Path::new("f"), text.as_bytes());
         assert!(parse(&good).is_ok());
         assert!(parse("").is_err());

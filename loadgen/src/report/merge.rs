@@ -1,6 +1,6 @@
 //! Merges the reports of a run's concurrent threads.
 
-use super::{Line, Report, Source, human_bytes, merge_histograms};
+use super::{Report, RowSource, TableRow, human_bytes, merge_histograms};
 use crate::series::TimeSlice;
 use std::collections::BTreeMap;
 
@@ -13,8 +13,7 @@ enum MergeRule {
     SharedCost,
     /// A thread's own cost per event.
     Mean,
-    /// Used for durations, the busiest thread's load, and values that all threads read from the
-    /// same process.
+    /// For durations, the busiest thread's load, and process-wide values.
     Max,
 }
 
@@ -50,21 +49,22 @@ impl Report {
         let mut merged = Self::new(&parts[0].target, &parts[0].scenario, parts[0].workload.clone());
         for name in parts.iter().flat_map(Self::names).filter(|name| !name.contains("_ns_")) {
             let values: Vec<f64> = parts.iter().filter_map(|part| part.get(name)).collect();
-            merged.hidden_figure(name, rule(&parts, name).apply(&values));
+            merged.hidden_figure(name, merge_rule(&parts, name).apply(&values));
         }
         for line in parts.iter().flat_map(|part| &part.lines) {
             if merged.lines.iter().any(|existing| existing.source == line.source) {
                 continue;
             }
             match &line.source {
-                Source::Text => {}
-                Source::Series(name) => {
+                RowSource::Text => {}
+                RowSource::Series(name) => {
                     let slices = merge_slices(&parts, name);
                     merged.add_slices(name, &line.label, &merge_histograms(&slices), slices);
                 }
-                Source::Count(name) | Source::Figure(name) => {
-                    let text = text(&parts, line, name, merged.get(name).unwrap_or_default());
-                    merged.lines.push(Line { text, ..line.clone() });
+                RowSource::Count(name) | RowSource::Figure(name) => {
+                    let text =
+                        format_figure(&parts, line, name, merged.get(name).unwrap_or_default());
+                    merged.lines.push(TableRow { text, ..line.clone() });
                 }
             }
         }
@@ -77,13 +77,16 @@ impl Report {
     }
 }
 
-fn rule(parts: &[Report], name: &str) -> MergeRule {
+fn merge_rule(parts: &[Report], name: &str) -> MergeRule {
     let mut lines = parts.iter().flat_map(|part| &part.lines);
-    MergeRule::new(name, lines.any(|line| matches!(&line.source, Source::Count(it) if it == name)))
+    MergeRule::new(
+        name,
+        lines.any(|line| matches!(&line.source, RowSource::Count(it) if it == name)),
+    )
 }
 
 /// Formats a merged figure, reusing the text of a thread that has the same value.
-fn text(parts: &[Report], line: &Line, name: &str, value: f64) -> String {
+fn format_figure(parts: &[Report], line: &TableRow, name: &str, value: f64) -> String {
     let same = parts.iter().filter(|part| part.get(name) == Some(value));
     match same.flat_map(|part| &part.lines).find(|other| other.source == line.source) {
         Some(other) => other.text.clone(),
@@ -112,7 +115,7 @@ mod tests {
     use crate::series::Series;
 
     /// The report of a thread that made `requests` requests while the server used 1,000 µs of CPU.
-    fn part(requests: u64, latency_ns: u64, busy: f64) -> Report {
+    fn thread_report(requests: u64, latency_ns: u64, busy: f64) -> Report {
         let mut report = Report::new("nacre", "test", "x".into());
         report.count("pushes", requests, "pushes");
         report.figure("requests_per_s", requests as f64, "requests/s", requests.to_string());
@@ -126,9 +129,9 @@ mod tests {
 
     #[test]
     fn merged_figures_cover_all_threads() {
-        let mut slow = part(5, 900, 0.75);
+        let mut slow = thread_report(5, 900, 0.75);
         slow.fail("lost 1".into());
-        let merged = Report::merge(vec![part(95, 100, 0.5), slow]);
+        let merged = Report::merge(vec![thread_report(95, 100, 0.5), slow]);
         let get = |name| merged.get(name).unwrap();
         assert_eq!((get("pushes"), get("requests_per_s")), (100.0, 100.0));
         assert!((get("server_cpu_us_per_request") - 10.0).abs() < 1e-9);

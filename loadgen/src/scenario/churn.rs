@@ -1,6 +1,5 @@
-//! `churn`: many clients with several registrations each, and as many subscriptions to services of
-//! others. Some of them repeatedly change the metadata of one of their instances. Measures how long
-//! it takes until every subscriber of the service has received the change.
+//! `churn`: clients register several instances each and subscribe to other clients' services. Some
+//! keep changing an instance's metadata. Measures how long a change takes to reach all subscribers.
 
 use super::Target;
 use super::clients::GroupSettings;
@@ -19,7 +18,7 @@ pub struct Plan {
     /// Instances and subscribers of each service.
     pub per_service: usize,
     pub metadata_bytes: usize,
-    /// The percentage of clients that change, each once per period.
+    /// Percentage of clients that change their metadata, each once per `change_period`.
     pub changers_percent: usize,
     pub change_period: Duration,
     pub keepalive: Duration,

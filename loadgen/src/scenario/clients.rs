@@ -1,5 +1,4 @@
-//! A group of full naming clients: the common part of `fleet`, `churn`, `reconnect`, `node-loss`,
-//! `mixed`.
+//! A group of naming clients, shared by `fleet`, `churn`, `reconnect`, `node-loss` and `mixed`.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
 //! keep-alives and acknowledges pushes. It is complete when all its registrations and subscriptions
@@ -16,7 +15,7 @@ mod topology;
 
 use super::feed;
 use super::schedule::Schedule;
-use super::{report_counts, report_lost, report_wrong};
+use super::{report_counts, report_lost_connections, report_wrong_responses};
 use crate::check::ResponseChecker;
 use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::progress::Progress;
@@ -33,22 +32,19 @@ use std::io;
 use std::time::Duration;
 use topology::Topology;
 
-/// Maximum number of calls of one kind to start per turn, so that a delay is not followed by one
-/// large burst.
+/// Limits the calls of one kind per event-loop iteration, so that a stall causes no large burst.
 const STARTS_PER_TURN: usize = 4_096;
 
-/// Maximum wait of a turn while clients set up.
+/// Maximum wait per event-loop iteration while clients connect.
 const CONNECT_TURN_NS: u64 = 10_000_000;
 
-/// Number of clients to try for one change; a client is skipped while its service's previous change
-/// is still propagating.
+/// Clients to try per change; one is skipped while its service's last change is still propagating.
 const CHANGE_ATTEMPTS: u64 = 8;
 
-/// A turn longer than this delays acknowledgements so much that the server may push again.
+/// An event-loop iteration longer than this delays acks so much that the server may push again.
 const LATE_TURN_NS: u64 = 400_000_000;
 
-/// The low byte of a tag is the kind of call; the rest is the index among the client's
-/// registrations or subscriptions.
+/// Call kinds, stored in the low byte of a call's tag.
 const TAG_REGISTER: u32 = 1;
 const TAG_SUBSCRIBE: u32 = 2;
 const TAG_KEEPALIVE: u32 = 3;
@@ -120,7 +116,7 @@ impl ClientGroup {
             requested: 0,
             keepalives: Schedule::new(Duration::ZERO, 0, 0),
             changes: Schedule::new(Duration::ZERO, 0, 0),
-            changer_stride: stride(settings.changers as u64),
+            changer_stride: coprime_stride(settings.changers as u64),
             redo: None,
             mix: None,
             health_check: Script::message(&HealthCheckRequest::default()),
@@ -129,7 +125,7 @@ impl ClientGroup {
             change_response: Series::default(),
             change_each: Series::default(),
             change_last: Series::default(),
-            checkers: kinds.map(ResponseChecker::success),
+            checkers: kinds.map(ResponseChecker::any_success),
             pushes: 0,
             changed: 0,
             skipped: 0,
@@ -142,12 +138,11 @@ impl ClientGroup {
         }
     }
 
-    /// Connects clients until `until` are complete. They send keep-alives from the start. Ctrl-C
-    /// ends it early.
+    /// Connects clients until `until` have finished setup, or until Ctrl-C. Keep-alives run
+    /// meanwhile.
     pub(super) fn connect_up_to(&mut self, until: usize, drive: &mut EventLoop) -> io::Result<()> {
         self.requested = until;
-        // Each client has a fixed offset in the period. Clients that are not connected yet are
-        // skipped.
+        // Each client has a fixed offset in the period; unconnected clients are skipped.
         self.keepalives = Schedule::new(self.settings.keepalive, until, drive.now_ns());
         let mut progress =
             Progress::new("clients", self.complete as u64, until as u64, drive.now_ns());
@@ -162,11 +157,11 @@ impl ClientGroup {
             drive.connect_more(until);
             self.turn(drive.now_ns() + CONNECT_TURN_NS, drive)?;
             progress.update(self.complete as u64, drive.now_ns());
-            let now = (drive.ready(), lost_count(drive), self.steps_done);
+            let now = (drive.ready_count(), lost_count(drive), self.steps_done);
             if now != last_change.0 {
                 last_change = (now, drive.now_ns());
             } else if drive.now_ns() - last_change.1 > self.settings.timeout.as_nanos() as u64 {
-                let (ready, complete) = (drive.ready(), self.complete);
+                let (ready, complete) = (drive.ready_count(), self.complete);
                 let reason = format!(
                     "{complete} of {until} clients complete, {ready} set up, then no progress; \
                      lost: {:?}",
@@ -200,7 +195,7 @@ impl ClientGroup {
         self.topology.clients
     }
 
-    /// Runs everything that is due until the other threads have reached the same point.
+    /// Keeps the clients running until all threads have reached this barrier.
     pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
         team.barrier(|| self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive))
     }
@@ -226,14 +221,13 @@ impl ClientGroup {
     }
 
     fn has_connected_clients(&self, drive: &EventLoop) -> bool {
-        drive.ready() > 0 || self.redo.is_some()
+        drive.ready_count() > 0 || self.redo.is_some()
     }
 
-    /// One turn: starts the calls that are due, then waits until the next one is due, but not
-    /// beyond `until_ns`.
+    /// Runs one event-loop iteration: starts the due calls, then waits until `until_ns` at most.
     pub(super) fn turn(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
         let wake_ns = until_ns.min(self.start_due(drive));
-        drive.turn(Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns())), self)
+        drive.run_once(Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns())), self)
     }
 
     /// Starts all calls that are due, and returns when the next one is due.
@@ -253,7 +247,9 @@ impl ClientGroup {
     /// Starts the HealthChecks that are due, and returns when the next one is due.
     fn start_keepalives(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.keepalives.next(drive.now_ns()) else { break };
+            let Some((number, intended_ns)) = self.keepalives.pop_due(drive.now_ns()) else {
+                break;
+            };
             let client = (number % self.requested.max(1) as u64) as u32;
             let started = drive.call(client, &self.health_check, TAG_KEEPALIVE, intended_ns);
             self.buffer_full += u64::from(!started && drive.is_ready(client));
@@ -264,7 +260,7 @@ impl ClientGroup {
     /// Starts the changes that are due, and returns when the next one is due.
     fn start_changes(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.changes.next(drive.now_ns()) else { break };
+            let Some((number, intended_ns)) = self.changes.pop_due(drive.now_ns()) else { break };
             let started =
                 (0..CHANGE_ATTEMPTS).any(|at| self.change_one(number + at, intended_ns, drive));
             self.skipped += u64::from(!started);
@@ -272,10 +268,10 @@ impl ClientGroup {
         self.changes.due_ns()
     }
 
-    /// Changes one instance of a client; false when no client can change now.
+    /// Changes the metadata of one client's instance. Returns false if that client cannot do so
+    /// now.
     fn change_one(&mut self, number: u64, intended_ns: u64, drive: &mut EventLoop) -> bool {
-        // The stride spreads successive changes over the services and reaches every client once per
-        // round.
+        // The stride spreads changes over the services and visits each changer once per round.
         let changers = self.settings.changers.max(1) as u64;
         let changer = (u128::from(number) * u128::from(self.changer_stride)) % u128::from(changers);
         let client = (changer * self.topology.clients as u128 / u128::from(changers)) as usize;
@@ -346,8 +342,7 @@ impl ClientGroup {
         was_complete
     }
 
-    /// Waits until all clients have the correct lists, and returns the number of subscriptions with
-    /// a wrong one.
+    /// Waits until all clients have the correct lists. Returns the number of stale subscriptions.
     pub(super) fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.stop_changes();
         let count_stale =
@@ -382,13 +377,12 @@ impl ClientGroup {
         }
     }
 
-    fn fail(&mut self, error: SessionError) {
+    fn record_failure(&mut self, error: SessionError) {
         self.failed += 1;
         self.first_failure.get_or_insert_with(|| error.to_string());
     }
 
-    /// Reports all counts and failures. `stale` is the result of
-    /// [`ClientGroup::wait_for_convergence`].
+    /// Reports all counts and failures. `stale` comes from [`Self::wait_for_convergence`].
     pub(super) fn report(&mut self, stale: usize, drive: &mut EventLoop, report: &mut Report) {
         report.count("pushes", self.pushes, "pushes");
         report.count("changes", self.changed, "changes");
@@ -397,7 +391,7 @@ impl ClientGroup {
         report.series("change_each", "change to each subscriber", &self.change_each);
         report.series("change_last", "change to last subscriber", &self.change_last);
         self.mix.iter().for_each(|mix| mix.report(report));
-        report_lost(drive, report);
+        report_lost_connections(drive, report);
         let errors = self.oracle.errors();
         let longest_ns = drive.take_longest_turn_ns();
         let interrupted = drive.is_interrupted();
@@ -430,13 +424,13 @@ impl ClientGroup {
         }
         report_counts(&counts, report);
         for checker in &self.checkers {
-            report_wrong(checker, self.first_failure.as_deref(), report);
+            report_wrong_responses(checker, self.first_failure.as_deref(), report);
         }
     }
 }
 
 /// A stride that is coprime to `count`, so that it reaches every index once per round.
-fn stride(count: u64) -> u64 {
+fn coprime_stride(count: u64) -> u64 {
     let gcd = |mut a: u64, mut b: u64| {
         while b > 0 {
             (a, b) = (b, a % b);
@@ -489,7 +483,7 @@ impl Scenario for ClientGroup {
                     self.mix = Some(mix);
                 }
             }
-            Event::Failed { error, .. } => self.fail(error),
+            Event::Failed { error, .. } => self.record_failure(error),
             Event::Push(push) => {
                 self.pushes += 1;
                 self.buffer_full += u64::from(!push::acknowledge(&mut cx, &push));
@@ -523,7 +517,7 @@ mod tests {
     #[test]
     fn stride_visits_every_index_once_per_round() {
         for count in [1u64, 2, 10, 7_919, 15_838, 150_000] {
-            let step = stride(count);
+            let step = coprime_stride(count);
             let visited: std::collections::BTreeSet<_> =
                 (0..count).map(|at| at * step % count).collect();
             assert_eq!(visited.len() as u64, count);

@@ -21,12 +21,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Connections that are open concurrently, besides the idle ones. They fit within the usual limit
-/// of 1,024 files per process.
+/// Connections open concurrently besides the idle ones; fits the usual limit of 1,024 open files.
 const BATCH_SIZE: usize = 64;
 
-/// After this many connections that the server did not close, the client closes all further ones. A
-/// server that closes none would otherwise cost the whole timeout each time.
+/// Once the server has failed to close this many connections, the client closes the rest itself,
+/// so that not every batch waits for the whole timeout.
 const UNCLOSED_MAX: u64 = 32;
 
 /// Not an HTTP/2 preface, so the server has to close the connection.
@@ -35,17 +34,14 @@ const NO_PREFACE: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 /// Interval between checks while sockets remain.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Tolerated growth of the machine's open file count, which the kernel tracks only to about 32 per
-/// core.
+/// Allowed growth of the host's open file count, which is only accurate to about 32 per core.
 const FILES_TOLERANCE: u64 = 256;
 
-/// Allowed growth of kernel memory on a machine that runs nothing else. Closed connections
-/// correctly stay in TIME_WAIT for a minute (300 bytes each). One that is never released costs 4
-/// KiB.
+/// Allowed growth of kernel memory on a dedicated host. A closed connection takes 300 bytes in
+/// TIME_WAIT for a minute; a leaked one takes 4 KiB.
 const KERNEL_BYTES_MAX: u64 = 64 << 20;
 
-/// Allowed growth of the server's process: tables and pools that it allocates during the run take 5
-/// MiB.
+/// Allowed growth of the server's resident memory; its tables and pools take 5 MiB.
 const SERVER_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Debug, Clone)]
@@ -128,8 +124,7 @@ impl ConnectionCycler<'_> {
         }
         let left = || deadline.saturating_duration_since(clock::now());
         for mut peer in valid {
-            // All bytes must be read before the close: with unread bytes the kernel would send a
-            // reset instead of a FIN.
+            // Read everything first: closing with unread bytes would send RST instead of FIN.
             peer.expect(left(), |frame| frame.is(kind::SETTINGS, 0) && frame.head.has(flag::ACK))?;
         }
         for mut peer in invalid {
@@ -159,8 +154,7 @@ impl ConnectionCycler<'_> {
     }
 }
 
-/// Whether more resources are in use than before, so that it is worth waiting for the kernel to
-/// release them.
+/// Whether more sockets or files are open than before; the kernel may still release them.
 fn has_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
     after.sockets() > before.sockets()
         || (plan.is_dedicated_host && after.files > before.files + FILES_TOLERANCE)
@@ -170,7 +164,10 @@ fn has_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool
 fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, report: &mut Report) {
     let leaked = after.sockets().saturating_sub(before.sockets());
     report.count("sockets_kept", leaked, "server's sockets kept");
-    report.line("server's sockets", format!("{} -> {}", before.states(), after.states()));
+    report.line(
+        "server's sockets",
+        format!("{} -> {}", before.format_states(), after.format_states()),
+    );
     if leaked > 0 {
         report.fail(format!("{leaked} sockets of closed connections are still held by the server"));
     }
@@ -197,7 +194,6 @@ fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, repo
     }
 }
 
-/// The number of idle clients that get no response.
 fn count_unresponsive(idle: &[Arc<Client>]) -> u64 {
     idle.iter().filter(|client| client.health_check().is_err()).count() as u64
 }

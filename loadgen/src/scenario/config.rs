@@ -11,7 +11,7 @@ mod listener;
 pub(super) mod wire;
 
 use super::schedule::Schedule;
-use super::{CostSnapshot, Target, report_counts, report_lost, report_wrong};
+use super::{CostSnapshot, Target, report_counts, report_lost_connections, report_wrong_responses};
 use crate::check::ResponseChecker;
 use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::progress::Progress;
@@ -28,29 +28,27 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-/// Maximum number of sends and listener steps between two reads of the sockets. All listeners of a
-/// config are notified at once. If they all responded first, at some 10 µs each, the first hundred
-/// responses would make every later notification appear a millisecond late.
+/// Maximum sends and listener steps between socket reads. All listeners of a config are notified
+/// together; replying to all first (10 µs each) would inflate the latency of later notifications.
 const WORK_PER_TURN: usize = 8;
 
-/// If notifications may have been unread for more than this share of their latency, the report says
-/// that the generator was the bottleneck.
+/// The generator is reported as the bottleneck if notifications sat unread for more than this
+/// fraction of their latency.
 const UNREAD_SHARE_MAX: f64 = 0.1;
 
-/// Maximum number of publishes, queries or keep-alives to start per turn.
+/// Maximum publishes, queries or keep-alives to start per event-loop iteration.
 const STARTS_PER_TURN: usize = 1_024;
 
 /// Calls in progress while configs are created and removed.
 const IN_FLIGHT: usize = 64;
 
-/// Maximum number of configs: their number has 24 bits in a tag.
+/// Limited by the 24 bits for the config index in a call's tag.
 pub const CONFIGS_MAX: usize = 1 << 24;
 
-/// Maximum number of configs per client: the index among them has 8 bits in a tag.
+/// Maximum configs per client, limited by the 8 bits for their index in a call's tag.
 pub const PER_CLIENT_MAX: usize = 255;
 
-/// The low byte of a tag is the kind of call. The rest is a config, or an index among the client's
-/// configs.
+/// Call kinds, in the low byte of a tag. The other bytes hold a global or per-client config index.
 const TAG_PUBLISH: u32 = 1;
 const TAG_LISTEN: u32 = 2;
 const TAG_QUERY: u32 = 3;
@@ -122,9 +120,9 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     clients.hold(plan.hold, &mut drive)?;
     let after = CostSnapshot::now(server, &drive)?;
     let behind = clients.wait_for_convergence(&mut drive)?;
-    report.count("clients_held", drive.ready() as u64, "clients held");
+    report.count("clients_held", drive.ready_count() as u64, "clients held");
     after.report_server(&before, Some(("publish", clients.published)), report);
-    after.report_own(&before, report);
+    after.report_generator(&before, report);
     clients.report(behind, &drive, report);
     clients.run_for_all_configs("configs removed", TAG_REMOVE, &mut drive)
 }
@@ -135,7 +133,6 @@ struct Notification {
     data_id: String,
 }
 
-/// All clients, and the results of the run.
 struct ConfigClients<'a> {
     plan: &'a Plan,
     contents: Contents,
@@ -195,7 +192,7 @@ impl<'a> ConfigClients<'a> {
             counted_tag: 0,
             published: 0,
             health_check: Script::message(&HealthCheckRequest::default()),
-            checkers: kinds.map(ResponseChecker::success),
+            checkers: kinds.map(ResponseChecker::any_success),
             publish: Series::default(),
             query: Series::default(),
             keepalive: Series::default(),
@@ -227,7 +224,7 @@ impl<'a> ConfigClients<'a> {
         (self.completed, self.counted_tag) = (0, tag);
         let mut progress = Progress::new(label, 0, total as u64, drive.now_ns());
         let mut last_change = (0, drive.now_ns());
-        while self.completed < total && drive.ready() > 0 && !drive.is_interrupted() {
+        while self.completed < total && drive.ready_count() > 0 && !drive.is_interrupted() {
             while started < total && started < self.completed + IN_FLIGHT {
                 let message = match tag {
                     TAG_REMOVE => wire::remove(&self.plan.run, started),
@@ -239,7 +236,7 @@ impl<'a> ConfigClients<'a> {
                 }
                 started += 1;
             }
-            drive.turn(Duration::from_millis(100), self)?;
+            drive.run_once(Duration::from_millis(100), self)?;
             progress.update(self.completed as u64, drive.now_ns());
             if self.completed != last_change.0 {
                 last_change = (self.completed, drive.now_ns());
@@ -260,7 +257,7 @@ impl<'a> ConfigClients<'a> {
             let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
             self.buffer_full += u64::from(!started && drive.is_ready(client as u32));
             if client % STARTS_PER_TURN == 0 {
-                drive.turn(Duration::ZERO, self)?;
+                drive.run_once(Duration::ZERO, self)?;
             }
         }
         let behind = self.wait_for_convergence(drive)?;
@@ -296,10 +293,10 @@ impl<'a> ConfigClients<'a> {
         let (begin_ns, seconds) = (drive.now_ns(), time.as_secs());
         let end_ns = begin_ns + time.as_nanos() as u64;
         let mut progress = Progress::new("seconds", 0, seconds, begin_ns);
-        while drive.now_ns() < end_ns && drive.ready() > 0 && !drive.is_interrupted() {
+        while drive.now_ns() < end_ns && drive.ready_count() > 0 && !drive.is_interrupted() {
             let wake_ns = self.start_due(drive).min(end_ns);
             let wait = Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns()));
-            drive.turn(wait, self)?;
+            drive.run_once(wait, self)?;
             progress.update((drive.now_ns() - begin_ns) / 1_000_000_000, drive.now_ns());
         }
         Ok(())
@@ -309,11 +306,11 @@ impl<'a> ConfigClients<'a> {
     fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
         for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.publishes.next(now_ns) else { break };
+            let Some((number, intended_ns)) = self.publishes.pop_due(now_ns) else { break };
             self.publish_one(number as usize % self.plan.configs, intended_ns, drive);
         }
         for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.queries.next(now_ns) else { break };
+            let Some((number, intended_ns)) = self.queries.pop_due(now_ns) else { break };
             let (client, at) =
                 (number as usize % self.plan.clients, number as usize % self.plan.per_client);
             let message = wire::query(&self.plan.run, self.listeners.config(client, at), false);
@@ -322,7 +319,7 @@ impl<'a> ConfigClients<'a> {
             self.call(client as u32, &message, tag, intended_ns, drive);
         }
         for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.keepalives.next(now_ns) else { break };
+            let Some((number, intended_ns)) = self.keepalives.pop_due(now_ns) else { break };
             let client = (number % self.plan.clients as u64) as u32;
             let message = std::mem::take(&mut self.health_check);
             self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
@@ -357,14 +354,13 @@ impl<'a> ConfigClients<'a> {
         let message = wire::publish(&self.plan.run, config, text);
         let client = (config % self.plan.clients) as u32;
         if drive.call(client, &message, TAG_PUBLISH | (config as u32) << 8, intended_ns) {
-            self.listeners.begin(config, sequence, intended_ns);
+            self.listeners.begin_publish(config, sequence, intended_ns);
         } else {
             self.skipped += 1;
         }
     }
 
-    /// Stops publishing, waits until each listener has the last content, and returns how many lack
-    /// it.
+    /// Stops publishing and waits for all listeners to catch up. Returns how many are still stale.
     fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.publishes = Schedule::new(Duration::ZERO, 0, 0);
         self.queries = self.publishes;
@@ -529,7 +525,7 @@ impl<'a> ConfigClients<'a> {
         self.report_own_latency(report);
         report.series("known", "publish to content, each listener", &self.content);
         report.series("known_last", "publish to content, last listener", &self.content_last);
-        report_lost(drive, report);
+        report_lost_connections(drive, report);
         if self.skipped > 0 {
             let skipped = self.skipped;
             report.note(format!("{skipped} publishes left out: the last was still on its way"));
@@ -550,7 +546,7 @@ impl<'a> ConfigClients<'a> {
         if let Some(reason) = &self.first_wrong {
             report.note(format!("first: {reason}"));
         }
-        self.checkers.iter().for_each(|checker| report_wrong(checker, None, report));
+        self.checkers.iter().for_each(|checker| report_wrong_responses(checker, None, report));
     }
 }
 

@@ -6,12 +6,10 @@ use crate::report::{Report, human_bytes};
 use crate::series::Series;
 use std::io;
 
-/// CPU share of the generator, including run-queue wait, above which it is reported as the
-/// bottleneck.
+/// Above this CPU utilization, including run-queue wait, the generator is the bottleneck.
 const OWN_CPU_MAX: f64 = 0.9;
 
-/// If a process waited for its core for more than this share of the time, other processes disturbed
-/// the measurement.
+/// A larger fraction of time in the run queue means that other processes disturbed the run.
 const STARVED_MAX: f64 = 0.05;
 
 /// CPU time and memory that the server and one of the generator's threads have used so far.
@@ -33,8 +31,7 @@ impl CostSnapshot {
         Self::at(server, drive.now_ns())
     }
 
-    /// Takes a snapshot with timestamp `at_ns`. An exited server counts as zero; the lost
-    /// connections report the failure.
+    /// An exited server counts as zero usage; its failure is reported through the lost connections.
     pub(super) fn at(server: Option<&Probe>, at_ns: u64) -> io::Result<Self> {
         let all = |probe: &Probe| {
             Ok::<_, io::Error>((
@@ -64,8 +61,7 @@ impl CostSnapshot {
         ns / (self.at_ns - before.at_ns).max(1) as f64
     }
 
-    /// Reports the rate, the CPU time of both sides and the latency of `done` requests since
-    /// `before`.
+    /// Reports throughput, latency and both sides' CPU time for `done` requests since `before`.
     pub(super) fn report_requests(
         &self,
         before: &Self,
@@ -77,7 +73,7 @@ impl CostSnapshot {
         let rate = done as f64 * 1e9 / measured_ns.max(1) as f64;
         report.figure("requests_per_s", rate, "requests/s", format!("{rate:.0}"));
         self.report_server(before, Some(("request", done)), report);
-        self.report_own(before, report);
+        self.report_generator(before, report);
         report.series("latency", "latency", latency);
     }
 
@@ -167,7 +163,7 @@ impl CostSnapshot {
         report.line(&format!("CPU/{item}"), text);
     }
 
-    /// Adds a remark when the generator limited a rate since `before`, not the server.
+    /// Adds a note if the generator, not the server, limited the rate since `before`.
     pub(super) fn note_bottleneck(&self, before: &Self, what: &str, report: &mut Report) {
         let own = self.share(before, |costs| costs.own_cpu_ns);
         let starved = self.share(before, |costs| costs.own_starved_ns);
@@ -181,7 +177,7 @@ impl CostSnapshot {
     }
 
     /// Reports the generator's CPU time since `before`, with a warning when it was the limit.
-    pub(super) fn report_own(&self, before: &Self, report: &mut Report) {
+    pub(super) fn report_generator(&self, before: &Self, report: &mut Report) {
         let own = self.share(before, |costs| costs.own_cpu_ns);
         let starved = self.share(before, |costs| costs.own_starved_ns);
         let mut text = format!("{:.0} % of a core{}", own * 100.0, starved_text(starved));

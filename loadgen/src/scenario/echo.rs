@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::{Duration, Instant};
 
-/// Size of a HealthCheck call once its header fields are in the peer's table: HEADERS with one byte
-/// per field, and DATA. `session/tests.rs` checks the number.
+/// Size of a HealthCheck request (HEADERS and DATA) once its header fields are in the HPACK table.
+/// Checked in `session/tests.rs`.
 pub const REQUEST_BYTES: usize = 102;
 
 /// Size of nacre's HealthCheck response (HEADERS, DATA, trailers), as measured by `unary`.
@@ -73,7 +73,7 @@ struct Load {
     reasons: BTreeMap<String, u64>,
     stopping: bool,
     in_flight: u64,
-    /// Latencies of responses in this time span are recorded.
+    /// Start and end of the measurement, in ns; only responses within it are recorded.
     window: (u64, u64),
     /// Responses received since the counter was last reset.
     done: u64,
@@ -145,8 +145,7 @@ impl Echo {
         Ok(Self { engine, load, request_bytes, epoch: clock::now(), now_ns: 0 })
     }
 
-    /// Opens all connections, a limited number at a time. Returns an error when one fails or
-    /// nothing changes any more.
+    /// Opens all connections, a limited number at a time. Fails if one fails or progress stalls.
     fn connect(&mut self, target: &Target) -> io::Result<()> {
         let connections = self.load.conns.len();
         let sources = SourceAddresses::new(target.address.ip(), connections, &target.bind);
@@ -174,7 +173,7 @@ impl Echo {
         Ok(())
     }
 
-    /// Runs turns until `end_ns`. Ends early when every connection is closed.
+    /// Runs the event loop until `end_ns`, or until all connections are closed.
     fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
         while self.now_ns < end_ns && self.load.connected > 0 && !interrupt::is_interrupted() {
             self.turn(Duration::from_nanos(end_ns - self.now_ns))?;
@@ -192,7 +191,7 @@ impl Echo {
         Ok(())
     }
 
-    /// One turn: sends every batch, waits at most `wait`, reads the clock, handles the events.
+    /// One event-loop iteration: sends all batches, waits at most `wait`, and handles the events.
     fn turn(&mut self, wait: Duration) -> io::Result<()> {
         let Self { engine, load, .. } = self;
         while let Some(at) = load.dirty.pop() {

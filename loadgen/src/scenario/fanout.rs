@@ -1,18 +1,16 @@
-//! `fanout`: one service with many subscribers. Measures how long a change takes to reach each of
-//! them.
+//! `fanout`: measures how long a change of one service takes to reach each of its many subscribers.
 //!
 //! Optional bystanders (clients of other services) change their instances on a schedule at the same
 //! time. Their latencies show how a broadcast affects unrelated clients.
 //!
-//! The subscribers are divided among the threads. The first thread also runs the publisher and the
-//! bystanders.
+//! Subscribers are spread over the threads; the first also runs the publisher and the bystanders.
 
 mod h2;
 mod subscribers;
 
 use super::clients::{ClientGroup, GroupSettings};
 use super::feed;
-use super::{CostSnapshot, Driver, Target, report_lost};
+use super::{CostSnapshot, Driver, Target, report_lost_connections};
 use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::report::{Report, human_ns};
 use crate::series::Series;
@@ -23,14 +21,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use subscribers::{Broadcast, STALL_TIMEOUT, Subscribers};
 
-/// Number of unmeasured warm-up changes.
 const WARMUP_CHANGES: u64 = 3;
 
 /// Maximum number of acknowledgements between two reads of the sockets. A thousand at once would
 /// make every later push appear ten milliseconds late.
 const ACKS_PER_TURN: usize = 8;
 
-/// Instances and subscribers of each service of the bystanders.
+/// Instances and subscribers per bystander service.
 const PER_SERVICE: usize = 10;
 
 const TAG_REGISTER: u32 = 1;
@@ -41,11 +38,10 @@ pub struct Plan {
     pub subscribers: usize,
     pub changes: u64,
     /// Time between changes. A change waits until the previous one has arrived everywhere.
-    pub every: Duration,
+    pub interval: Duration,
     /// Number of clients of unrelated services.
     pub bystanders: usize,
-    /// Interval between successive bystander changes.
-    pub bystander_every: Duration,
+    pub bystander_interval: Duration,
     /// Time before the first broadcast, in which bystanders are measured alone.
     pub quiet: Duration,
     pub run: String,
@@ -57,10 +53,10 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         "{} subscribers, {} changes, one every {} ms",
         plan.subscribers,
         plan.changes,
-        plan.every.as_millis()
+        plan.interval.as_millis()
     );
     if plan.bystanders > 0 {
-        let every = plan.bystander_every.as_secs_f64() * 1e3;
+        let every = plan.bystander_interval.as_secs_f64() * 1e3;
         workload += &format!(", {} bystanders, a change every {every} ms", plan.bystanders);
     }
     target.check_divisible(plan.subscribers, "subscribers")?;
@@ -107,7 +103,7 @@ fn run_native(
     clients.barrier(drive)?;
     let after = CostSnapshot::now(server, drive)?;
     after.report_server(&before, Some(("push", clients.audience.pushes_measured)), report);
-    after.report_own(&before, report);
+    after.report_generator(&before, report);
     clients.report(quiet, drive, report)?;
     // The publisher's disconnect changes the list, so all threads must have reported.
     clients.barrier(drive)
@@ -151,7 +147,7 @@ impl<'a> AllClients<'a> {
                 metadata_bytes: 0,
                 keepalive: Duration::from_secs(5),
                 changers: plan.bystanders,
-                change_period: plan.bystander_every.saturating_mul(plan.bystanders as u32),
+                change_period: plan.bystander_interval.saturating_mul(plan.bystanders as u32),
                 timeout: STALL_TIMEOUT,
                 run: format!("{}-beside", plan.run),
             })
@@ -172,7 +168,7 @@ impl<'a> AllClients<'a> {
     fn turn(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
         let due_ns = self.bystanders.as_mut().map_or(u64::MAX, |group| group.start_due(drive));
         let wait = until_ns.min(due_ns).saturating_sub(drive.now_ns());
-        drive.turn(Duration::from_nanos(wait), self)
+        drive.run_once(Duration::from_nanos(wait), self)
     }
 
     fn barrier(&mut self, drive: &mut EventLoop) -> io::Result<()> {
@@ -182,12 +178,12 @@ impl<'a> AllClients<'a> {
 
     fn send_measured_changes(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for sequence in WARMUP_CHANGES + 1..=WARMUP_CHANGES + self.plan.changes {
-            if drive.is_interrupted() || drive.ready() == 0 || self.audience.has_failed() {
+            if drive.is_interrupted() || drive.ready_count() == 0 || self.audience.has_failed() {
                 break;
             }
-            let next_ns = drive.now_ns() + self.plan.every.as_nanos() as u64;
+            let next_ns = drive.now_ns() + self.plan.interval.as_nanos() as u64;
             self.broadcast(sequence, drive)?;
-            while drive.now_ns() < next_ns && !drive.is_interrupted() && drive.ready() > 0 {
+            while drive.now_ns() < next_ns && !drive.is_interrupted() && drive.ready_count() > 0 {
                 self.turn(next_ns, drive)?;
             }
         }
@@ -240,13 +236,13 @@ impl<'a> AllClients<'a> {
         Ok(())
     }
 
-    /// Sends a change and waits until every subscriber has received and acknowledged it, or nothing
-    /// changes any more. Subscribers that never receive it are reported at the end.
+    /// Sends a change and waits until every subscriber has acknowledged it, or progress stalls.
+    /// Missed deliveries are reported at the end.
     fn broadcast(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
         self.swap_bystander_series();
         let published = self.publish(sequence, drive);
         let mut last_change = (usize::MAX, drive.now_ns());
-        while self.audience.remaining() > 0 && drive.ready() > 0 && !drive.is_interrupted() {
+        while self.audience.remaining() > 0 && drive.ready_count() > 0 && !drive.is_interrupted() {
             // Poll, because deliveries to other threads' subscribers cause no event here.
             self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)?;
             if self.audience.remaining() != last_change.0 {
@@ -264,9 +260,8 @@ impl<'a> AllClients<'a> {
         }
         self.swap_bystander_series();
         match published {
-            // During the measurement, a failure is recorded in the report instead of aborting the
-            // run.
-            Err(error) if self.audience.measured_from != u64::MAX => self.audience.fail(&error),
+            // During the measurement, a failure is reported instead of aborting the run.
+            Err(error) if self.audience.first_measured != u64::MAX => self.audience.fail(&error),
             other => other?,
         }
         Ok(())
@@ -285,11 +280,11 @@ impl<'a> AllClients<'a> {
             group.start_measurement(self.plan.quiet, drive);
         }
         let end_ns = drive.now_ns() + self.plan.quiet.as_nanos() as u64;
-        while drive.now_ns() < end_ns && !drive.is_interrupted() && drive.ready() > 0 {
+        while drive.now_ns() < end_ns && !drive.is_interrupted() && drive.ready_count() > 0 {
             self.turn(end_ns, drive)?;
         }
         let Some(group) = &mut self.bystanders else { return Ok(Series::default()) };
-        let time = self.plan.every.saturating_mul(self.plan.changes as u32);
+        let time = self.plan.interval.saturating_mul(self.plan.changes as u32);
         self.loaded.begin(drive.now_ns(), time);
         let mut between = Series::default();
         between.begin(drive.now_ns(), time);
@@ -311,7 +306,7 @@ impl<'a> AllClients<'a> {
                 group.report(stale, drive, report);
             }
         } else {
-            report_lost(drive, report);
+            report_lost_connections(drive, report);
         }
         Ok(())
     }
@@ -333,7 +328,7 @@ impl<'a> AllClients<'a> {
                 bystanders: group,
                 audience: &mut self.audience,
             };
-            drive.turn(Duration::from_millis(100), &mut router)?;
+            drive.run_once(Duration::from_millis(100), &mut router)?;
         }
         Ok(())
     }

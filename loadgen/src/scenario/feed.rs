@@ -8,8 +8,7 @@ use nacre_proto::client::{Instance, Map, NamedMessage};
 /// Number of digits of a service's number in its name.
 const SERVICE_DIGITS: usize = 7;
 
-/// Number of digits of the sequence number in an instance's metadata, which changes with every
-/// registration.
+/// Number of digits of the sequence number in an instance's metadata. Each registration bumps it.
 const SEQUENCE_DIGITS: usize = 12;
 
 /// The metadata key of the sequence number.
@@ -27,7 +26,7 @@ pub fn sequence_text(sequence: u64) -> String {
     format!("{sequence:0SEQUENCE_DIGITS$}")
 }
 
-/// The service's number in a name, if the name belongs to a run.
+/// Parses the service number at the end of a name from [`service_name`].
 pub fn service_number(name: &str) -> Option<usize> {
     name.get(name.len().checked_sub(SERVICE_DIGITS)?..)?.parse().ok()
 }
@@ -74,12 +73,11 @@ pub enum RequestSource {
     Register(WriteRequests),
 }
 
-/// Generates registrations or publishes. Client `c` of `clients` owns the services `c`, `c +
-/// clients`, ...
+/// Generates registrations or publishes. Client `c` owns the services `c`, `c + clients`, ...
 pub struct WriteRequests {
     message: Vec<u8>,
-    service_at: usize,
-    sequence_at: usize,
+    service_offset: usize,
+    sequence_offset: usize,
     services: usize,
     clients: usize,
     calls_per_client: Vec<usize>,
@@ -116,8 +114,8 @@ impl WriteRequests {
         let sequence_at = find(&sequence_text(0));
         let turns = vec![0; clients];
         Self {
-            service_at,
-            sequence_at,
+            service_offset: service_at,
+            sequence_offset: sequence_at,
             services,
             clients,
             calls_per_client: turns,
@@ -138,8 +136,8 @@ impl WriteRequests {
         let service = (client + (*calls % own) * self.clients) % self.services;
         *calls += 1;
         self.sequence += 1;
-        put_digits(&mut self.message[self.service_at..][..SERVICE_DIGITS], service as u64);
-        put_digits(&mut self.message[self.sequence_at..][..SEQUENCE_DIGITS], self.sequence);
+        put_digits(&mut self.message[self.service_offset..][..SERVICE_DIGITS], service as u64);
+        put_digits(&mut self.message[self.sequence_offset..][..SEQUENCE_DIGITS], self.sequence);
         &self.message
     }
 }
@@ -163,7 +161,6 @@ impl RequestSource {
         }
     }
 
-    /// Creates a source that cycles through `requests`.
     pub fn cycle<M: NamedMessage>(requests: impl IntoIterator<Item = M>) -> Self {
         Self::Cycle(requests.into_iter().map(|request| Script::message(&request)).collect())
     }
@@ -181,7 +178,7 @@ mod tests {
     use super::*;
     use nacre_client::envelope;
 
-    fn read(message: &[u8]) -> (String, String) {
+    fn service_and_sequence(message: &[u8]) -> (String, String) {
         let (message, _) = envelope::split_message(message).unwrap().unwrap();
         let payload = envelope::decode(message).unwrap();
         let request: InstanceRequest = serde_json::from_slice(payload.body).unwrap();
@@ -205,12 +202,12 @@ mod tests {
     fn each_client_cycles_through_its_own_services() {
         let mut feed = RequestSource::Register(WriteRequests::new("load", 5, 2));
         let mut names = |client| -> Vec<String> {
-            (0..4).map(|number| read(feed.next(client, number)).0).collect()
+            (0..4).map(|number| service_and_sequence(feed.next(client, number)).0).collect()
         };
         let name = |service| service_name("load", service);
         assert_eq!(names(0), [name(0), name(2), name(4), name(0)]);
         assert_eq!(names(1), [name(1), name(3), name(1), name(3)]);
-        let last = read(feed.next(0, 0));
+        let last = service_and_sequence(feed.next(0, 0));
         assert_eq!(last.1, sequence_text(9));
     }
 }

@@ -1,6 +1,5 @@
-//! `fleet`: many full clients with one instance and one subscription each. They stay connected with
-//! keep-alives and change their metadata one after another. At the end every client must have the
-//! correct list.
+//! `fleet`: many clients with one instance and one subscription each. They send keep-alives and
+//! change their metadata one after another. At the end every client must have the correct list.
 
 use super::Target;
 use super::clients::GroupSettings;

@@ -1,6 +1,6 @@
 //! `idle`: clients connect, set up and stay idle. Measures what each costs the server.
 
-use super::{CostSnapshot, Target, report_lost};
+use super::{CostSnapshot, Target, report_lost_connections};
 use crate::drive::{EventContext, Scenario};
 use crate::push;
 use crate::report::Report;
@@ -11,8 +11,7 @@ use std::time::Duration;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub clients: usize,
-    /// Number of clients to connect before the baseline memory measurement, so that the server has
-    /// allocated its tables and pools.
+    /// Clients to connect before the memory baseline, so that the server has allocated its pools.
     pub warmup_clients: usize,
     /// Pause before each measurement.
     pub settle: Duration,
@@ -21,12 +20,12 @@ pub struct Plan {
 
 /// Acknowledges and counts the server's requests to idle clients.
 #[derive(Debug, Default)]
-struct Idle {
+struct IdleClients {
     pushes: u64,
     acks_missed: u64,
 }
 
-impl Scenario for Idle {
+impl Scenario for IdleClients {
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         if let Event::Push(push) = event {
             self.pushes += 1;
@@ -47,7 +46,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let mut idle = Idle::default();
+    let mut idle = IdleClients::default();
     let mut drive = target.event_loop("naming", plan.clients)?;
     let warm = plan.warmup_clients.min(plan.clients);
     let server = target.server.as_ref();
@@ -66,7 +65,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     let detections = idle.pushes - pushes;
 
     let grown = plan.clients - warm;
-    report.count("clients_held", drive.ready() as u64, "clients held");
+    report.count("clients_held", drive.ready_count() as u64, "clients held");
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
         report.figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
@@ -77,8 +76,8 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     before.report_memory(&first, grown, report);
     let each = (detections > 0).then_some(("detection", detections));
     after.report_server(&before, each, report);
-    after.report_own(&before, report);
-    report_lost(&drive, report);
+    after.report_generator(&before, report);
+    report_lost_connections(&drive, report);
     if idle.acks_missed > 0 {
         report.fail(format!("{} pushes found no window to be acked", idle.acks_missed));
     }

@@ -39,7 +39,7 @@ pub struct Plan {
 #[derive(Default)]
 struct Totals {
     is_finished: bool,
-    pairs: u64,
+    lock_cycles: u64,
     latency: Series,
     handover: Series,
 }
@@ -66,7 +66,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut connections = Vec::new();
     for index in 0..plan.clients.min(CONNECTIONS_MAX) {
-        let address = target.node(target.first_node(index));
+        let address = target.node_address(target.first_node(index));
         connections.push(Rc::new(Connection::open(address, "/").await?));
     }
     let (totals, shared) = (Rc::new(RefCell::new(Totals::default())), Rc::new(Cell::new(None)));
@@ -86,11 +86,11 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
     let before = CostSnapshot::at(target.server.as_ref(), target.team.now_ns())?;
     totals.borrow_mut().latency.begin(before.at_ns, plan.duration);
     totals.borrow_mut().handover.begin(before.at_ns, plan.duration);
-    totals.borrow_mut().pairs = 0;
+    totals.borrow_mut().lock_cycles = 0;
     wait(&target.team, plan.duration).await;
     let after = CostSnapshot::at(target.server.as_ref(), target.team.now_ns())?;
     let measured = totals.replace(Totals { is_finished: true, ..Totals::default() });
-    after.report_requests(&before, measured.pairs, &measured.latency, report);
+    after.report_requests(&before, measured.lock_cycles, &measured.latency, report);
     report.series("handover", "handover", &measured.handover);
 
     for task in tasks {
@@ -126,7 +126,7 @@ async fn run_client(
         let previous = last_release.replace(Some(LastRelease { client, sent_ns: granted_ns }));
         session.release(release).await?;
         let (now_ns, totals) = (team.now_ns(), &mut *totals.borrow_mut());
-        totals.pairs += 1;
+        totals.lock_cycles += 1;
         totals.latency.record(now_ns, now_ns - started_ns);
         if let Some(previous) = previous.filter(|previous| previous.client != client) {
             totals.handover.record(now_ns, granted_ns - previous.sent_ns);

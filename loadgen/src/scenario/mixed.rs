@@ -1,5 +1,4 @@
-//! `mixed`: the clients of `fleet`, which also send queries, list requests and short registrations
-//! on a schedule.
+//! `mixed`: the `fleet` clients, plus scheduled queries, list calls and short-lived registrations.
 
 use super::Target;
 use super::clients::mix::MixedCalls;
@@ -11,7 +10,7 @@ use std::io;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub fleet: fleet::Plan,
-    /// Calls per second besides those of `fleet`.
+    /// Calls per second in addition to those of `fleet`.
     pub rate: usize,
 }
 

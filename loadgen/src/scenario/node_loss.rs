@@ -13,19 +13,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
-/// The longest wait of a turn.
-const TURN_NS: u64 = 100_000_000;
+/// The longest wait of one event-loop iteration.
+const POLL_WAIT_NS: u64 = 100_000_000;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The fleet's settings. `hold` is how long lists are still checked after the last client has
-    /// recovered.
+    /// The fleet's settings. `hold` is how long lists are checked after the last client recovers.
     pub fleet: fleet::Plan,
     /// File created once all clients have complete lists, to signal that a node may be stopped.
     pub ready_file: Option<PathBuf>,
     /// How long to wait for the loss of a node.
     pub wait: Duration,
-    /// Period of the task that registers and subscribes again (Java's is 3 s).
+    /// Interval at which clients re-register and resubscribe (3 s in the Java SDK).
     pub redo: Duration,
 }
 
@@ -41,8 +40,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
             phases::connect(fleet.group_settings(), &fleet.phases(), target, report)?;
         prepare(&mut connected, plan, target, report)?;
         await_failover(&mut connected, plan, report)?;
-        // One thread's clients must not disconnect, and so load the cluster, while another thread
-        // is measuring.
+        // Disconnects load the cluster, so wait until every thread has finished measuring.
         connected.group.barrier(&target.team, &mut connected.drive)?;
         report_failover(&mut connected, report);
         connected.finish(report)
@@ -91,7 +89,7 @@ fn await_failover(
             report.fail("no node was lost".to_owned());
             return Ok(());
         }
-        group.turn(drive.now_ns() + TURN_NS, drive)?;
+        group.turn(drive.now_ns() + POLL_WAIT_NS, drive)?;
     }
     // The generator's load counts only until the clients have recovered.
     let (before, mut after) = (CostSnapshot::now(None, drive)?, None);
@@ -108,10 +106,10 @@ fn await_failover(
         let quiet_ns = now_ns - failover.last_ns.max(before.at_ns);
         if quiet_ns > time.as_nanos() as u64 || drive.is_interrupted() {
             report_counts(&[(absent, "clients have not returned")], report);
-            after.unwrap_or(CostSnapshot::now(None, drive)?).report_own(&before, report);
+            after.unwrap_or(CostSnapshot::now(None, drive)?).report_generator(&before, report);
             return Ok(());
         }
-        group.turn(now_ns + TURN_NS, drive)?;
+        group.turn(now_ns + POLL_WAIT_NS, drive)?;
     }
 }
 

@@ -1,9 +1,7 @@
-//! `reconnect`: the server stops and starts again. Measures how long it takes until the last client
-//! is complete again.
+//! `reconnect`: the server restarts. Measures the time until the last client has recovered.
 //!
-//! The server is restarted by a command given here, or from outside. Clients reconnect as Java's do
-//! (`clients/redo.rs`), and the report counts incomplete lists that they receive meanwhile: with an
-//! empty list every caller would fail.
+//! The server is restarted by a configured command or externally. Clients reconnect like the Java
+//! SDK (`clients/redo.rs`). Incomplete lists are counted: an empty one would fail every caller.
 
 use super::clients::ClientGroup;
 use super::clients::phases::{self, ConnectedGroup};
@@ -19,12 +17,11 @@ use std::time::Duration;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub fleet: fleet::Plan,
-    /// A shell command that stops the server and starts it again. Without one, the run waits for a
-    /// restart from outside.
+    /// A shell command that restarts the server. Without one, the run awaits an external restart.
     pub restart: Option<String>,
     /// How long to wait for the server to stop.
     pub wait: Duration,
-    /// Period of the task that registers and subscribes again (Java's is 3 s).
+    /// Interval at which clients re-register and resubscribe (3 s in the Java SDK).
     pub redo: Duration,
 }
 
@@ -40,7 +37,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         fleet.hold_until_restart(plan, report)?;
         fleet.group.barrier(&target.team, &mut fleet.drive)?;
         let restart = plan.restart.as_deref().filter(|_| target.team.is_leader());
-        let mut command = restart.map(shell).transpose()?;
+        let mut command = restart.map(spawn_shell).transpose()?;
         let outcome = fleet.await_recovery(plan, target, report);
         if let Some(command) = &mut command {
             report_command(command, report)?;
@@ -50,12 +47,12 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     })
 }
 
-fn shell(command: &str) -> io::Result<Child> {
+fn spawn_shell(command: &str) -> io::Result<Child> {
     let context = |error| io::Error::other(format!("{command}: {error}"));
     Command::new("sh").args(["-c", command]).spawn().map_err(context)
 }
 
-/// Reports a command that failed. One that is still running is not stopped.
+/// Fails the report if the restart command exited with an error. A running command is left alone.
 fn report_command(command: &mut Child, report: &mut Report) -> io::Result<()> {
     if let Some(status) = command.try_wait()?.filter(|status| !status.success()) {
         report.fail(format!("the restart command ended with {status}"));
@@ -82,8 +79,7 @@ impl ConnectedGroup {
         Ok(())
     }
 
-    /// Waits until the server has stopped and every client is complete again, or nothing changes
-    /// any more.
+    /// Waits until the server has stopped and every client has recovered, or recovery stalls.
     fn await_recovery(
         &mut self,
         plan: &Plan,
@@ -120,7 +116,7 @@ impl ConnectedGroup {
         drop(progress);
         let after = CostSnapshot::now(target.server.as_ref(), &self.drive)?;
         self.report_recovery(stopped_ns, report);
-        after.report_own(&before, report);
+        after.report_generator(&before, report);
         Ok(())
     }
 

@@ -25,12 +25,12 @@ use std::time::Duration;
 
 /// Thread indices: bystanders, providers, then the subscribers' threads. Bystanders run on the
 /// caller's thread, whose priority must not change.
-const BYSTANDERS: usize = 0;
-const PROVIDERS: usize = 1;
-const SUBSCRIBERS: usize = 2;
+const BYSTANDER_THREAD: usize = 0;
+const PROVIDER_THREAD: usize = 1;
+const SUBSCRIBER_THREAD: usize = 2;
 
-/// Instances and subscribers of each service of the bystanders.
-const PER_SERVICE: usize = 10;
+/// Number of instances, and of subscribers, of each bystander service.
+const CLIENTS_PER_SERVICE: usize = 10;
 
 /// Old and new instances together must have distinct addresses in 10/8.
 pub const INSTANCES_MAX: usize = 1 << 23;
@@ -77,16 +77,16 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.check_divisible(plan.subscribers, "subscribers")?;
     let threads = target.threads;
     let deployment = Deployment::default();
-    target.run_on_n_threads(SUBSCRIBERS + threads, "rolling", workload, |target, report| {
+    target.run_on_n_threads(SUBSCRIBER_THREAD + threads, "rolling", workload, |target, report| {
         let index = target.team.index();
-        if plan.idle_priority && index != BYSTANDERS {
-            priority::make_idle()?;
+        if plan.idle_priority && index != BYSTANDER_THREAD {
+            priority::set_idle_priority()?;
         }
         match index {
-            BYSTANDERS => run_bystanders(plan, target, report),
-            PROVIDERS => providers::run(plan, &deployment, target, report),
+            BYSTANDER_THREAD => run_bystanders(plan, target, report),
+            PROVIDER_THREAD => providers::run(plan, &deployment, target, report),
             _ => {
-                let clients = team::share(plan.subscribers, index - SUBSCRIBERS, threads);
+                let clients = team::share(plan.subscribers, index - SUBSCRIBER_THREAD, threads);
                 subscribers::run(plan, clients, &deployment, target, report)
             }
         }
@@ -98,7 +98,7 @@ fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Resu
     let mut group = ClientGroup::new(GroupSettings {
         clients: plan.bystanders,
         per_client: 1,
-        per_service: PER_SERVICE,
+        per_service: CLIENTS_PER_SERVICE,
         metadata_bytes: 0,
         keepalive: plan.keepalive,
         changers: plan.bystanders,

@@ -27,8 +27,8 @@ impl Schedule {
         self.from_ns + (offset / u128::from(self.per_period)) as u64
     }
 
-    /// The number of the next event that is already due, and its intended time.
-    pub(super) fn next(&mut self, now_ns: u64) -> Option<(u64, u64)> {
+    /// Takes the next event if it is due, and returns its index and scheduled time.
+    pub(super) fn pop_due(&mut self, now_ns: u64) -> Option<(u64, u64)> {
         let due_ns = self.due_ns();
         (due_ns <= now_ns).then(|| {
             self.started += 1;
@@ -48,12 +48,12 @@ mod tests {
     #[test]
     fn late_events_keep_their_intended_time() {
         let mut schedule = Schedule::new(Duration::from_nanos(10), 3, 100);
-        assert_eq!(schedule.next(99), None);
-        let times: Vec<_> = std::iter::from_fn(|| schedule.next(112)).collect();
+        assert_eq!(schedule.pop_due(99), None);
+        let times: Vec<_> = std::iter::from_fn(|| schedule.pop_due(112)).collect();
         assert_eq!(times, [(0, 100), (1, 103), (2, 106), (3, 110)]);
         schedule.restart(500);
-        assert_eq!(schedule.next(500), Some((0, 500)));
-        assert_eq!(Schedule::new(Duration::ZERO, 3, 0).next(u64::MAX - 1), None);
+        assert_eq!(schedule.pop_due(500), Some((0, 500)));
+        assert_eq!(Schedule::new(Duration::ZERO, 3, 0).pop_due(u64::MAX - 1), None);
         assert_eq!(Schedule::new(Duration::from_secs(1), 0, 0).due_ns(), u64::MAX);
     }
 }

@@ -25,12 +25,12 @@ use nacre_proto::client::response::{
 use std::io;
 use std::time::Duration;
 
-/// Instances of a queried service.
+/// Number of instances of each queried service.
 const QUERY_INSTANCES: usize = 10;
 
 const CONTENT_BYTES: usize = 1_024;
 
-/// Names on a page of the list.
+/// Number of service names per page of a list request.
 const PAGE_SIZE: usize = 10;
 
 /// Number of different list pages in rotation.
@@ -132,8 +132,7 @@ fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
     }
 }
 
-/// Reports the bytes of a call and its response on the wire: the sizes for a comparison with
-/// `echo`.
+/// Reports the wire size of a request and of its response, for comparison with `echo`.
 fn report_wire(first: Traffic, last: Traffic, done: u64, report: &mut Report) {
     let per_call = |last: u64, first: u64| (last - first) as f64 / done.max(1) as f64;
     let sent = per_call(last.sent_bytes, first.sent_bytes);
@@ -172,23 +171,23 @@ fn workload(plan: &Plan) -> String {
 /// Connects all clients and registers the data that the requests need.
 fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let empty = RequestSource::Cycle(Vec::new());
-    let mut setup = Load::new(empty, ResponseChecker::success("InstanceResponse"), true);
+    let mut setup = Load::new(empty, ResponseChecker::any_success("InstanceResponse"), true);
     drive.open(plan.connections, &mut setup)?;
-    if drive.ready() == 0 {
+    if drive.ready_count() == 0 {
         let (_, reasons) = drive.lost();
         return Err(io::Error::other(format!("no client could set up: {reasons:?}")));
     }
-    let Some(requests) = preparation(plan) else { return Ok(()) };
+    let Some(requests) = setup_feed(plan) else { return Ok(()) };
     (setup.feed, setup.checker) = requests;
     if plan.request == Request::ServiceQuery {
         // Send each batch only once: a repeat from another client would add instances.
         setup.limit = plan.services as u64;
     }
     setup.window = (0, u64::MAX);
-    setup.fill(drive, plan.connections, plan.in_flight.max(plan.connections));
+    setup.start_closed_loop(drive, plan.connections, plan.in_flight.max(plan.connections));
     while !setup.all_sent() || setup.finished() < setup.limit {
-        drive.turn(Duration::from_millis(100), &mut setup)?;
-        setup.refill(drive);
+        drive.run_once(Duration::from_millis(100), &mut setup)?;
+        setup.retry_blocked(drive);
         setup.check_preparation(drive)?;
         if drive.is_interrupted() {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted while preparing"));
@@ -203,19 +202,20 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     }
 }
 
-/// The requests that create the data for the measured ones, and the check of their responses.
-fn preparation(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
+/// Returns the setup requests that create the measured requests' data, and their checker.
+fn setup_feed(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
     match plan.request {
         Request::HealthCheck | Request::ServerCheck => None,
         Request::ServiceQuery => {
-            let feed = RequestSource::cycle((0..plan.services).map(|at| batch(&plan.run, at)));
-            Some((feed, ResponseChecker::success("BatchInstanceResponse")))
+            let feed =
+                RequestSource::cycle((0..plan.services).map(|at| batch_request(&plan.run, at)));
+            Some((feed, ResponseChecker::any_success("BatchInstanceResponse")))
         }
         Request::Register | Request::ServiceList | Request::Subscribe => {
-            Some((register_feed(plan), ResponseChecker::success("InstanceResponse")))
+            Some((register_feed(plan), ResponseChecker::any_success("InstanceResponse")))
         }
         Request::ConfigPublish | Request::ConfigQuery => {
-            Some((publish_feed(plan), ResponseChecker::success("ConfigPublishResponse")))
+            Some((publish_feed(plan), ResponseChecker::any_success("ConfigPublishResponse")))
         }
         Request::EtcdPut | Request::EtcdRange => Some(etcd::puts(plan)),
     }
@@ -230,7 +230,7 @@ fn publish_feed(plan: &Plan) -> RequestSource {
     RequestSource::Register(WriteRequests::publishes(&plan.run, configs, clients, CONTENT_BYTES))
 }
 
-fn batch(run: &str, service: usize) -> BatchInstanceRequest {
+fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
     BatchInstanceRequest {
         namespace: Some("public".into()),
         service_name: Some(feed::service_name(run, service)),
@@ -241,29 +241,31 @@ fn batch(run: &str, service: usize) -> BatchInstanceRequest {
     }
 }
 
-/// The requests of the measured part, and the check of their responses.
+/// Returns the requests of the measured phase and their response checker.
 fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));
     match plan.request {
         Request::HealthCheck => (
             RequestSource::cycle([HealthCheckRequest::default()]),
-            ResponseChecker::success("HealthCheckResponse"),
+            ResponseChecker::any_success("HealthCheckResponse"),
         ),
         Request::ServerCheck => (
             RequestSource::cycle([ServerCheckRequest::default()]),
-            ResponseChecker::success("ServerCheckResponse"),
+            ResponseChecker::any_success("ServerCheckResponse"),
         ),
-        Request::Register => (register_feed(plan), ResponseChecker::success("InstanceResponse")),
+        Request::Register => {
+            (register_feed(plan), ResponseChecker::any_success("InstanceResponse"))
+        }
         Request::ConfigPublish => {
-            (publish_feed(plan), ResponseChecker::success("ConfigPublishResponse"))
+            (publish_feed(plan), ResponseChecker::any_success("ConfigPublishResponse"))
         }
         Request::EtcdPut => etcd::puts(plan),
         Request::EtcdRange => etcd::ranges(plan),
         Request::ConfigQuery => {
             let query = |at| wire::query(&plan.run, at, false);
             let feed = RequestSource::Cycle((0..plan.services).map(query).collect());
-            (feed, ResponseChecker::new("ConfigQueryResponse", Box::new(has_content)))
+            (feed, ResponseChecker::new("ConfigQueryResponse", Box::new(check_content)))
         }
         Request::ServiceQuery => {
             let requests = (0..plan.services).map(|at| ServiceQueryRequest {
@@ -275,7 +277,7 @@ fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
             });
             (
                 RequestSource::cycle(requests),
-                ResponseChecker::new("QueryServiceResponse", Box::new(has_instances)),
+                ResponseChecker::new("QueryServiceResponse", Box::new(check_instances)),
             )
         }
         Request::ServiceList => {
@@ -290,7 +292,7 @@ fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
                 ..ServiceListRequest::default()
             });
             let min_count = plan.services;
-            let test = move |body: &[u8]| has_page(body, min_count);
+            let test = move |body: &[u8]| check_page(body, min_count);
             (
                 RequestSource::cycle(requests),
                 ResponseChecker::new("ServiceListResponse", Box::new(test)),
@@ -307,13 +309,13 @@ fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
             });
             (
                 RequestSource::cycle(requests),
-                ResponseChecker::new("SubscribeServiceResponse", Box::new(has_info)),
+                ResponseChecker::new("SubscribeServiceResponse", Box::new(check_service_info)),
             )
         }
     }
 }
 
-fn has_instances(body: &[u8]) -> Result<(), String> {
+fn check_instances(body: &[u8]) -> Result<(), String> {
     let response: QueryServiceResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
     match response.service_info.map_or(0, |info| info.hosts.len()) {
         QUERY_INSTANCES => Ok(()),
@@ -321,7 +323,7 @@ fn has_instances(body: &[u8]) -> Result<(), String> {
     }
 }
 
-fn has_content(body: &[u8]) -> Result<(), String> {
+fn check_content(body: &[u8]) -> Result<(), String> {
     let response: ConfigQueryResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
     match response.content.map_or(0, |content| content.len()) {
         CONTENT_BYTES => Ok(()),
@@ -329,7 +331,7 @@ fn has_content(body: &[u8]) -> Result<(), String> {
     }
 }
 
-fn has_page(body: &[u8], services: usize) -> Result<(), String> {
+fn check_page(body: &[u8], services: usize) -> Result<(), String> {
     let response: ServiceListResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
     let names = response.service_names.map_or(0, |names| names.len());
     if response.count < services as i64 || names != PAGE_SIZE.min(services) {
@@ -338,7 +340,7 @@ fn has_page(body: &[u8], services: usize) -> Result<(), String> {
     Ok(())
 }
 
-fn has_info(body: &[u8]) -> Result<(), String> {
+fn check_service_info(body: &[u8]) -> Result<(), String> {
     let response: SubscribeServiceResponse =
         serde_json::from_slice(body).map_err(|e| e.to_string())?;
     response.service_info.map(drop).ok_or_else(|| "no serviceInfo".to_owned())

@@ -1,5 +1,4 @@
-//! The receiving half of a session: turns frames into events and sends what the protocol requires
-//! in return.
+//! The receiving half of a session: turns frames into events and sends the required replies.
 
 use super::{
     Call, Event, PartialHeaderBlock, Phase, Script, Session, SessionError, TAG_INTERNAL, TAG_PROBE,
@@ -22,30 +21,29 @@ const WINDOW_STEP_BYTES: usize = 256 << 10;
 type OnEvent<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
 
 impl Session {
-    /// Processes received bytes and calls back with the resulting events. After an error the
-    /// session must not be used again.
+    /// Parses received bytes and calls `on_event` for each event. An error ends the session.
     pub fn receive(
         &mut self,
         bytes: &[u8],
         script: &mut Script,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
-        if self.partial.is_empty() {
+        if self.partial_frame.is_empty() {
             let used = self.handle_frames(bytes, script, on_event)?;
             if used < bytes.len() {
-                self.partial = script.buffer();
-                self.partial.extend_from_slice(&bytes[used..]);
+                self.partial_frame = script.buffer();
+                self.partial_frame.extend_from_slice(&bytes[used..]);
             }
             return Ok(());
         }
-        let mut joined = std::mem::take(&mut self.partial);
+        let mut joined = std::mem::take(&mut self.partial_frame);
         joined.extend_from_slice(bytes);
         let used = self.handle_frames(&joined, script, on_event)?;
         joined.drain(..used);
         if joined.is_empty() {
             script.recycle(joined);
         } else {
-            self.partial = joined;
+            self.partial_frame = joined;
         }
         Ok(())
     }
@@ -78,7 +76,7 @@ impl Session {
         script: &mut Script,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
-        if self.block.is_some() != (head.kind == kind::CONTINUATION) {
+        if self.partial_headers.is_some() != (head.kind == kind::CONTINUATION) {
             return Err(SessionError::Malformed("header block interrupted"));
         }
         match head.kind {
@@ -126,7 +124,7 @@ impl Session {
         if head.has(flag::ACK) {
             return Ok(());
         }
-        for (id, value) in frame::settings(payload) {
+        for (id, value) in frame::parse_settings(payload) {
             match id {
                 setting::HEADER_TABLE_SIZE if value < hpack::TABLE_BYTES as u32 => {
                     self.no_dynamic_table = (value as usize) < script.table_bytes();
@@ -154,10 +152,11 @@ impl Session {
         script: &mut Script,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
-        self.return_window(head, script);
-        let bytes = frame::unpadded(head, payload).ok_or(SessionError::Malformed("padding"))?;
+        self.replenish_window(head, script);
+        let bytes =
+            frame::strip_padding(head, payload).ok_or(SessionError::Malformed("padding"))?;
         if head.stream == self.push_stream {
-            self.push_data(bytes, script, on_event)?;
+            self.handle_push_data(bytes, script, on_event)?;
             if head.has(flag::END_STREAM) {
                 return Err(SessionError::Grpc(-1));
             }
@@ -182,7 +181,7 @@ impl Session {
     }
 
     /// Sends a WINDOW_UPDATE once half of the receive window is consumed.
-    fn return_window(&mut self, head: &Head, script: &mut Script) {
+    fn replenish_window(&mut self, head: &Head, script: &mut Script) {
         let len = head.len as u32;
         self.recv_consumed += len;
         if self.recv_consumed > WINDOW_BYTES / 2 {
@@ -198,20 +197,20 @@ impl Session {
         }
     }
 
-    fn push_data(
+    fn handle_push_data(
         &mut self,
         bytes: &[u8],
         script: &mut Script,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
-        let mut pushed = std::mem::take(&mut self.pushed);
+        let mut pushed = std::mem::take(&mut self.partial_push);
         let is_fresh = pushed.is_empty();
         let mut rest = bytes;
         if !is_fresh {
             append(&mut pushed, bytes);
             rest = &pushed;
         }
-        while let Some((message, used)) = split(rest)? {
+        while let Some((message, used)) = split_message(rest)? {
             let push = envelope::decode(message)
                 .map_err(|_| SessionError::Malformed("message on the stream is no Payload"))?;
             rest = &rest[used..];
@@ -227,12 +226,12 @@ impl Session {
         if rest.is_empty() {
             script.recycle(pushed);
         } else if !is_fresh && rest.len() == pushed.len() {
-            self.pushed = pushed;
+            self.partial_push = pushed;
         } else {
             let mut partial = script.buffer();
             partial.extend_from_slice(rest);
             script.recycle(pushed);
-            self.pushed = partial;
+            self.partial_push = partial;
         }
         Ok(())
     }
@@ -253,16 +252,17 @@ impl Session {
     ) -> Result<(), SessionError> {
         let mut ends_stream = head.has(flag::END_STREAM);
         if head.kind == kind::HEADERS {
-            let bytes = frame::unpadded(head, payload).ok_or(SessionError::Malformed("padding"))?;
+            let bytes =
+                frame::strip_padding(head, payload).ok_or(SessionError::Malformed("padding"))?;
             if head.has(flag::END_HEADERS) {
                 return self.handle_header_block(head.stream, ends_stream, bytes, script, on_event);
             }
             let bytes = bytes.to_vec();
-            self.block =
+            self.partial_headers =
                 Some(Box::new(PartialHeaderBlock { stream: head.stream, ends_stream, bytes }));
             return Ok(());
         }
-        let Some(mut block) = self.block.take() else {
+        let Some(mut block) = self.partial_headers.take() else {
             return Err(SessionError::Malformed("CONTINUATION of nothing"));
         };
         if block.stream != head.stream || block.bytes.len() > BLOCK_BYTES_MAX {
@@ -270,7 +270,7 @@ impl Session {
         }
         block.bytes.extend_from_slice(payload);
         if !head.has(flag::END_HEADERS) {
-            self.block = Some(block);
+            self.partial_headers = Some(block);
             return Ok(());
         }
         ends_stream = block.ends_stream;
@@ -289,8 +289,8 @@ impl Session {
         let mut http_status = 200;
         self.decoder
             .decode(bytes, &mut script.pool, |name, value| match name {
-                b"grpc-status" => grpc_status = Some(decimal(value)),
-                b":status" => http_status = decimal(value),
+                b"grpc-status" => grpc_status = Some(parse_status(value)),
+                b":status" => http_status = parse_status(value),
                 _ => {}
             })
             .map_err(|_| SessionError::Malformed("header block"))?;
@@ -349,7 +349,7 @@ impl Session {
         if self.calls.is_empty() && self.phase != Phase::Ready {
             self.calls = Vec::new();
         }
-        let outcome = match split(&body) {
+        let outcome = match split_message(&body) {
             _ if status != 0 => Err(SessionError::Grpc(status)),
             Ok(Some((message, used))) if used == body.len() => Ok(message),
             _ => Err(SessionError::Malformed("answer is not one message")),
@@ -413,10 +413,10 @@ fn append(message: &mut Vec<u8>, bytes: &[u8]) {
     message.extend_from_slice(bytes);
 }
 
-fn split(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, SessionError> {
+fn split_message(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, SessionError> {
     envelope::split_message(bytes).map_err(|_| SessionError::Malformed("compressed message"))
 }
 
-fn decimal(text: &[u8]) -> i32 {
+fn parse_status(text: &[u8]) -> i32 {
     std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).unwrap_or(-1)
 }

@@ -8,12 +8,12 @@ use nacre_proto::client::request::{
 };
 use nacre_proto::client::response::Response;
 
-/// Maximum number of buffers kept for reuse. A turn needs one per connection with output. Together
-/// with the size limit below they take at most 16 MiB.
-const SPARE_BUFFERS_MAX: usize = 1_024;
+/// Maximum number of pooled buffers (16 MiB in total). Each event-loop iteration needs one per
+/// connection with output.
+const POOLED_BUFFERS_MAX: usize = 1_024;
 
-/// Larger buffers are freed instead of kept.
-const SPARE_BYTES_MAX: usize = 16 << 10;
+/// Larger buffers are freed instead of pooled.
+const POOLED_BYTES_MAX: usize = 16 << 10;
 
 /// `Metadata.clientIp` of all messages.
 const CLIENT_IP: &str = "127.0.0.1";
@@ -33,7 +33,7 @@ const FIELDS: [(&str, &str); 4] = [
 pub struct Script {
     /// Header block of the first unary call: literals that enter the dynamic table.
     first: Vec<u8>,
-    /// Header block of the stream: one more literal, its path.
+    /// Header block of the bidirectional stream, which adds one more literal: its path.
     stream: Vec<u8>,
     /// Header block of every later call: one byte per field.
     repeated: Vec<u8>,
@@ -45,7 +45,7 @@ pub struct Script {
     pub(super) setup: Vec<u8>,
     pub(super) health_check: Vec<u8>,
     pub(super) pool: FieldPool,
-    spare: Vec<Vec<u8>>,
+    free_buffers: Vec<Vec<u8>>,
 }
 
 impl Script {
@@ -62,11 +62,11 @@ impl Script {
             setup: Self::setup_message(module),
             health_check: Self::message(&HealthCheckRequest::default()),
             pool: FieldPool::default(),
-            spare: Vec::new(),
+            free_buffers: Vec::new(),
         }
     }
 
-    /// The first message on the stream of a client of this module.
+    /// Builds the ConnectionSetup message that a client with the label `module` sends first.
     pub fn setup_message(module: &str) -> Vec<u8> {
         let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
         Self::message(&ConnectionSetupRequest {
@@ -79,7 +79,7 @@ impl Script {
         })
     }
 
-    /// A request as a complete gRPC message, with the metadata that Java sends.
+    /// Encodes a request as a complete gRPC message, with the metadata that the Java SDK sends.
     pub fn message<M: NamedMessage>(request: &M) -> Vec<u8> {
         let body = serde_json::to_vec(request).expect("requests have text keys only");
         let mut message = Vec::new();
@@ -106,14 +106,14 @@ impl Script {
 
     /// An empty buffer, reused if possible.
     pub(super) fn buffer(&mut self) -> Vec<u8> {
-        self.spare.pop().unwrap_or_default()
+        self.free_buffers.pop().unwrap_or_default()
     }
 
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
-        let is_reusable = buffer.capacity() > 0 && buffer.capacity() <= SPARE_BYTES_MAX;
-        if is_reusable && self.spare.len() < SPARE_BUFFERS_MAX {
+        let is_reusable = buffer.capacity() > 0 && buffer.capacity() <= POOLED_BYTES_MAX;
+        if is_reusable && self.free_buffers.len() < POOLED_BUFFERS_MAX {
             buffer.clear();
-            self.spare.push(buffer);
+            self.free_buffers.push(buffer);
         }
     }
 

@@ -16,7 +16,7 @@ struct Peer {
     events: Vec<String>,
 }
 
-/// A request as the server read it.
+/// A request sent by the session, as decoded by the scripted server.
 #[derive(Debug, PartialEq)]
 struct SentRequest {
     stream: u32,
@@ -173,7 +173,7 @@ fn responses_are_decoded_for_any_chunk_size() {
         }
         let expected = ["answer 4 HealthCheckResponse 15", "push NotifySubscriberRequest"];
         assert_eq!(peer.events, expected, "in steps of {step}");
-        assert!(peer.session.partial.is_empty() && peer.session.pushed.is_empty());
+        assert!(peer.session.partial_frame.is_empty() && peer.session.partial_push.is_empty());
     }
 }
 
@@ -342,8 +342,8 @@ fn idle_session_holds_no_buffers() {
     let mut peer = Peer::ready();
     peer.take_requests();
     let session = &peer.session;
-    assert_eq!(session.out.capacity() + session.partial.capacity(), 0);
-    assert_eq!(session.calls.capacity() + session.pushed.capacity(), 0);
+    assert_eq!(session.out.capacity() + session.partial_frame.capacity(), 0);
+    assert_eq!(session.calls.capacity() + session.partial_push.capacity(), 0);
 }
 
 #[test]
@@ -366,7 +366,7 @@ fn corrupt_input_fails_the_session_without_panic() {
         let mut peer = Peer::ready();
         assert!(peer.call(0));
         rejected += usize::from(peer.feed(&bytes).is_err());
-        assert!(peer.session.partial.len() <= bytes.len());
+        assert!(peer.session.partial_frame.len() <= bytes.len());
     }
     assert!(rejected > 1_000, "{rejected}");
 }

@@ -117,20 +117,20 @@ fn paused_client_receives_pushes_after_resuming() {
 fn disconnects_gracefully_or_by_reset() {
     let registry = Registry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
-    wait_until("the stream", || registry.streams() == 1);
+    wait_until("the stream", || registry.stream_count() == 1);
     drop(client);
-    wait_until("the end after FIN", || registry.streams() == 0);
+    wait_until("the end after FIN", || registry.stream_count() == 0);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.kill();
-    wait_until("the end after RST", || registry.streams() == 0);
+    wait_until("the end after RST", || registry.stream_count() == 0);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.close().unwrap();
-    wait_until("the end after GOAWAY", || registry.streams() == 0);
+    wait_until("the end after GOAWAY", || registry.stream_count() == 0);
     let mut peer = RawPeer::handshake(registry.addr, TIMEOUT).unwrap();
     peer.send_setup(1, b"{}").unwrap();
-    wait_until("the raw stream", || registry.streams() == 1);
+    wait_until("the raw stream", || registry.stream_count() == 1);
     peer.reset().unwrap();
-    wait_until("the end of the raw stream", || registry.streams() == 0);
+    wait_until("the end of the raw stream", || registry.stream_count() == 0);
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Tests against several nodes: failover, redirects, and detection of incomplete lists by
-//! `node-loss`.
+//! Tests against several nodes: failover, redirects, and detection of incomplete instance lists.
 
 use crate::load::{fleet_plan, wait_for};
 use crate::registry::{Registry, RegistryFault};
@@ -17,8 +16,8 @@ fn cluster() -> ([Registry; 3], Target) {
     (nodes, Target { other_nodes, threads: 2, ..Target::new("cluster", first.addr) })
 }
 
-/// Runs `node-loss`, and calls `disturb` when all clients are complete.
-fn node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
+/// Runs `node-loss`, and calls `disturb` once all clients have finished their setup.
+fn run_node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
     let name = format!("nacre-node-loss-{}-{}", std::process::id(), target.address.port());
     let ready = std::env::temp_dir().join(name);
     let plan = node_loss::Plan {
@@ -42,7 +41,7 @@ fn node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
 fn clients_of_a_lost_node_fail_over_to_the_next_one() {
     let (nodes, target) = cluster();
     nodes[0].retain_instances();
-    let report = node_loss(&target, || nodes[0].disconnect_all());
+    let report = run_node_loss(&target, || nodes[0].disconnect_all());
     assert!(report.is_success(), "{}", report.text());
     let counts = ["clients_lost", "clients_returned", "missing_instances"].map(|it| report.get(it));
     assert_eq!(counts, [16.0, 16.0, 0.0].map(Some), "{}", report.text());
@@ -53,7 +52,7 @@ fn clients_of_a_lost_node_fail_over_to_the_next_one() {
 #[test]
 fn instances_that_vanish_with_their_node_are_detected() {
     let (nodes, target) = cluster();
-    let report = node_loss(&target, || nodes[0].disconnect_all());
+    let report = run_node_loss(&target, || nodes[0].disconnect_all());
     assert!(report.text().contains("live instances were missing"), "{}", report.text());
     let missing = report.get("missing_instances").unwrap();
     assert!((1.0..=16.0).contains(&missing), "{}", report.text());
@@ -63,7 +62,7 @@ fn instances_that_vanish_with_their_node_are_detected() {
 fn an_instance_that_is_missing_from_one_push_is_detected() {
     let (nodes, target) = cluster();
     nodes[0].retain_instances();
-    let report = node_loss(&target, || {
+    let report = run_node_loss(&target, || {
         nodes[0].inject(RegistryFault::MissingHost);
         nodes[0].disconnect_all();
     });
@@ -74,7 +73,7 @@ fn an_instance_that_is_missing_from_one_push_is_detected() {
 fn a_redirect_is_acknowledged_and_leads_to_the_named_node() {
     let (nodes, target) = cluster();
     nodes[0].retain_instances();
-    let report = node_loss(&target, || {
+    let report = run_node_loss(&target, || {
         let port = (nodes[2].addr.port() - 1_000).to_string();
         let redirect = json!({"requestId": "9", "serverIp": "127.0.0.1", "serverPort": port});
         nodes[0].broadcast("ConnectResetRequest", &redirect);

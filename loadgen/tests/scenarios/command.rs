@@ -80,7 +80,7 @@ fn ctrl_c_prints_a_partial_report() {
 
 /// How often, and for how long, the slow proxy stops forwarding.
 const PAUSE_EVERY: Duration = Duration::from_millis(20);
-const PAUSE: Duration = Duration::from_millis(60);
+const PAUSE_LENGTH: Duration = Duration::from_millis(60);
 
 /// A proxy that pauses repeatedly, to simulate a slow server.
 fn pausing_proxy(to: SocketAddr) -> SocketAddr {
@@ -102,7 +102,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
     let (mut bytes, mut last) = ([0; 16_384], Instant::now());
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         if pauses && last.elapsed() > PAUSE_EVERY {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(PAUSE_LENGTH);
             last = Instant::now();
         }
         if to.write_all(&bytes[..read]).is_err() {

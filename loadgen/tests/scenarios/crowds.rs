@@ -1,5 +1,4 @@
-//! Tests the fleet and config scenarios against a correct server and against each fault that they
-//! must detect.
+//! Tests the fleet and config scenarios against a correct server and against injected faults.
 
 use crate::load::{fleet_plan, probed_target};
 use crate::registry::{Registry, RegistryFault};
@@ -69,7 +68,7 @@ fn clients_recover_with_correct_lists_after_restart() {
     let plan = reconnect_plan();
     let restarting = registry.clone();
     let restarter = std::thread::spawn(move || {
-        // Restart only after all clients are complete, while no change is in progress.
+        // Restart only after all clients are set up, while no change is in progress.
         while restarting.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }
@@ -114,7 +113,6 @@ fn server_that_does_not_stop_is_reported() {
     assert!(text.contains("did not stop"), "{text}");
 }
 
-/// The server and its measured process exit during the run.
 #[test]
 fn server_killed_mid_run_still_produces_report() {
     let registry = Registry::start(true);
@@ -164,7 +162,7 @@ fn config_run_ends_with_every_listener_up_to_date() {
     {
         assert!(report.get(name).unwrap() > 0.0, "{name}: {}", report.text());
     }
-    assert_eq!(registry.configs(), 0, "what was made is removed");
+    assert_eq!(registry.config_count(), 0, "what was made is removed");
 }
 
 /// The content exceeds the flow-control windows of both sides.
@@ -203,7 +201,7 @@ fn lost_notifications_are_detected() {
 
 #[test]
 fn stale_contents_are_detected() {
-    let text = run_config_with_fault(RegistryFault::OldContent).text();
+    let text = run_config_with_fault(RegistryFault::StaleContent).text();
     assert!(text.contains("older than one before"), "{text}");
 }
 

@@ -1,5 +1,4 @@
-//! Tests of `echo` with servers that count bytes: a correct one, and each fault that it must
-//! detect.
+//! Tests of `echo` against correct and faulty servers that frame requests by byte count.
 
 use nacre_loadgen::probe::Probe;
 use nacre_loadgen::report::Report;
@@ -31,8 +30,7 @@ fn plan() -> Plan {
 /// Returns how many bytes to send for the complete requests so far; `None` closes the connection.
 type Responder = fn(requests: u64, answered: u64) -> Option<usize>;
 
-/// A server with one thread per connection, whose writes do not align with responses. Counts the
-/// requests.
+/// Starts a server whose writes do not align with responses; returns its address and request count.
 fn serve(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -71,7 +69,7 @@ fn run(plan: &Plan, address: SocketAddr) -> Report {
 #[test]
 fn responses_are_counted_by_bytes() {
     let (address, requests) = serve(|requests, _| Some(requests as usize * RESPONSE_BYTES));
-    // Long enough for a busy machine to count CPU time.
+    // Run long enough to record CPU time even on a busy machine.
     let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
     assert!(report.is_success(), "{}", report.text());
     let measured = report.get("requests_per_s").unwrap();

@@ -34,8 +34,7 @@ pub fn probed_target(registry: &Registry) -> Target {
     Target::new("registry", registry.addr).with_probe(Probe::current_process())
 }
 
-/// Runs the plan, retrying if no response was measured, because a busy machine may stall for a
-/// whole run.
+/// Runs the plan, retrying if no response was measured: a busy machine may stall for a whole run.
 fn run(plan: &Plan, registry: &Registry) -> Report {
     for _ in 0..5 {
         let report = unary::run(plan, &probed_target(registry)).unwrap();
@@ -43,7 +42,7 @@ fn run(plan: &Plan, registry: &Registry) -> Report {
         if report.get("requests_per_s").unwrap() > 0.0 {
             return report;
         }
-        while registry.streams() > 0 {
+        while registry.stream_count() > 0 {
             std::thread::yield_now();
         }
     }
@@ -63,8 +62,8 @@ fn every_request_kind_passes_its_check() {
             Request::Subscribe,
         ] {
             run(&plan(request), &registry);
-            // The clients of the last run must be gone, with everything they registered.
-            while registry.streams() > 0 {
+            // Wait until the previous run's clients and their instances are removed.
+            while registry.stream_count() > 0 {
                 std::thread::yield_now();
             }
         }
@@ -101,7 +100,7 @@ fn idle_clients_stay_connected_and_ack_detections() {
     };
     let detecting = registry.clone();
     let detector = std::thread::spawn(move || {
-        while detecting.streams() < 40 {
+        while detecting.stream_count() < 40 {
             std::thread::yield_now();
         }
         detecting.broadcast("ClientDetectionRequest", &serde_json::json!({"requestId": "7"}));
@@ -111,7 +110,7 @@ fn idle_clients_stay_connected_and_ack_detections() {
     assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(40.0));
     assert_eq!(registry.acks(), vec!["ClientDetectionResponse 7"; 40]);
-    while registry.streams() > 0 {
+    while registry.stream_count() > 0 {
         std::thread::yield_now();
     }
 }
@@ -122,9 +121,9 @@ fn a_change_reaches_every_subscriber() {
     let plan = fanout::Plan {
         subscribers: 30,
         changes: 5,
-        every: Duration::from_millis(10),
+        interval: Duration::from_millis(10),
         bystanders: 0,
-        bystander_every: Duration::from_millis(5),
+        bystander_interval: Duration::from_millis(5),
         quiet: Duration::from_millis(100),
         run: "fanout".into(),
     };
@@ -139,9 +138,9 @@ fn bystanders_are_measured_before_and_during_a_broadcast() {
     let plan = fanout::Plan {
         subscribers: 30,
         changes: 5,
-        every: Duration::from_millis(50),
+        interval: Duration::from_millis(50),
         bystanders: 20,
-        bystander_every: Duration::from_millis(1),
+        bystander_interval: Duration::from_millis(1),
         quiet: Duration::from_millis(200),
         run: "fanout".into(),
     };
@@ -179,7 +178,7 @@ fn run_fleet_with_fault(fault: RegistryFault) -> String {
     let registry = Registry::start(true);
     let faulty = registry.clone();
     let injector = std::thread::spawn(move || {
-        // Wait until all clients are complete and have the correct lists.
+        // Wait until all clients are set up and have the correct instance lists.
         while faulty.health_checks() < 2 * 47 {
             std::thread::yield_now();
         }
@@ -195,7 +194,7 @@ fn run_fleet_with_fault(fault: RegistryFault) -> String {
 
 #[test]
 fn stale_lists_and_wrong_responses_are_detected() {
-    let text = run_fleet_with_fault(RegistryFault::OldPush);
+    let text = run_fleet_with_fault(RegistryFault::StalePush);
     assert!(text.contains("older than one before"), "{text}");
     let text = run_fleet_with_fault(RegistryFault::DuplicatePush);
     assert!(text.contains("repeated pushes"), "{text}");
@@ -225,7 +224,7 @@ fn server_disconnect_is_reported() {
     let plan = Plan { duration: Duration::from_secs(60), ..plan(Request::HealthCheck) };
     let gone = registry.clone();
     let killer = std::thread::spawn(move || {
-        while gone.streams() < 3 {
+        while gone.stream_count() < 3 {
             std::thread::yield_now();
         }
         gone.disconnect_all();

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 const STREAM_QUEUE_MAX: usize = 4_096;
 
 /// Sentinel queue entry that ends the stream with trailers, as grpc-java does after a half-close.
-const END: &str = "";
+const END_OF_STREAM: &str = "";
 
 type Outbox = mpsc::Sender<(String, Vec<u8>)>;
 
@@ -33,7 +33,7 @@ pub enum RegistryFault {
     /// Every tenth push is never sent.
     LostPush,
     /// Every tenth push has an older revision than the one before.
-    OldPush,
+    StalePush,
     /// HealthCheck gets a response of another type.
     WrongType,
     /// Every tenth push is sent twice.
@@ -43,7 +43,7 @@ pub enum RegistryFault {
     /// Every tenth change of a config is not notified.
     LostNotification,
     /// Every tenth response to a config query has the previous content.
-    OldContent,
+    StaleContent,
     /// Every tenth response to a config query has a wrong last byte.
     WrongContent,
 }
@@ -60,8 +60,8 @@ struct State {
     fault: RegistryFault,
     pushes: u64,
     /// Whether an instance stays listed after its connection has ended, until it is superseded.
-    retains: bool,
-    wrong_types: u64,
+    retains_instances: bool,
+    wrong_type_count: u64,
     /// Instances by service and connection id.
     services: BTreeMap<String, BTreeMap<u64, Vec<Value>>>,
     /// Subscribers by service and connection id.
@@ -93,8 +93,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// Starts a registry on a free loopback port. `negotiates`: whether it sends a
-    /// `SetupAckRequest`.
+    /// Starts a registry on a free loopback port. It sends `SetupAckRequest` if `negotiates`.
     pub fn start(negotiates: bool) -> Self {
         Self::listen(Arc::new(Mutex::new(State { negotiates, ..State::default() })))
     }
@@ -134,15 +133,15 @@ impl Registry {
 
     /// Keeps the instances of closed connections from now on.
     pub fn retain_instances(&self) {
-        self.state.lock().unwrap().retains = true;
+        self.state.lock().unwrap().retains_instances = true;
     }
 
     /// The number of responses with [`RegistryFault::WrongType`].
-    pub fn wrong_types(&self) -> u64 {
-        self.state.lock().unwrap().wrong_types
+    pub fn wrong_type_count(&self) -> u64 {
+        self.state.lock().unwrap().wrong_type_count
     }
 
-    pub fn subscriptions(&self) -> usize {
+    pub fn subscription_count(&self) -> usize {
         self.state.lock().unwrap().subscribers.values().map(BTreeMap::len).sum()
     }
 
@@ -172,11 +171,11 @@ impl Registry {
         self.state.lock().unwrap().health_checks
     }
 
-    pub fn configs(&self) -> usize {
+    pub fn config_count(&self) -> usize {
         self.state.lock().unwrap().configs.len()
     }
 
-    pub fn streams(&self) -> usize {
+    pub fn stream_count(&self) -> usize {
         self.state.lock().unwrap().streams.len()
     }
 }
@@ -207,7 +206,7 @@ impl ClientConnection {
                     connection.poll_accept(context)
                 });
                 let Some(Ok((request, respond))) = accepted.await else { break };
-                tokio::spawn(self.clone().request(request, respond));
+                tokio::spawn(self.clone().serve_request(request, respond));
             }
         }
         let mut state = self.state.lock().unwrap();
@@ -218,7 +217,7 @@ impl ClientConnection {
         for config in state.configs.values_mut() {
             config.listeners.remove(&self.id);
         }
-        if state.retains {
+        if state.retains_instances {
             return;
         }
         let mut touched = Vec::new();
@@ -230,25 +229,28 @@ impl ClientConnection {
         touched.iter().for_each(|service| state.push(service));
     }
 
-    async fn request(self, request: Request<RecvStream>, mut respond: SendResponse<Bytes>) {
+    async fn serve_request(self, request: Request<RecvStream>, mut respond: SendResponse<Bytes>) {
         let unary = match request.uri().path() {
             "/Request/request" => true,
             "/BiRequestStream/requestBiStream" => false,
             _ => {
-                let head = head().header("grpc-status", "12").header("grpc-message", "no method");
+                let head =
+                    response_head().header("grpc-status", "12").header("grpc-message", "no method");
                 respond.send_response(head.body(()).unwrap(), true).unwrap();
                 return;
             }
         };
-        let Ok(stream) = respond.send_response(head().body(()).unwrap(), false) else { return };
+        let Ok(stream) = respond.send_response(response_head().body(()).unwrap(), false) else {
+            return;
+        };
         if unary {
-            self.unary(request.into_body(), stream).await;
+            self.serve_unary(request.into_body(), stream).await;
         } else {
-            self.stream(request.into_body(), stream).await;
+            self.serve_stream(request.into_body(), stream).await;
         }
     }
 
-    async fn unary(self, mut body: RecvStream, mut stream: SendStream<Bytes>) {
+    async fn serve_unary(self, mut body: RecvStream, mut stream: SendStream<Bytes>) {
         let mut bytes = BytesMut::new();
         while let Some(Ok(chunk)) = body.data().await {
             body.flow_control().release_capacity(chunk.len()).unwrap();
@@ -288,12 +290,12 @@ impl ClientConnection {
         let mut response = json!({"resultCode": 200, "errorCode": 0, "success": true});
         match kind {
             "HealthCheckRequest" if state.fault == RegistryFault::WrongType => {
-                state.wrong_types += 1;
+                state.wrong_type_count += 1;
                 return ("InstanceResponse".into(), response);
             }
             "HealthCheckRequest" => state.health_checks += 1,
             "InstanceRequest" => {
-                let retains = state.retains;
+                let retains = state.retains_instances;
                 let publishers = state.services.entry(service.clone()).or_default();
                 publishers.retain(|_, hosts| !retains || hosts[0]["ip"] != body["instance"]["ip"]);
                 if body["type"] == "registerInstance" {
@@ -317,16 +319,16 @@ impl ClientConnection {
                 } else {
                     subscribers.remove(&self.id);
                 }
-                response["serviceInfo"] = state.info(&service);
+                response["serviceInfo"] = state.service_info(&service);
             }
-            "ServiceQueryRequest" => response["serviceInfo"] = state.info(&service),
+            "ServiceQueryRequest" => response["serviceInfo"] = state.service_info(&service),
             "ServiceListRequest" => {
                 let names: Vec<_> = state.services.keys().collect();
                 let size = body["pageSize"].as_u64().unwrap() as usize;
                 response["count"] = names.len().into();
                 response["serviceNames"] = json!(&names[..names.len().min(size)]);
             }
-            _ => return state.config(kind, body, self.id),
+            _ => return state.handle_config(kind, body, self.id),
         }
         let name = match kind {
             "ServiceQueryRequest" => "QueryServiceResponse".into(),
@@ -335,13 +337,13 @@ impl ClientConnection {
         (name, response)
     }
 
-    async fn stream(self, mut body: RecvStream, mut stream: SendStream<Bytes>) {
+    async fn serve_stream(self, mut body: RecvStream, mut stream: SendStream<Bytes>) {
         let (outbox, mut queue) = mpsc::channel::<(String, Vec<u8>)>(STREAM_QUEUE_MAX);
         let subscribing = self.subscribing.clone();
         tokio::spawn(async move {
             while let Some((kind, body)) = queue.recv().await {
                 let _guard = subscribing.lock().await;
-                if kind == END {
+                if kind == END_OF_STREAM {
                     let _ = stream.send_trailers(trailers());
                     return;
                 }
@@ -359,14 +361,14 @@ impl ClientConnection {
             while let Some((message, used)) = envelope::split_message(&bytes).unwrap() {
                 let message = envelope::decode(message).unwrap();
                 let json: Value = serde_json::from_slice(message.body).unwrap();
-                self.stream_message(message.kind, &json, &outbox);
+                self.on_stream_message(message.kind, &json, &outbox);
                 let _ = bytes.split_to(used);
             }
         }
-        let _ = outbox.try_send((END.into(), Vec::new()));
+        let _ = outbox.try_send((END_OF_STREAM.into(), Vec::new()));
     }
 
-    fn stream_message(&self, kind: &str, body: &Value, outbox: &Outbox) {
+    fn on_stream_message(&self, kind: &str, body: &Value, outbox: &Outbox) {
         let mut state = self.state.lock().unwrap();
         if kind != "ConnectionSetupRequest" {
             state.acks.push(format!("{kind} {}", body["requestId"].as_str().unwrap_or("-")));
@@ -381,7 +383,7 @@ impl ClientConnection {
 }
 
 impl State {
-    fn config(&mut self, kind: &str, body: &Value, id: u64) -> (String, Value) {
+    fn handle_config(&mut self, kind: &str, body: &Value, id: u64) -> (String, Value) {
         let mut response = json!({"resultCode": 200, "errorCode": 0, "success": true});
         let name = body["dataId"].as_str().unwrap_or_default().to_owned();
         let kind = match kind {
@@ -449,7 +451,7 @@ impl State {
         self.queries += 1;
         let is_faulty = self.queries.is_multiple_of(10);
         let mut content = config.content.clone();
-        if is_faulty && self.fault == RegistryFault::OldContent && !config.previous.is_empty() {
+        if is_faulty && self.fault == RegistryFault::StaleContent && !config.previous.is_empty() {
             content = config.previous.clone();
         }
         response["md5"] = Md5::default().hex(content.as_bytes()).into();
@@ -460,7 +462,7 @@ impl State {
         response["content"] = content.into();
     }
 
-    fn info(&self, service: &str) -> Value {
+    fn service_info(&self, service: &str) -> Value {
         let hosts: Vec<_> =
             self.services.get(service).into_iter().flat_map(|s| s.values().flatten()).collect();
         json!({"name": service, "groupName": "DEFAULT_GROUP", "clusters": "", "cacheMillis": 10000,
@@ -471,14 +473,14 @@ impl State {
     fn push(&mut self, service: &str) {
         self.revision += 1;
         let mut body = json!({"headers": {}, "requestId": self.revision.to_string(),
-            "serviceInfo": self.info(service), "module": "naming"});
+            "serviceInfo": self.service_info(service), "module": "naming"});
         let Some(subscribers) = self.subscribers.get(service) else { return };
         for outbox in subscribers.values() {
             self.pushes += 1;
             if self.pushes.is_multiple_of(10) && self.fault == RegistryFault::LostPush {
                 continue;
             }
-            if self.pushes.is_multiple_of(10) && self.fault == RegistryFault::OldPush {
+            if self.pushes.is_multiple_of(10) && self.fault == RegistryFault::StalePush {
                 body["serviceInfo"]["lastRefTime"] = 0.into();
             }
             let is_faulty = self.pushes.is_multiple_of(10);
@@ -502,6 +504,6 @@ fn trailers() -> HeaderMap {
     trailers
 }
 
-fn head() -> http::response::Builder {
+fn response_head() -> http::response::Builder {
     Response::builder().status(200).header("content-type", "application/grpc")
 }

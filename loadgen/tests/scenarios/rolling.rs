@@ -26,8 +26,8 @@ fn run(plan: &rolling::Plan, registry: &Registry) -> Report {
     rolling::run(plan, &Target { threads: 2, ..Target::new("registry", registry.addr) }).unwrap()
 }
 
-/// A run without changes of bystanders, so that only the deployment's pushes are faulty.
-fn faulty_run(fault: RegistryFault) -> Report {
+/// Runs with `fault` and without bystander changes, so that it affects only deployment pushes.
+fn run_with_fault(fault: RegistryFault) -> Report {
     let registry = Registry::start(true);
     registry.inject(fault);
     let timeout = Duration::from_secs(3);
@@ -47,7 +47,7 @@ fn all_subscribers_end_with_the_new_instances() {
 
 #[test]
 fn a_lost_last_push_is_detected() {
-    let report = faulty_run(RegistryFault::LostPush);
+    let report = run_with_fault(RegistryFault::LostPush);
     assert!(report.text().contains("subscribers lack the final list"), "{}", report.text());
     let wrong = report.get("wrong_final_lists").unwrap();
     assert!((2.0..=3.0).contains(&wrong), "a tenth of 21: {}", report.text());
@@ -55,7 +55,7 @@ fn a_lost_last_push_is_detected() {
 
 #[test]
 fn a_list_without_a_live_instance_is_detected() {
-    let text = faulty_run(RegistryFault::MissingHost).text();
+    let text = run_with_fault(RegistryFault::MissingHost).text();
     assert!(text.contains("neither an instance nor its replacement"), "{text}");
 }
 
@@ -74,11 +74,11 @@ fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
 #[test]
 fn disconnects_are_counted() {
     let registry = Registry::start(true);
-    // The bystanders' quiet time ends early when they are disconnected.
+    // The long baseline phase (`quiet`) ends early when the bystanders are disconnected.
     let plan = rolling::Plan { quiet: Duration::from_secs(60), ..plan() };
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {
-            wait_for("all subscriptions", || registry.subscriptions() == 21 + 2);
+            wait_for("all subscriptions", || registry.subscription_count() == 21 + 2);
             wait_for("the bystanders' changes", || registry.acks().len() > 20);
             registry.disconnect_all();
         });

@@ -12,8 +12,8 @@ fn target(registry: &Registry, driver: Driver) -> Target {
     Target { threads: 3, driver, ..Target::new("registry", registry.addr) }
 }
 
-/// The number of values of a series in the result file.
-fn values(report: &Report, series: &str) -> u64 {
+/// The number of samples that the result file records for `series`.
+fn sample_count(report: &Report, series: &str) -> u64 {
     let name = format!("nacre-{}-{:?}", std::process::id(), std::thread::current().id());
     let file = report.write(&std::env::temp_dir(), &name).unwrap();
     let run = Run::read(&file).unwrap();
@@ -40,18 +40,18 @@ fn every_push_of_every_thread_is_in_the_histogram() {
         let plan = fanout::Plan {
             subscribers: 20,
             changes: 5,
-            every: Duration::from_millis(10),
+            interval: Duration::from_millis(10),
             bystanders: 0,
-            bystander_every: Duration::ZERO,
+            bystander_interval: Duration::ZERO,
             quiet: Duration::ZERO,
             run: "fanout".into(),
         };
         let report = fanout::run(&plan, &target(&registry, driver)).unwrap();
         assert!(report.is_success(), "{}", report.text());
-        let counts = ["first", "each", "last"].map(|series| values(&report, series));
+        let counts = ["first", "each", "last"].map(|series| sample_count(&report, series));
         assert_eq!(counts, [5, 100, 5], "{}", report.text());
         wait_for("the acknowledgements", || registry.acks().len() >= 100);
-        wait_for("closed connections", || registry.streams() == 0);
+        wait_for("closed connections", || registry.stream_count() == 0);
     }
 }
 
@@ -63,7 +63,7 @@ fn the_h2_driver_makes_every_scheduled_call() {
             unary::Plan { rate: Some(300), duration: Duration::from_secs(1), ..plan(request) };
         let report = unary::run(&plan, &target(&registry, Driver::H2)).unwrap();
         assert!(report.is_success(), "{}", report.text());
-        assert_eq!(values(&report, "latency"), 300, "{}", report.text());
+        assert_eq!(sample_count(&report, "latency"), 300, "{}", report.text());
     }
 }
 
@@ -75,7 +75,7 @@ fn the_h2_driver_detects_wrong_responses_and_lost_connections() {
         scope.spawn(|| {
             wait_for("the load", || registry.health_checks() > 100);
             registry.inject(RegistryFault::WrongType);
-            wait_for("wrong responses", || registry.wrong_types() > 100);
+            wait_for("wrong responses", || registry.wrong_type_count() > 100);
             registry.disconnect_all();
         });
         unary::run(&plan, &Target { threads: 1, ..target(&registry, Driver::H2) }).unwrap()

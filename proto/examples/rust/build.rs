@@ -1,4 +1,4 @@
-//! Makes the client of the schema. Needs protoc.
+//! Generates the gRPC client from the schema. Requires `protoc`.
 
 fn main() -> std::io::Result<()> {
     let schema = "nacre/naming/v1/naming.proto";

@@ -1,5 +1,4 @@
-//! Requests that servers send on the stream. All but [`SetupAckRequest`] expect a response with the
-//! same `requestId`.
+//! Server pushes. All but [`SetupAckRequest`] expect a response with the same `requestId`.
 
 use super::request::requests;
 use super::{ConfigContext, FuzzyContext, Map, NamedMessage, ServiceInfo};
@@ -45,7 +44,7 @@ requests! {
         current_batch: i64,
     }
 
-    /// A watched name appeared or vanished.
+    /// A service that matches a fuzzy watch was added or deleted.
     NamingFuzzyWatchChangeNotifyRequest in "naming" {
         sync_type: String,
         service_key: String,
@@ -72,7 +71,7 @@ requests! {
         current_batch: i64,
     }
 
-    /// A watched config name appeared or vanished.
+    /// A config that matches a fuzzy watch was added or deleted.
     ConfigFuzzyWatchChangeNotifyRequest in "config" {
         group_key: String,
         change_type: String,

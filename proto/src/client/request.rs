@@ -4,8 +4,7 @@ use super::{Instance, ListenContext, Map, NamedMessage};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Declares request structs from a module name and the fields besides `headers`, `requestId` and
-/// `module`.
+/// Declares request structs, adding the common fields `headers`, `requestId` and `module`.
 macro_rules! requests {
     ($($(#[$doc:meta])* $name:ident in $module:literal {
         $($(#[$attribute:meta])* $field:ident: $type:ty,)*
@@ -133,7 +132,7 @@ requests! {
         watch_type: String,
     }
 
-    /// Publishes a config, or a gray variant of it.
+    /// Publishes a config, or a gray (canary) variant of it.
     ConfigPublishRequest in "config" {
         data_id: String,
         group: String,

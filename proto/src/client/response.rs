@@ -1,10 +1,10 @@
-//! Responses of servers to calls, and of clients to pushes.
+//! Server responses to calls, and client responses to pushes.
 
 use super::{ChangedConfig, NamedMessage, ServiceInfo};
 use crate::code::RESULT_OK;
 use serde::{Deserialize, Serialize};
 
-/// Declares response structs from the fields besides those common to all responses.
+/// Declares response structs, adding the fields that are common to all responses.
 macro_rules! responses {
     ($($(#[$doc:meta])* $name:ident {
         $($(#[$attribute:meta])* $field:ident: $type:ty,)*

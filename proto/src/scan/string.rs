@@ -9,12 +9,12 @@ impl<'a> Scanner<'a> {
     /// Reads a string, starting at its opening quote.
     #[inline(always)]
     pub(super) fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
-        let start = self.at + 1;
-        self.at = find_escape(self.text.as_bytes(), start);
-        match self.text.as_bytes().get(self.at) {
+        let start = self.offset + 1;
+        self.offset = find_escape(self.text.as_bytes(), start);
+        match self.text.as_bytes().get(self.offset) {
             Some(b'"') => {
-                let plain = &self.text[start..self.at];
-                self.at += 1;
+                let plain = &self.text[start..self.offset];
+                self.offset += 1;
                 Ok(Cow::Borrowed(plain))
             }
             Some(b'\\') => self.read_escaped(start).map(Cow::Owned),
@@ -27,11 +27,11 @@ impl<'a> Scanner<'a> {
     #[cold]
     fn read_escaped(&mut self, start: usize) -> Result<String, ParseError> {
         let bytes = self.text.as_bytes();
-        let mut text = String::from(&self.text[start..self.at]);
+        let mut text = String::from(&self.text[start..self.offset]);
         loop {
-            match bytes.get(self.at) {
+            match bytes.get(self.offset) {
                 Some(b'"') => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(text);
                 }
                 Some(b'\\') => text.push(self.escape()?),
@@ -39,9 +39,9 @@ impl<'a> Scanner<'a> {
                     return Err(self.error("an unescaped control character in a string"));
                 }
                 Some(_) => {
-                    let end = find_escape(bytes, self.at);
-                    text.push_str(&self.text[self.at..end]);
-                    self.at = end;
+                    let end = find_escape(bytes, self.offset);
+                    text.push_str(&self.text[self.offset..end]);
+                    self.offset = end;
                 }
                 None => return Err(self.error(TRUNCATED)),
             }
@@ -50,7 +50,7 @@ impl<'a> Scanner<'a> {
 
     /// Reads one escape, starting at the backslash.
     fn escape(&mut self) -> Result<char, ParseError> {
-        let Some(letter) = self.text.as_bytes().get(self.at + 1) else {
+        let Some(letter) = self.text.as_bytes().get(self.offset + 1) else {
             return Err(self.error(TRUNCATED));
         };
         let plain = match letter {
@@ -60,33 +60,33 @@ impl<'a> Scanner<'a> {
             b'n' => '\n',
             b'r' => '\r',
             b't' => '\t',
-            b'u' => return self.unicode(),
+            b'u' => return self.unicode_escape(),
             _ => return Err(self.error("an unknown escape in a string")),
         };
-        self.at += 2;
+        self.offset += 2;
         Ok(plain)
     }
 
     /// Reads `\uXXXX`, or two of them that form one character outside the basic plane.
-    fn unicode(&mut self) -> Result<char, ParseError> {
-        let first = self.hex(self.at)?;
+    fn unicode_escape(&mut self) -> Result<char, ParseError> {
+        let first = self.code_unit_at(self.offset)?;
         let Some(character) = char::from_u32(first) else {
             // Reject an unpaired surrogate now. Java accepts it but fails later when writing it.
             let lone = || self.error("an unpaired surrogate in a string");
-            let second = self.hex(self.at + 6).map_err(|_| lone())?;
+            let second = self.code_unit_at(self.offset + 6).map_err(|_| lone())?;
             if first >= 0xdc00 || !(0xdc00..0xe000).contains(&second) {
                 return Err(lone());
             }
             let joined = 0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00);
             let character = char::from_u32(joined).ok_or_else(lone)?;
-            self.at += 12;
+            self.offset += 12;
             return Ok(character);
         };
-        self.at += 6;
+        self.offset += 6;
         Ok(character)
     }
 
-    fn hex(&self, at: usize) -> Result<u32, ParseError> {
+    fn code_unit_at(&self, at: usize) -> Result<u32, ParseError> {
         let digits = self.text.as_bytes().get(at..at + 6).and_then(|six| six.strip_prefix(b"\\u"));
         let value = digits.and_then(|four| {
             four.iter().try_fold(0, |sum, digit| Some(sum * 16 + (*digit as char).to_digit(16)?))
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
     use crate::scan::Scalar;
 
-    fn text(json: &str) -> Result<String, &'static str> {
+    fn parse_string(json: &str) -> Result<String, &'static str> {
         let mut scan = Scanner::new(json.as_bytes()).unwrap();
         match scan.scalar().map_err(|error| error.reason())? {
             Scalar::Text(text) => Ok(text.into_owned()),
@@ -109,15 +109,18 @@ mod tests {
     }
 
     #[test]
-    fn escapes_become_their_characters() {
+    fn decodes_escape_sequences() {
         assert_eq!(
-            text(r#""a\"\\\/\b\f\n\r\t\u00e9\u00E9\ud83d\ude00\u0000z""#).as_deref(),
+            parse_string(r#""a\"\\\/\b\f\n\r\t\u00e9\u00E9\ud83d\ude00\u0000z""#).as_deref(),
             Ok("a\"\\/\u{8}\u{c}\n\r\téé\u{1F600}\u{0}z")
         );
         // Test an escape at every position of the eight-byte scan step.
         for before in 0..20 {
             let plain = "é".repeat(before / 2) + &"x".repeat(before % 2);
-            assert_eq!(text(&format!("\"{plain}\\u0041{plain}\"")), Ok(format!("{plain}A{plain}")));
+            assert_eq!(
+                parse_string(&format!("\"{plain}\\u0041{plain}\"")),
+                Ok(format!("{plain}A{plain}"))
+            );
         }
     }
 }

@@ -2,7 +2,7 @@
 
 pub use crate::generated::external::authorization::*;
 
-/// The path of the service's only method.
+/// The gRPC path of the service's only method.
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {

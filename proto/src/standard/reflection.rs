@@ -40,7 +40,7 @@ impl Schema {
         for descriptor in FileSet::decode(descriptors)?.file {
             let head = FileHead::decode(&*descriptor)?;
             let at = schema.files.len();
-            schema.declare(at, &head);
+            schema.index_symbols(at, &head);
             schema.by_name.insert(head.name, at);
             schema.files.push(File { descriptor, dependencies: head.dependency });
         }
@@ -48,7 +48,7 @@ impl Schema {
         Ok(schema)
     }
 
-    fn declare(&mut self, at: usize, head: &FileHead) {
+    fn index_symbols(&mut self, at: usize, head: &FileHead) {
         for service in &head.service {
             let name = full_name(&head.package, &service.name);
             for method in &service.method {
@@ -60,16 +60,16 @@ impl Schema {
         for named in &head.enum_type {
             self.by_symbol.insert(full_name(&head.package, &named.name), at);
         }
-        self.declare_messages(at, &head.package, &head.message_type);
+        self.index_messages(at, &head.package, &head.message_type);
     }
 
-    fn declare_messages(&mut self, at: usize, scope: &str, messages: &[MessageType]) {
+    fn index_messages(&mut self, at: usize, scope: &str, messages: &[MessageType]) {
         for message in messages {
             let name = full_name(scope, &message.name);
             for named in &message.enum_type {
                 self.by_symbol.insert(full_name(&name, &named.name), at);
             }
-            self.declare_messages(at, &name, &message.nested_type);
+            self.index_messages(at, &name, &message.nested_type);
             self.by_symbol.insert(name, at);
         }
     }
@@ -98,10 +98,12 @@ impl Schema {
                     service: service.collect(),
                 })
             }
-            Some(MessageRequest::FileByFilename(name)) => self.files(self.by_name.get(name), name),
+            Some(MessageRequest::FileByFilename(name)) => {
+                self.file_response(self.by_name.get(name), name)
+            }
             Some(MessageRequest::FileContainingSymbol(name)) => {
                 let name = name.strip_prefix('.').unwrap_or(name);
-                self.files(self.by_symbol.get(name), name)
+                self.file_response(self.by_symbol.get(name), name)
             }
             // The schema is proto3 and declares no extension.
             Some(MessageRequest::AllExtensionNumbersOfType(name))
@@ -126,7 +128,7 @@ impl Schema {
     }
 
     /// Builds a response with a file followed by its transitive imports.
-    fn files(&self, index: Option<&usize>, name: &str) -> MessageResponse {
+    fn file_response(&self, index: Option<&usize>, name: &str) -> MessageResponse {
         let Some(first) = index else { return not_found(name) };
         let mut order = vec![*first];
         let mut next = 0;
@@ -173,7 +175,7 @@ mod tests {
         response.message_response.expect("there always is one")
     }
 
-    fn names(response: &MessageResponse) -> Vec<String> {
+    fn file_names(response: &MessageResponse) -> Vec<String> {
         let MessageResponse::FileDescriptorResponse(files) = response else {
             panic!("no files: {response:?}")
         };
@@ -210,13 +212,13 @@ mod tests {
         let nacos = ["nacos_grpc_service.proto", "google/protobuf/any.proto"];
         for symbol in ["Request", "Request.request", ".Payload", "Metadata"] {
             let found = reflect(MessageRequest::FileContainingSymbol(symbol.to_owned()));
-            assert_eq!(names(&found), nacos, "{symbol}");
+            assert_eq!(file_names(&found), nacos, "{symbol}");
         }
         let status = "grpc.health.v1.HealthCheckResponse.ServingStatus".to_owned();
         let found = reflect(MessageRequest::FileContainingSymbol(status));
-        assert_eq!(names(&found), ["grpc/health/v1/health.proto"]);
+        assert_eq!(file_names(&found), ["grpc/health/v1/health.proto"]);
         let found = reflect(MessageRequest::FileByFilename("google/protobuf/any.proto".to_owned()));
-        assert_eq!(names(&found), ["google/protobuf/any.proto"]);
+        assert_eq!(file_names(&found), ["google/protobuf/any.proto"]);
     }
 
     #[test]

@@ -1,17 +1,16 @@
 //! Reasons for denying a request, with Nacos' texts (`auth.md` 13, 16).
 
 /// The status of most denials, whatever their reason: SDKs log in again on 403.
-pub const STATUS: u16 = 403;
+pub const DEFAULT_STATUS: u16 = 403;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
-    /// No token and no password, an unknown user, or a wrong password. The response does not reveal
-    /// which.
-    Unknown,
+    /// Missing credentials, an unknown user, or a wrong password; the response does not say which.
+    BadCredentials,
     /// The token is malformed, or signed with another key.
-    Invalid,
+    InvalidToken,
     /// The token has an unsupported signature algorithm.
-    Algorithm,
+    BadAlgorithm,
     Expired,
     /// The user was deleted or got a new password after the token was issued.
     Revoked,
@@ -20,19 +19,19 @@ pub enum Denial {
     /// Too many passwords are being checked. Does not count as a failed attempt.
     Busy,
     /// The LDAP directory cannot be reached. Does not count as a failed attempt.
-    Unreachable,
+    LdapUnreachable,
     /// The identity provider cannot be reached. Does not count as a failed attempt.
-    NoProvider,
+    IdpUnreachable,
     /// The log is being replayed, so users are not loaded yet.
     Starting,
     /// There is no key to sign tokens with, because it could not be stored yet.
-    Unsigned,
+    NoSigningKey,
     /// The user is authenticated but has no permission.
     Forbidden,
     /// The policy service denies what the user's permissions allow.
-    Policy,
+    PolicyDenied,
     /// The policy service does not respond, which counts as a denial.
-    NoPolicy,
+    PolicyUnavailable,
     /// Too many requests wait for the policy service.
     PolicyBusy,
 }
@@ -41,30 +40,34 @@ impl Denial {
     /// The error text for the client, on gRPC and HTTP.
     pub const fn text(self) -> &'static str {
         match self {
-            Denial::Unknown => {
+            Denial::BadCredentials => {
                 "Code: 401, Message: User not found! Please check user exist or password is right!."
             }
-            Denial::Invalid => "Code: 401, Message: token invalid!.",
-            Denial::Algorithm => "Code: 401, Message: unsupported signature algorithm.",
+            Denial::InvalidToken => "Code: 401, Message: token invalid!.",
+            Denial::BadAlgorithm => "Code: 401, Message: unsupported signature algorithm.",
             Denial::Expired => "Code: 401, Message: token expired!.",
             Denial::Revoked => {
                 "Code: 401, Message: token invalid! The password was reset or the user was deleted."
             }
             Denial::Throttled => "Code: 401, Message: too many failed logins, try again later.",
             Denial::Busy => "Server is busy checking passwords, please try again later.",
-            Denial::Unreachable => {
+            Denial::LdapUnreachable => {
                 "LDAP login failed, the directory cannot be reached, please try again later."
             }
-            Denial::NoProvider => {
+            Denial::IdpUnreachable => {
                 "The identity provider cannot be reached, please try again later."
             }
             Denial::Starting => "The server is replaying its log, please try again later.",
-            Denial::Unsigned => "The token signing key is not stored yet, please try again later.",
+            Denial::NoSigningKey => {
+                "The token signing key is not stored yet, please try again later."
+            }
             Denial::Forbidden => "Code: 403, Message: authorization failed!.",
-            Denial::Policy => {
+            Denial::PolicyDenied => {
                 "Code: 403, Message: authorization failed! The policy service denied the request."
             }
-            Denial::NoPolicy => "The policy service is unavailable, please try again later.",
+            Denial::PolicyUnavailable => {
+                "The policy service is unavailable, please try again later."
+            }
             Denial::PolicyBusy => "Too many pending policy service checks, please try again later.",
         }
     }
@@ -73,13 +76,13 @@ impl Denial {
     pub const fn status(self) -> u16 {
         match self {
             Denial::Busy
-            | Denial::Unreachable
-            | Denial::NoProvider
+            | Denial::LdapUnreachable
+            | Denial::IdpUnreachable
             | Denial::Starting
-            | Denial::Unsigned
-            | Denial::NoPolicy
+            | Denial::NoSigningKey
+            | Denial::PolicyUnavailable
             | Denial::PolicyBusy => 503,
-            _ => STATUS,
+            _ => DEFAULT_STATUS,
         }
     }
 }

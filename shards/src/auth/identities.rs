@@ -27,8 +27,7 @@ impl fmt::Debug for Secret<'_> {
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
-    /// The bcrypt hash of the password, or a non-bcrypt placeholder if the user has no local
-    /// password.
+    /// The password's bcrypt hash, or a non-bcrypt placeholder if there is no local password.
     pub hash: PasswordHash,
     /// Sorted, without duplicates.
     pub roles: Vec<Arc<str>>,
@@ -62,7 +61,7 @@ pub struct Permission {
 pub enum PermissionAction {
     Read = 1,
     Write = 2,
-    Both = 3,
+    ReadWrite = 3,
 }
 
 impl PermissionAction {
@@ -70,7 +69,7 @@ impl PermissionAction {
         match text {
             "r" => Some(PermissionAction::Read),
             "w" => Some(PermissionAction::Write),
-            "rw" => Some(PermissionAction::Both),
+            "rw" => Some(PermissionAction::ReadWrite),
             _ => None,
         }
     }
@@ -79,7 +78,7 @@ impl PermissionAction {
         match self {
             PermissionAction::Read => "r",
             PermissionAction::Write => "w",
-            PermissionAction::Both => "rw",
+            PermissionAction::ReadWrite => "rw",
         }
     }
 
@@ -177,8 +176,9 @@ impl Identities {
     pub fn has_permission(&self, role: &str, resource: &str, action: PermissionAction) -> bool {
         let pattern = Pattern::new(resource);
         self.permissions.get(role).is_some_and(|rows| {
-            let same =
-                |row: &Permission| row.action == action || row.action == PermissionAction::Both;
+            let same = |row: &Permission| {
+                row.action == action || row.action == PermissionAction::ReadWrite
+            };
             rows.iter().any(|row| same(row) && row.pattern.is_equivalent(&pattern))
         })
     }
@@ -202,7 +202,7 @@ impl Identities {
     }
 
     /// The permissions of one user, for repeated decisions. An unknown user has none.
-    pub fn granted(&self, subject: &Subject) -> UserPermissions {
+    pub fn permissions_of(&self, subject: &Subject) -> UserPermissions {
         let rows = self.roles_of(subject).filter_map(|role| self.permissions.get(role)).cloned();
         let is_administrator = self.is_administrator(subject);
         let (private, user) = (self.private.clone(), subject.name.clone());
@@ -262,7 +262,7 @@ impl UserPermissions {
         self.epoch
     }
 
-    /// Like [`Identities::decide`], without look-ups.
+    /// Like [`Identities::decide`], but without looking up the user and roles again.
     pub fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         decide(
             self.is_administrator,
@@ -322,7 +322,7 @@ fn decide<'a>(
 pub struct SharedIdentities(ArcSwap<Identities>);
 
 impl SharedIdentities {
-    /// The current table. Must be dropped within the turn.
+    /// The current table. Drop the guard before the event loop iteration ends.
     pub fn load(&self) -> Guard<Arc<Identities>> {
         self.0.load()
     }

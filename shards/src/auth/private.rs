@@ -1,5 +1,4 @@
-//! The configs and services of private AI resources, which other users cannot access with any
-//! permission.
+//! The configs and services of private AI resources; no permission lets other users access them.
 
 use super::resource::{Resource, ResourceKind};
 use crate::key::{PUBLIC, ServiceKey};
@@ -107,7 +106,7 @@ impl HiddenItems {
     }
 
     /// Whether any item of the group may be hidden.
-    pub fn affects(&self, group: &str) -> bool {
+    pub fn may_hide_in(&self, group: &str) -> bool {
         self.claims.contains_key(group)
     }
 }

@@ -36,16 +36,15 @@ pub(crate) fn config_resource<'a>(
     Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
-/// Returns the resource covering everything that `namespace>>group>>name` can match. A part with
-/// `*` counts as all.
-pub(crate) fn watched(pattern: &str, kind: ResourceKind) -> Resource<'_> {
+/// The resource that covers all matches of `namespace>>group>>name`. A part with `*` means all.
+pub(crate) fn for_watch_pattern(pattern: &str, kind: ResourceKind) -> Resource<'_> {
     let mut parts = pattern.splitn(3, PATTERN_SEPARATOR);
     let mut part = || parts.next().unwrap_or_default();
-    let (namespace, group, name) = (part(), exact(part()), exact(part()));
+    let (namespace, group, name) = (part(), clear_if_wildcard(part()), clear_if_wildcard(part()));
     Resource::Item { namespace, group, kind, name }
 }
 
-fn exact(part: &str) -> &str {
+fn clear_if_wildcard(part: &str) -> &str {
     if part.contains('*') { "" } else { part }
 }
 

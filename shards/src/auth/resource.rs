@@ -55,8 +55,8 @@ pub struct Pattern {
     text: Box<str>,
     /// Positions of the first two colons in `text`.
     colons: Option<(usize, usize)>,
-    /// The stored text starts with a colon, and `public` was put before it.
-    legacy: bool,
+    /// The stored text starts with a colon (empty namespace), so `text` has `public` prepended.
+    has_empty_namespace: bool,
 }
 
 impl Pattern {
@@ -65,12 +65,12 @@ impl Pattern {
         let text = if legacy { format!("{PUBLIC}{stored}") } else { stored.to_owned() };
         let mut colons = text.match_indices(':').map(|(at, _)| at);
         let colons = colons.next().zip(colons.next());
-        Self { text: text.into(), colons, legacy }
+        Self { text: text.into(), colons, has_empty_namespace: legacy }
     }
 
     /// The text as it was stored.
     pub fn stored(&self) -> &str {
-        if self.legacy { &self.text[PUBLIC.len()..] } else { &self.text }
+        if self.has_empty_namespace { &self.text[PUBLIC.len()..] } else { &self.text }
     }
 
     /// Returns true if both patterns are equal, ignoring the spelling of the default namespace.
@@ -148,7 +148,7 @@ impl<'a> Segments<'a> {
         Self { parts, escaped_parts: [usize::MAX; 2] }
     }
 
-    fn at(&self, mut index: usize) -> Option<u8> {
+    fn byte_at(&self, mut index: usize) -> Option<u8> {
         for (number, part) in self.parts.iter().enumerate() {
             match part.as_bytes().get(index) {
                 Some(b':') if self.escaped_parts.contains(&number) => return Some(ESCAPED_COLON),
@@ -166,10 +166,9 @@ fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
         return true;
     }
     let (mut at, mut reached) = (0, 0);
-    // Backtracking point: the pattern position after the last `*`, and the text position matched so
-    // far.
+    // Backtracking point: the pattern position after the last `*`, and the matching text position.
     let mut retry: Option<(usize, usize)> = None;
-    while let Some(byte) = text.at(reached) {
+    while let Some(byte) = text.byte_at(reached) {
         match pattern.get(at) {
             Some(b'*') => {
                 at += 1;
@@ -201,8 +200,7 @@ pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     Resource::Item { namespace, group, kind: ResourceKind::Naming, name }
 }
 
-/// Returns the authorization resource of a lock. Locks have no namespace or group, so they use the
-/// default ones.
+/// Returns the authorization resource of a lock, always in the default namespace and group.
 pub fn for_lock(name: &str) -> Resource<'_> {
     Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: ResourceKind::Lock, name }
 }

@@ -2,8 +2,7 @@
 
 use super::credential::Fingerprint;
 
-/// A user by name, with the roles from an identity provider. Roles in the user table are added to
-/// them.
+/// A user and the roles from an identity provider, which apply in addition to the stored roles.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Subject {
     pub name: Box<str>,

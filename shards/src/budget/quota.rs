@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 /// The namespace in which the AI registry tracks the endpoints of HTTP clients.
 pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
 
-/// Group prefix of endpoint leases in [`AI_CLIENTS_NAMESPACE`]; the endpoints' namespace follows
-/// it.
+/// Group prefix of endpoint leases in [`AI_CLIENTS_NAMESPACE`], followed by their namespace.
 pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 
 /// Returns the quota account for a service's ephemeral instances: its namespace, or for leases a
@@ -31,8 +30,7 @@ impl Quota {
     /// The limit of a namespace or an [`account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
-        // The AI client index is shared by all namespaces and bounded by its leases, so the default
-        // quota does not apply to it.
+        // No default quota for the AI client index: all namespaces share it, and leases bound it.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);
         self.by_namespace.get(namespace).copied().unwrap_or(default)
     }

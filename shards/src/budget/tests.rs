@@ -36,7 +36,7 @@ fn a_large_namespace_leaves_a_reserve_for_small_ones() {
 }
 
 #[test]
-fn the_smallest_member_and_sockets_reduce_the_capacity() {
+fn peer_limit_and_socket_overhead_reduce_capacity() {
     let (budget, _) = budget(Quotas::default());
     assert_eq!(budget.state_limit(), 50 * MIB as u64);
     budget.set_peer_limit(Some(25 * MIB as u64));

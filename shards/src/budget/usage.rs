@@ -32,7 +32,7 @@ pub struct Amount {
     pub instance_bytes: i64,
     /// Memory of the index of config history. Only the node frees it, so no quota applies.
     pub history_bytes: i64,
-    /// Subscriptions, listeners, and the configs of held long polls.
+    /// Subscriptions, listeners, and the configs of pending long polls.
     pub watches: i64,
 }
 
@@ -50,8 +50,7 @@ impl Amount {
         self.stored_bytes + self.instance_bytes
     }
 
-    /// Returns this amount with negative fields clamped to zero.
-    pub fn increase(self) -> Self {
+    pub fn positive_part(self) -> Self {
         Self::from_fields(self.fields().map(|field| field.max(0)))
     }
 
@@ -133,8 +132,7 @@ impl Usage {
         accounts.filter(|of| *of.namespace == *namespace).map(|account| account.amount()).sum()
     }
 
-    /// The namespaces that are in use on this node, whether they were created or not. A name may
-    /// occur more than once.
+    /// The namespaces in use on this node, including ones never created. May contain duplicates.
     pub fn namespaces(&self) -> Vec<Arc<str>> {
         let mut all = Vec::new();
         for bucket in &self.buckets {
@@ -169,12 +167,12 @@ pub struct Ledger {
     usage: Arc<Usage>,
     accounts: HashMap<Arc<str>, Arc<Account>, RandomState>,
     unreported_bytes: i64,
-    has_empty: bool,
+    has_empty_account: bool,
 }
 
 impl Ledger {
     pub fn new(usage: Arc<Usage>) -> Self {
-        Self { usage, accounts: HashMap::default(), unreported_bytes: 0, has_empty: false }
+        Self { usage, accounts: HashMap::default(), unreported_bytes: 0, has_empty_account: false }
     }
 
     /// Returns true if this ledger reports to `usage`.
@@ -197,7 +195,7 @@ impl Ledger {
         for (field, value) in account.fields.iter().zip(amount.fields()) {
             field.store(value, Relaxed);
         }
-        self.has_empty |= amount == Amount::default();
+        self.has_empty_account |= amount == Amount::default();
         self.unreported_bytes += change.bytes();
         if self.unreported_bytes.unsigned_abs() >= REPORT_BYTES {
             self.report();
@@ -206,7 +204,7 @@ impl Ledger {
 
     /// Closes empty accounts and updates the total. Call it periodically.
     pub fn flush(&mut self) {
-        if std::mem::take(&mut self.has_empty) {
+        if std::mem::take(&mut self.has_empty_account) {
             self.accounts.retain(|_, account| account.amount() != Amount::default());
         }
         self.report();

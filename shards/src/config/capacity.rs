@@ -22,7 +22,7 @@ pub struct CapacityLimits {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Capacity {
-    pub sizes: CapacityLimits,
+    pub limits: CapacityLimits,
     /// Unix milliseconds.
     pub created_ms: u64,
     pub modified_ms: u64,
@@ -42,7 +42,7 @@ impl Capacities {
         self.0.iter().map(|((scope, id), capacity)| (*scope, &**id, capacity))
     }
 
-    /// Sets a quota, or removes it.
+    /// Sets a capacity record, or removes it if `capacity` is `None`.
     pub(crate) fn set(&mut self, scope: Scope, id: Box<str>, capacity: Option<Capacity>) {
         match capacity {
             Some(capacity) => _ = self.0.insert((scope, id), capacity),

@@ -12,7 +12,7 @@ pub const INTERNAL_GROUPS: [&str; 2] = [AI_CONTENT_GROUP, AI_RECORD_GROUP];
 
 /// Sorted prefixes of the groups whose names encode an AI resource. They are narrower than those
 /// that Nacos hides, so that a group such as `skill_tree` stays a user group.
-pub const ENCODED_GROUPS: [&str; 6] = [
+pub const ENCODED_GROUP_PREFIXES: [&str; 6] = [
     "agentspec__enc.",
     "agentspec__sha256.",
     "prompt__enc.",
@@ -21,7 +21,7 @@ pub const ENCODED_GROUPS: [&str; 6] = [
     "skill_sha256.",
 ];
 
-/// The start of the tag with which Nacos and nacre mark the configs of an agent card.
+/// Prefix of the tag with which Nacos and nacre mark the configs of an agent card.
 pub const AGENT_TAG: &str = "nacos.internal.config=agent";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl ConfigClass {
 }
 
 pub fn is_encoded_group(group: &[u8]) -> bool {
-    ENCODED_GROUPS.iter().any(|prefix| group.starts_with(prefix.as_bytes()))
+    ENCODED_GROUP_PREFIXES.iter().any(|prefix| group.starts_with(prefix.as_bytes()))
 }
 
 pub fn is_internal_group(group: &str) -> bool {

@@ -4,14 +4,15 @@
 use crate::codec::{DecodeError, Reader, Writer};
 
 /// The type of a config that was published without a type, or with one unknown to Nacos.
-pub const TEXT: &str = "text";
+pub const DEFAULT_TYPE: &str = "text";
 
 /// The values of Nacos' `ConfigType`.
-const TYPES: [&str; 8] = ["properties", "xml", "json", TEXT, "html", "yaml", "toml", "unset"];
+const TYPES: [&str; 8] =
+    ["properties", "xml", "json", DEFAULT_TYPE, "html", "yaml", "toml", "unset"];
 
 /// Returns the requested config type if Nacos knows it, otherwise `text`.
 pub fn config_type(requested: Option<&str>) -> &str {
-    requested.filter(|requested| TYPES.contains(requested)).unwrap_or(TEXT)
+    requested.filter(|requested| TYPES.contains(requested)).unwrap_or(DEFAULT_TYPE)
 }
 
 /// The attributes of a config (`config.md` 2, 3.1), borrowed. Missing ones are empty.
@@ -87,8 +88,7 @@ impl PackedDetails {
         Self(writer.finish().into_boxed_slice())
     }
 
-    /// `config_type` and `encrypted_data_key`, which every response contains. They are stored
-    /// first, so the others are not decoded.
+    /// Decodes only the first two fields, `config_type` and `encrypted_data_key`, for responses.
     pub fn response_fields(&self) -> (&str, &str) {
         let mut reader = Reader::new(&self.0);
         let mut text = || reader.text().expect("only what was written is kept");

@@ -12,12 +12,11 @@ use bytes::Bytes;
 use nacre_proto::{json, long_poll};
 use std::borrow::Cow;
 
-/// One config with its gray variants. Referenced by the Raft core and by the tables that every core
-/// reads.
+/// One config with its gray (canary) variants, shared by the Raft core and the readers' tables.
 #[derive(Debug, PartialEq)]
 pub struct Entry {
     pub key: ConfigKey,
-    /// `None` while only gray variants exist.
+    /// The regular (non-gray) variant; `None` while only gray variants exist.
     pub formal: Option<Variant>,
     /// Sorted by priority, highest first, then by name.
     pub grays: Box<[Gray]>,
@@ -176,7 +175,7 @@ impl Entry {
 }
 
 /// Sorts variants into the order in which their rules are tried.
-pub(crate) fn sort(grays: &mut [Gray]) {
+pub(crate) fn sort_grays(grays: &mut [Gray]) {
     grays.sort_by(|a, b| b.priority.cmp(&a.priority).then_with(|| a.name.cmp(&b.name)));
 }
 

@@ -38,7 +38,7 @@ impl FunctionMode {
     }
 
     /// The module that this mode leaves out.
-    pub const fn disabled(self) -> Option<Module> {
+    pub const fn disabled_module(self) -> Option<Module> {
         match self {
             Self::All => None,
             Self::Naming => Some(Module::Config),

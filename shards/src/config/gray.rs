@@ -1,4 +1,4 @@
-//! Gray variants: the rules that decide which clients receive them (`config.md` 8).
+//! Gray (canary) variants: the rules that decide which clients receive them (`config.md` 8).
 
 pub mod addresses;
 mod expression;
@@ -77,8 +77,8 @@ impl RuleKind {
         }
     }
 
-    /// The priority of a rule that specifies none. The highest is tried first.
-    pub const fn priority(self) -> i32 {
+    /// The priority of a rule that specifies none.
+    pub const fn default_priority(self) -> i32 {
         match self {
             RuleKind::Beta => i32::MAX,
             RuleKind::Tag => i32::MAX - 1,
@@ -120,7 +120,7 @@ impl<'a> Labels<'a> {
         Self { client_ip, tag, connection: None }
     }
 
-    /// The value of a label. An application cannot override those that the server derives.
+    /// The value of a label. Application labels cannot override the built-in ones.
     fn get(&self, key: &str) -> Option<&'a str> {
         match key {
             "ClientIp" => Some(self.client_ip),

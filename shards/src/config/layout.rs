@@ -19,7 +19,11 @@ pub fn group_prefix(kind: &str) -> Option<&'static str> {
 
 /// The group of a version's files.
 pub fn version_group(prefix: &str, name: &str, version: &str) -> String {
-    shorten(prefix, format!("{prefix}{}__{}", encode(name), encode(version)), GROUP_BYTES_MAX)
+    hash_if_too_long(
+        prefix,
+        format!("{prefix}{}__{}", encode(name), encode(version)),
+        GROUP_BYTES_MAX,
+    )
 }
 
 /// The group and data ID of the config that refers to a resource's online versions.
@@ -29,14 +33,17 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
     }
     let prefix = group_prefix(kind).unwrap_or_default();
     let name = if is_plain(name) && !name.contains("__") { name.to_owned() } else { encode(name) };
-    (shorten(prefix, format!("{prefix}{name}"), GROUP_BYTES_MAX), format!("{kind}_index.json"))
+    (
+        hash_if_too_long(prefix, format!("{prefix}{name}"), GROUP_BYTES_MAX),
+        format!("{kind}_index.json"),
+    )
 }
 
 /// The data ID of a file.
 pub fn data_id(path: &str) -> String {
     // The prefix `cipher-` would mark the config as encrypted.
     let is_plain = is_plain(path) && !path.starts_with("cipher-");
-    shorten("", if is_plain { path.to_owned() } else { encode(path) }, DATA_ID_BYTES_MAX)
+    hash_if_too_long("", if is_plain { path.to_owned() } else { encode(path) }, DATA_ID_BYTES_MAX)
 }
 
 /// Returns `KIND.NAME`, the data ID prefix of a resource's record and contents.
@@ -61,7 +68,7 @@ fn is_plain(text: &str) -> bool {
         && !is_digest
 }
 
-fn shorten(prefix: &str, key: String, bytes_max: usize) -> String {
+fn hash_if_too_long(prefix: &str, key: String, bytes_max: usize) -> String {
     match key.len() <= bytes_max {
         true => key,
         false => format!("{prefix}sha256.{}", hex::encode(Sha256::digest(key))),

@@ -6,8 +6,7 @@ use md5::{Digest, Md5 as Hasher};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Md5(pub [u8; 16]);
 
-/// An [`Md5`] as text.
-pub type Hex = [u8; 32];
+pub type Md5Hex = [u8; 32];
 
 /// Computes an [`Md5`] in steps.
 #[derive(Debug, Default)]
@@ -30,7 +29,7 @@ impl Md5 {
     }
 
     /// Lower-case hex, as on the wire.
-    pub fn hex(self) -> Hex {
+    pub fn hex(self) -> Md5Hex {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut hex = [0; 32];
         for (pair, byte) in hex.chunks_exact_mut(2).zip(self.0) {
@@ -51,16 +50,16 @@ impl Md5 {
 
     /// Parses 32 lower-case hex digits.
     pub fn parse(text: &str) -> Option<Self> {
-        let text: &Hex = text.as_bytes().try_into().ok()?;
+        let text: &Md5Hex = text.as_bytes().try_into().ok()?;
         let mut bytes = [0; 16];
         for (byte, pair) in bytes.iter_mut().zip(text.chunks_exact(2)) {
-            *byte = digit(pair[0])? << 4 | digit(pair[1])?;
+            *byte = parse_hex_digit(pair[0])? << 4 | parse_hex_digit(pair[1])?;
         }
         Some(Self(bytes))
     }
 }
 
-fn digit(byte: u8) -> Option<u8> {
+fn parse_hex_digit(byte: u8) -> Option<u8> {
     match byte {
         b'0'..=b'9' => Some(byte - b'0'),
         b'a'..=b'f' => Some(byte - b'a' + 10),

@@ -1,5 +1,5 @@
-//! The sorted names of all formal configs. A page is found without a scan, and a scan of a million
-//! names takes a few hundredths of a second.
+//! The sorted names of all formal (non-gray) configs. A page is found without a scan, and a scan of
+//! a million names takes tens of milliseconds.
 //!
 //! Names are sorted by namespace, group and dataId, so the configs of a group are contiguous, as
 //! are those with a common dataId prefix. They are prefix-compressed in blocks shared by the writer
@@ -24,8 +24,7 @@ const BLOCK_ITEMS_MIN: usize = 64;
 /// ([`ConfigName::is_valid`]).
 const SEPARATOR: u8 = 0;
 
-/// Appending this byte to a prefix gives an upper bound for all strings with that prefix, because
-/// UTF-8 never contains it.
+/// Never occurs in UTF-8, so a prefix plus this byte is an upper bound for strings with the prefix.
 const PREFIX_END: u8 = 0xff;
 
 /// The sorted names, immutable for readers. Cloning takes some 50 µs for a million names.
@@ -40,10 +39,10 @@ struct Block {
     names: PackedList,
     items: usize,
     /// Number of names in the blocks before this one.
-    before: usize,
+    start_index: usize,
 }
 
-fn order(one: ConfigName<'_>, other: ConfigName<'_>) -> Ordering {
+fn compare_names(one: ConfigName<'_>, other: ConfigName<'_>) -> Ordering {
     let namespaces = one.namespace.cmp(other.namespace);
     namespaces.then_with(|| one.group.cmp(other.group)).then_with(|| one.data_id.cmp(other.data_id))
 }
@@ -65,7 +64,7 @@ fn join_name(out: &mut Vec<u8>, name: ConfigName<'_>) {
 
 impl Names {
     pub fn len(&self) -> usize {
-        self.blocks.last().map_or(0, |block| block.before + block.items)
+        self.blocks.last().map_or(0, |block| block.start_index + block.items)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -76,16 +75,16 @@ impl Names {
         self.scan(at).step().map(Name::key)
     }
 
-    /// Iterates over the names from an index on. Skips at most one block to get there, some 2 µs.
+    /// Iterates over the names from index `at`. Seeking scans at most one block, about 2 µs.
     pub fn scan(&self, at: usize) -> Scan<'_> {
-        let after = self.blocks.partition_point(|block| block.before <= at);
+        let after = self.blocks.partition_point(|block| block.start_index <= at);
         let (first, blocks) = match self.blocks[after.saturating_sub(1)..].split_first() {
             Some((first, blocks)) => (Some(first), blocks),
             None => (None, &[][..]),
         };
         let cursor = first.map(|block| block.names.cursor());
         let mut scan = Scan { cursor, blocks, group_at: 0, data_id_at: 0, is_split: false };
-        for _ in 0..first.map_or(0, |block| at - block.before) {
+        for _ in 0..first.map_or(0, |block| at - block.start_index) {
             if !scan.skip() {
                 break;
             }
@@ -97,7 +96,7 @@ impl Names {
     fn position(&self, text: &[u8]) -> usize {
         let after = self.blocks.partition_point(|block| block.names.first() < text);
         let Some(at) = after.checked_sub(1) else { return 0 };
-        self.blocks[at].before + self.blocks[at].names.rank(text)
+        self.blocks[at].start_index + self.blocks[at].names.rank(text)
     }
 
     /// Returns the index range of the names that start with the joined `parts`.
@@ -127,10 +126,10 @@ impl Names {
         self.prefix_range(&[namespace, group, prefix])
     }
 
-    /// Inserts (`true`) and removes (`false`) names; of several changes of one name the last
-    /// counts. Each affected block takes some microseconds, however many of its names change.
+    /// Inserts (`true`) and removes (`false`) names; the last change of a name wins. Each affected
+    /// block takes a few microseconds, however many of its names change.
     pub fn apply_changes(&mut self, mut changes: Vec<(ConfigKey, bool)>) {
-        changes.sort_by(|(one, _), (other, _)| order(one.name(), other.name()));
+        changes.sort_by(|(one, _), (other, _)| compare_names(one.name(), other.name()));
         let mut changes = &changes[..];
         let mut old = std::mem::take(&mut self.blocks).into_iter();
         let mut writer = BlockWriter::default();
@@ -164,12 +163,11 @@ struct BlockWriter {
     blocks: Vec<Block>,
     open: Packer,
     /// Target number of names; the open block is closed when it is reached.
-    items: usize,
+    target_items: usize,
 }
 
 impl BlockWriter {
-    /// Whether there are pending names, too few for a block of their own, that go into the next
-    /// block.
+    /// Whether the open block has leftover names, which are carried into the next block.
     fn has_pending(&self) -> bool {
         self.open.items() > 0
     }
@@ -178,7 +176,7 @@ impl BlockWriter {
     fn merge(&mut self, block: Option<&Block>, changes: &[(ConfigKey, bool)]) {
         let items = self.open.items() + block.map_or(0, |block| block.items) + changes.len();
         let blocks = if items > BLOCK_ITEMS_MAX { items.div_ceil(BLOCK_ITEMS) } else { 1 };
-        self.items = items.div_ceil(blocks);
+        self.target_items = items.div_ceil(blocks);
         let mut existing = advance(block.map(|block| block.names.cursor()));
         let mut text = Vec::new();
         for (at, (key, is_present)) in changes.iter().enumerate() {
@@ -210,14 +208,14 @@ impl BlockWriter {
 
     fn push(&mut self, text: &[u8]) {
         self.open.push(text);
-        if self.open.items() >= self.items {
+        if self.open.items() >= self.target_items {
             self.close();
         }
     }
 
     fn close(&mut self) {
         let items = self.open.items();
-        self.blocks.push(Block { names: self.open.close(), items, before: 0 });
+        self.blocks.push(Block { names: self.open.close(), items, start_index: 0 });
     }
 
     /// Returns all blocks, with those of `rest` at the end.
@@ -228,7 +226,7 @@ impl BlockWriter {
         self.blocks.extend(rest);
         let mut before = 0;
         for block in &mut self.blocks {
-            block.before = before;
+            block.start_index = before;
             before += block.items;
         }
         self.blocks
@@ -271,7 +269,7 @@ impl Scan<'_> {
         }
         let cursor = self.cursor.as_ref()?;
         let text = cursor.text();
-        let is_same_group = self.is_split && cursor.shared() >= self.data_id_at;
+        let is_same_group = self.is_split && cursor.shared_prefix_len() >= self.data_id_at;
         if !is_same_group {
             let part_after = |from: usize| {
                 let separator = text[from..].iter().position(|byte| *byte == SEPARATOR);

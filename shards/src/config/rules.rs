@@ -25,12 +25,10 @@ pub struct ConfigSettings {
     /// `nacos.config.push.maxRetryTime`: retries of a notification before the connection is closed.
     pub push_tries_max: u8,
     /// `nacos.config.push.batchSize`: names in one batch of a fuzzy watch.
-    pub fuzzy_batch: usize,
-    /// `nacos.config.fuzzy.watch.max.pattern.count`: maximal number of patterns watched on one home
-    /// core.
+    pub fuzzy_batch_size: usize,
+    /// `nacos.config.fuzzy.watch.max.pattern.count`: maximum watched patterns per home core.
     pub fuzzy_patterns_max: usize,
-    /// `nacos.config.fuzzy.watch.max.pattern.match.config.count`: maximal number of names sent for
-    /// one pattern.
+    /// `nacos.config.fuzzy.watch.max.pattern.match.config.count`: maximum names sent per pattern.
     pub fuzzy_matches_max: usize,
 }
 
@@ -46,7 +44,7 @@ impl Default for ConfigSettings {
             quotas: None,
             push_timeout_ms: 3_000,
             push_tries_max: 50,
-            fuzzy_batch: 20,
+            fuzzy_batch_size: 20,
             fuzzy_patterns_max: 20,
             fuzzy_matches_max: 500,
         }
@@ -91,9 +89,8 @@ pub struct Quotas {
 }
 
 impl Limits {
-    /// Value of `history_entries_max` with which a command adds no history row and removes its
-    /// config's rows. Below the cluster version that introduced it, one row is kept, as in older
-    /// releases.
+    /// Value of `history_entries_max` that disables history and removes the config's rows. Cluster
+    /// versions that predate this value keep one row instead.
     pub const NO_HISTORY: u32 = 0;
 
     pub(crate) fn write(&self, writer: &mut Writer) {

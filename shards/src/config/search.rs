@@ -96,9 +96,9 @@ impl Filter {
 /// The matches of a scan of all configs.
 #[derive(Debug)]
 pub struct FullScan {
-    keep: usize,
+    limit: usize,
     total: usize,
-    /// Max-heap of the `keep` matches with the lowest row ids.
+    /// Max-heap of the `limit` matches with the lowest row ids.
     matches: BinaryHeap<Row>,
 }
 
@@ -127,11 +127,10 @@ impl PartialOrd for Row {
 }
 
 impl FullScan {
-    /// Checks every config, and keeps the `keep` matches with the lowest row ids: enough for a
-    /// page, however many match. Takes about 0.7 µs per config among a million, and as much per KiB
-    /// of compared content, so it must run on a background thread.
+    /// Scans every config and keeps the `keep` matches with the lowest row ids. Takes about 0.7 µs
+    /// per config plus 0.7 µs per KiB of compared content, so it must run on a background thread.
     pub fn run(tables: &Tables, keep: usize, matches: impl Fn(&Entry) -> bool) -> Self {
-        let mut scan = Self { keep, total: 0, matches: BinaryHeap::new() };
+        let mut scan = Self { limit: keep, total: 0, matches: BinaryHeap::new() };
         for slot in 0..SLOTS {
             // Load one slot at a time; the writer may replace slots during the scan.
             let slot = tables.slot(slot);
@@ -143,7 +142,7 @@ impl FullScan {
     fn add(&mut self, entry: &Arc<Entry>) {
         self.total += 1;
         let row = entry.formal.as_ref().map_or(0, |formal| formal.id);
-        if self.matches.len() < self.keep {
+        if self.matches.len() < self.limit {
             self.matches.push(Row(row, entry.clone()));
         } else if let Some(mut last) = self.matches.peek_mut()
             && row < last.0

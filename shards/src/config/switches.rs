@@ -1,13 +1,11 @@
-//! Switches that operators set by publishing the config `com.alibaba.nacos.meta.switch` in the
-//! default group and namespace (`config.md` 15). It is stored like any other config; this module
-//! interprets it. Nacos also reads `metadata.clientIpWhitelist`, but nothing there uses it, so it
-//! has no effect here.
+//! Switches that operators set by publishing the ordinary config `com.alibaba.nacos.meta.switch` in
+//! the default group and namespace (`config.md` 15). `metadata.clientIpWhitelist` is ignored, since
+//! Nacos reads it but never uses it.
 
 use crate::config::table::Tables;
 use crate::key::{ConfigName, DEFAULT_GROUP, PUBLIC};
 
-/// The config with the switches.
-pub const SWITCHES: ConfigName<'static> = ConfigName {
+pub const SWITCHES_CONFIG: ConfigName<'static> = ConfigName {
     data_id: "com.alibaba.nacos.meta.switch",
     group: DEFAULT_GROUP,
     namespace: PUBLIC,
@@ -36,8 +34,8 @@ impl Default for PollSwitches {
 impl PollSwitches {
     /// The current switches, on any core. Costs one table lookup if the config does not exist.
     pub fn load(tables: &Tables) -> Self {
-        let slot = tables.slot(SWITCHES.slot());
-        let formal = slot.get(SWITCHES).and_then(|entry| entry.formal.as_ref());
+        let slot = tables.slot(SWITCHES_CONFIG.slot());
+        let formal = slot.get(SWITCHES_CONFIG).and_then(|entry| entry.formal.as_ref());
         let formal = formal.filter(|formal| formal.escaped.len() <= BYTES_MAX);
         formal.map(|formal| Self::parse(&formal.content())).unwrap_or_default()
     }

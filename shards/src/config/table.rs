@@ -1,12 +1,10 @@
 //! The config tables that every core reads without a message to another core.
 //!
-//! There is one immutable table for each slot. The Raft core is the only writer: it changes its own
-//! copy, then replaces the changed slots. An old slot is freed when its last reader has dropped it.
-//! Readers take no lock and no reference count: `arc-swap`, the one exception to "cores share
-//! nothing" besides the mesh.
+//! There is one immutable table per slot. The only writer, the Raft core, changes its own copy and
+//! then swaps the changed slots in. Readers use `arc-swap`, so they take no lock and no reference
+//! count. Apart from the message queues, this is the one exception to "cores share nothing".
 //!
-//! Internal configs have separate slots and a separate name index, so ordinary lookups never find
-//! them.
+//! Internal configs have their own slots and name index, so ordinary lookups never find them.
 
 use crate::auth;
 use crate::budget::Budget;
@@ -37,8 +35,8 @@ fn slot_number(name: ConfigName<'_>, hash: u64) -> u32 {
 #[derive(Debug, Default, Clone)]
 pub struct Slot<E = Box<[Arc<Entry>]>, H = Box<[u64]>> {
     entries: E,
-    /// The hash of each entry. A lookup touches one or two cache lines of these, and only the entry
-    /// it finds. Comparing names instead took a fifth of a start with 64,000 configs.
+    /// The hash of each entry, so that a lookup touches only one or two cache lines and the match.
+    /// Comparing names instead took a fifth of the startup time with 64,000 configs.
     hashes: H,
 }
 
@@ -114,7 +112,6 @@ impl Tables {
         Self { modules: Modules::new(mode), ..self }
     }
 
-    /// The function modes of this node and of the other members.
     pub fn modules(&self) -> &Modules {
         &self.modules
     }
@@ -130,7 +127,7 @@ impl Tables {
     }
 
     /// Number of configs, including those that only have gray variants.
-    pub fn entries(&self) -> usize {
+    pub fn entry_count(&self) -> usize {
         self.entries.load(Ordering::Relaxed)
     }
 
@@ -161,7 +158,7 @@ impl Tables {
         self.ready.load(Ordering::Acquire)
     }
 
-    /// The current table of one slot. Must be dropped within the turn.
+    /// The current table of one slot. Drop the guard within the same event-loop iteration.
     pub fn slot(&self, slot: u32) -> Guard<Arc<Slot>> {
         self.slots[slot as usize].load()
     }
@@ -196,7 +193,7 @@ impl Tables {
     }
 
     /// Number of formal configs.
-    pub fn configs(&self) -> usize {
+    pub fn config_count(&self) -> usize {
         self.configs.load(Ordering::Relaxed)
     }
 
@@ -220,7 +217,7 @@ impl Tables {
         self.ready.store(true, Ordering::Release);
     }
 
-    pub(crate) fn set_configs(&self, configs: usize) {
+    pub(crate) fn set_config_count(&self, configs: usize) {
         self.configs.store(configs, Ordering::Relaxed);
     }
 }
@@ -231,8 +228,8 @@ type WorkingSlot = Slot<Vec<Arc<Entry>>, Vec<u64>>;
 #[derive(Debug)]
 pub struct TablesWriter {
     slots: Box<[WorkingSlot]>,
-    touched: Vec<u32>,
-    is_touched: Box<[bool]>,
+    dirty_slots: Vec<u32>,
+    is_dirty: Box<[bool]>,
     len: usize,
     names: NamesWriter,
     internal_names: NamesWriter,
@@ -241,15 +238,13 @@ pub struct TablesWriter {
 #[derive(Debug, Default)]
 struct NamesWriter {
     names: Names,
-    /// Names of formal configs that were added (`true`) or removed since the last
-    /// [`NamesWriter::publish`].
+    /// Names of formal configs added (`true`) or removed since the last [`NamesWriter::publish`].
     changes: Vec<(ConfigKey, bool)>,
 }
 
 impl NamesWriter {
     fn publish(&mut self, published: &ArcSwap<Names>) {
-        // Skip if nothing changed. The length check detects `clear`, which leaves no entry in
-        // `changes`.
+        // The length check detects `clear`, which leaves no entry in `changes`.
         if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;
         }
@@ -262,8 +257,8 @@ impl Default for TablesWriter {
     fn default() -> Self {
         Self {
             slots: (0..ALL_SLOTS).map(|_| WorkingSlot::default()).collect(),
-            touched: Vec::new(),
-            is_touched: vec![false; ALL_SLOTS as usize].into(),
+            dirty_slots: Vec::new(),
+            is_dirty: vec![false; ALL_SLOTS as usize].into(),
             len: 0,
             names: NamesWriter::default(),
             internal_names: NamesWriter::default(),
@@ -297,7 +292,7 @@ impl TablesWriter {
         if is_formal != was_formal {
             self.record_name(key, is_formal);
         }
-        self.touch(number);
+        self.mark_dirty(number);
     }
 
     pub fn remove(&mut self, name: ConfigName<'_>) {
@@ -311,7 +306,7 @@ impl TablesWriter {
                 self.record_name(entry.key.clone(), false);
             }
             self.len -= 1;
-            self.touch(number);
+            self.mark_dirty(number);
         }
     }
 
@@ -320,7 +315,7 @@ impl TablesWriter {
         for slot in 0..ALL_SLOTS {
             if !self.slots[slot as usize].entries.is_empty() {
                 self.slots[slot as usize] = WorkingSlot::default();
-                self.touch(slot);
+                self.mark_dirty(slot);
             }
         }
         (self.names, self.internal_names) = Default::default();
@@ -346,8 +341,8 @@ impl TablesWriter {
         self.names.publish(&tables.names);
         self.internal_names.publish(&tables.internal_names);
         tables.entries.store(self.len, Ordering::Relaxed);
-        for slot in self.touched.drain(..) {
-            self.is_touched[slot as usize] = false;
+        for slot in self.dirty_slots.drain(..) {
+            self.is_dirty[slot as usize] = false;
             let WorkingSlot { entries, hashes } = self.slots[slot as usize].clone();
             let snapshot = Slot { entries: entries.into_boxed_slice(), hashes: hashes.into() };
             tables.slots[slot as usize].store(Arc::new(snapshot));
@@ -360,9 +355,9 @@ impl TablesWriter {
         names.changes.push((key, is_formal));
     }
 
-    fn touch(&mut self, slot: u32) {
-        if !std::mem::replace(&mut self.is_touched[slot as usize], true) {
-            self.touched.push(slot);
+    fn mark_dirty(&mut self, slot: u32) {
+        if !std::mem::replace(&mut self.is_dirty[slot as usize], true) {
+            self.dirty_slots.push(slot);
         }
     }
 }

@@ -4,17 +4,15 @@
 //! Storing keys in the table would duplicate them (33 bytes per entry for a service key). Half of
 //! the hash is stored instead, so that resizing need not read the records.
 //!
-//! `hashbrown` leaves tombstones until the table is rebuilt. A table that fills up with them
-//! usually doubles its size and never shrinks, which eventually happens under churn. This table is
-//! rebuilt before that.
+//! Under churn, `hashbrown`'s tombstones eventually fill a table, which then doubles and never
+//! shrinks. This table is rebuilt before that happens.
 
 use ahash::RandomState;
 use hashbrown::HashTable;
 use std::hash::Hash;
 use std::mem;
 
-/// Minimum number of removals that trigger a rebuild.
-const REMOVED_MIN: usize = 1_024;
+const REBUILD_REMOVALS_MIN: usize = 1_024;
 
 /// Record numbers by key. Never iterated, so its behaviour does not depend on the hasher.
 #[derive(Debug, Default)]
@@ -63,8 +61,7 @@ impl Index {
         self.table.is_empty()
     }
 
-    /// The record number for a key. `has_key` checks whether a record has the key; it is called for
-    /// records with an equal hash.
+    /// The record number for a key. `has_key` compares the key of each record with an equal hash.
     pub fn find<K>(&self, key: &K, has_key: impl Fn(u32) -> bool) -> Option<u32>
     where
         K: Hash + ?Sized,
@@ -85,8 +82,7 @@ impl Index {
         self.table.insert_unique(entry.table_hash(), entry, IndexEntry::table_hash);
     }
 
-    /// Removes the number of a key, if present. Rebuilds the table when more than half as many
-    /// entries were removed as are left.
+    /// Removes a key, if present. Rebuilds the table once removals exceed half of its length.
     pub fn remove<K: Hash + ?Sized>(&mut self, key: &K, number: u32) {
         let spread = IndexEntry::spread(self.hash(key));
         let Ok(entry) = self.table.find_entry(spread, |entry| entry.number == number) else {
@@ -94,7 +90,7 @@ impl Index {
         };
         entry.remove();
         self.removed += 1;
-        if self.removed > self.table.len() / 2 + REMOVED_MIN {
+        if self.removed > self.table.len() / 2 + REBUILD_REMOVALS_MIN {
             self.rebuild();
         }
     }
@@ -103,8 +99,7 @@ impl Index {
         self.hasher.hash_one(key) as u32
     }
 
-    /// Rebuilds the table at the size it needs now: no larger than before, unless it is nearly
-    /// full.
+    /// Rebuilds the table to fit its current length, which grows it only if it is nearly full.
     fn rebuild(&mut self) {
         self.removed = 0;
         let capacity = self.table.len() + self.table.len() / 16 + 1;
@@ -171,7 +166,7 @@ mod tests {
         }
         assert!(index.is_empty());
         let capacity = index.table.capacity();
-        assert!(capacity < 4 * REMOVED_MIN, "{capacity}");
+        assert!(capacity < 4 * REBUILD_REMOVALS_MIN, "{capacity}");
     }
 
     #[test]

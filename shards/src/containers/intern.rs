@@ -1,14 +1,12 @@
-//! Values shared by many records, stored once per core and reference-counted.
-//!
-//! A value is freed with its last reference, so client-supplied strings take no memory after the
-//! client has disconnected.
+//! An interner: values shared by many records are stored once per core and reference-counted, so
+//! client-supplied strings are freed when the client disconnects.
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
 use ahash::RandomState;
 use std::hash::Hash;
 
-/// Distinct values and their numbers.
+/// Maps each distinct value to a record number.
 #[derive(Debug)]
 pub struct Interner<T> {
     /// Each value with its reference count.

@@ -1,9 +1,8 @@
 //! A sorted list of strings with prefix compression: each entry stores the length of the prefix it
 //! shares with the previous entry, and the rest of its bytes.
 //!
-//! Neighbours in a sorted list share prefixes, so the list takes a fraction of the size of its
-//! strings. It is scanned sequentially in contiguous memory, so a lookup costs a few nanoseconds
-//! per preceding string.
+//! The list takes a fraction of the size of its strings. Lookups scan it sequentially, at a few
+//! nanoseconds per preceding string.
 
 use std::sync::Arc;
 
@@ -100,8 +99,7 @@ pub struct Cursor<'a> {
 }
 
 impl Cursor<'_> {
-    /// Moves to the next string, initially to the first. Returns false at the end, where it stays
-    /// on the last one.
+    /// Moves to the next string. At the end, returns false and stays on the last string.
     pub fn step(&mut self) -> bool {
         if self.rest.is_empty() {
             return false;
@@ -119,8 +117,7 @@ impl Cursor<'_> {
         &self.text
     }
 
-    /// Length of the prefix that the current string shares with the previous one.
-    pub fn shared(&self) -> usize {
+    pub fn shared_prefix_len(&self) -> usize {
         self.shared
     }
 }
@@ -139,8 +136,7 @@ fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
     at + one[at..].iter().zip(&other[at..]).take_while(|(left, right)| left == right).count()
 }
 
-/// Writes a LEB128 varint: seven bits a byte, lowest first; the eighth bit is set if more bytes
-/// follow.
+/// Writes a LEB128 varint.
 fn put_varint(out: &mut Vec<u8>, mut number: usize) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);

@@ -76,7 +76,7 @@ impl<T> Slab<T> {
         }
     }
 
-    /// One more than the highest number in use.
+    /// An exclusive upper bound of the record numbers in use.
     pub fn end(&self) -> u32 {
         self.entries.len() as u32
     }

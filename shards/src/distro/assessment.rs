@@ -1,5 +1,5 @@
-//! One node's assessment of its cluster. Readiness, retention, cleanup, leadership and alerts all
-//! read it, and none of them evaluates connectivity by itself.
+//! One node's assessment of cluster connectivity: the single source for readiness, retention,
+//! cleanup, leadership and alerts.
 //!
 //! A refused connection and a timeout mean the same here: a firewall can cause either while the
 //! member keeps serving its clients.
@@ -45,7 +45,7 @@ pub struct AssessmentReport {
     /// Number of other voters with which the reporting node has two-way connectivity.
     pub links: u16,
     /// The voters that respond to the reporting node's requests.
-    pub reaches: Vec<u64>,
+    pub reachable_voters: Vec<u64>,
     /// The serving voters whose instances the reporting node receives.
     pub sources: Vec<u64>,
 }
@@ -54,7 +54,7 @@ pub struct AssessmentReport {
 #[derive(Debug, Clone, Copy)]
 pub struct ProbeResponse<'a> {
     /// The voter has finished starting, so it may have clients.
-    pub serves: bool,
+    pub is_serving: bool,
     /// `None` from releases before 0.2.0.
     pub report: Option<&'a AssessmentReport>,
 }
@@ -71,8 +71,8 @@ pub struct Voter<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct AssessmentInputs<'a> {
     pub node: u64,
-    /// This node's startup is over.
-    pub serves: bool,
+    /// This node has finished starting.
+    pub is_serving: bool,
     /// This node would be ready if the assessment were ignored.
     pub is_healthy: bool,
     /// The leader from which this node receives heartbeats, unless it reports a lost quorum.
@@ -123,7 +123,7 @@ pub struct Assessment {
 struct Timers {
     absent_since_ms: BTreeMap<u64, u64>,
     missing: Option<Streak>,
-    /// True if, at some time since this node began to serve, no member was missing.
+    /// Whether this node has had no missing member at any time since it began to serve.
     was_complete: bool,
     isolation: Option<Streak>,
     isolated_until_ms: u64,
@@ -163,7 +163,7 @@ impl Voter<'_> {
     }
 
     fn is_starting(&self) -> bool {
-        self.response.is_some_and(|response| !response.serves)
+        self.response.is_some_and(|response| !response.is_serving)
     }
 
     /// Whether instances and requests flow in both directions.
@@ -180,7 +180,7 @@ impl Voter<'_> {
             Inbound::Failing => Presence::Missing,
             _ if reports.any(|report| report.sources.contains(&self.node)) => Presence::Missing,
             Inbound::ShutDown => Presence::Idle,
-            // An isolated member sends its clients away, like one that does not respond.
+            // An isolated member redirects its clients, so treat it as unresponsive.
             Inbound::Disconnected if self.reports(ListState::Isolated) => Presence::Lost,
             Inbound::Disconnected if self.response.is_some() => Presence::Missing,
             Inbound::Disconnected => Presence::Lost,
@@ -193,7 +193,7 @@ impl AssessmentInputs<'_> {
         self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.node).collect()
     }
 
-    fn any_is(&self, presence: Presence) -> bool {
+    fn any_has_presence(&self, presence: Presence) -> bool {
         self.voters.iter().any(|voter| voter.presence(self.voters) == presence)
     }
 
@@ -207,7 +207,7 @@ impl AssessmentInputs<'_> {
         self.voters
             .iter()
             .filter_map(|voter| voter.response)
-            .any(|response| response.serves && response.report.is_none())
+            .any(|response| response.is_serving && response.report.is_none())
     }
 
     fn has_quorum(&self) -> bool {
@@ -246,7 +246,9 @@ impl AssessmentInputs<'_> {
     /// The visibility of a node that is not isolated.
     fn visibility(&self, has_unreachable: bool) -> Visibility {
         match has_unreachable {
-            _ if self.any_is(Presence::Missing) || self.any_is(Presence::Syncing) => {
+            _ if self.any_has_presence(Presence::Missing)
+                || self.any_has_presence(Presence::Syncing) =>
+            {
                 Visibility::Incomplete
             }
             true if self.has_older_voter() => Visibility::Incomplete,
@@ -256,15 +258,14 @@ impl AssessmentInputs<'_> {
     }
 
     fn links(&self) -> u16 {
-        let reaches_back = |report: &AssessmentReport| report.reaches.contains(&self.node);
+        let reaches_back = |report: &AssessmentReport| report.reachable_voters.contains(&self.node);
         let responses = self.voters.iter().filter_map(|voter| voter.response);
         responses.filter(|response| response.report.is_none_or(reaches_back)).count() as u16
     }
 }
 
 impl Assessment {
-    /// Returns true if client heartbeats that arrive here may be invisible to a quorum running
-    /// elsewhere.
+    /// Whether client heartbeats that arrive here may be invisible to a quorum running elsewhere.
     pub fn hides_heartbeats(&self) -> bool {
         self.is_in_minority && self.report.lists == ListState::Isolated
     }
@@ -278,8 +279,7 @@ impl Assessment {
         let complete = inputs.nodes(|voter| voter.reports(ListState::Complete));
         let (links, is_leader) = (inputs.links(), inputs.leader == Some(inputs.node));
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
-        // A node that can see a working quorum must not hold instances forever: the quorum may
-        // be receiving them.
+        // A node that sees a working quorum is not isolated, or it would retain instances forever.
         let is_isolated = !is_connected && complete.is_empty();
 
         let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
@@ -294,13 +294,12 @@ impl Assessment {
         let lists = match () {
             () if !is_connected => ListState::Isolated,
             () if is_incomplete => ListState::Incomplete,
-            () if missing.is_empty() && has_quorum && inputs.serves && inputs.is_healthy => {
+            () if missing.is_empty() && has_quorum && inputs.is_serving && inputs.is_healthy => {
                 ListState::Complete
             }
             () => ListState::Unknown,
         };
-        // Delay the replacement: when a partition heals, one node becomes complete shortly before
-        // the others.
+        // Delayed because, when a partition heals, one node becomes complete just before the rest.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_MS);
         let mut excluded = inputs.excluded(lists == ListState::Complete);
         excluded.extend((is_incomplete && is_replaced).then_some(inputs.node));
@@ -310,7 +309,7 @@ impl Assessment {
             Some(_) => voter.reports(ListState::Complete),
             None => presence(voter) != Presence::Idle,
         };
-        let is_unready = inputs.serves && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
+        let is_unready = inputs.is_serving && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
         let sources = inputs.nodes(is_source);
         Self {
             has_quorum,
@@ -335,7 +334,7 @@ impl Assessment {
             report: AssessmentReport {
                 lists,
                 links,
-                reaches: inputs.nodes(|voter| voter.response.is_some()),
+                reachable_voters: inputs.nodes(|voter| voter.response.is_some()),
                 sources,
             },
             timers,
@@ -361,11 +360,11 @@ impl Timers {
             let is_absent = matches!(presence, Presence::Missing | Presence::Lost);
             Some((voter.node, since(self.absent_since_ms.get(&voter.node).copied(), is_absent)?))
         };
-        let is_missing = inputs.any_is(Presence::Missing);
+        let is_missing = inputs.any_has_presence(Presence::Missing);
         // A link that keeps reconnecting must not restart the timer.
-        let is_repairing = self.missing.is_some() && inputs.any_is(Presence::Syncing);
-        let is_resolved = !is_missing && !is_repairing && !inputs.any_is(Presence::Lost);
-        let isolation = Streak::next(self.isolation, now_ms, is_isolated && inputs.serves);
+        let is_repairing = self.missing.is_some() && inputs.any_has_presence(Presence::Syncing);
+        let is_resolved = !is_missing && !is_repairing && !inputs.any_has_presence(Presence::Lost);
+        let isolation = Streak::next(self.isolation, now_ms, is_isolated && inputs.is_serving);
         let grace_end_ms = |isolation: Streak| {
             let grace_ms = isolation.duration_ms() * RECONNECT_GRACE_FACTOR;
             isolation.last_ms + grace_ms.min(RECONNECT_GRACE_MS)
@@ -374,9 +373,8 @@ impl Timers {
             absent_since_ms: inputs.voters.iter().filter_map(absent_since).collect(),
             missing: Streak::next(self.missing, now_ms, is_missing || is_repairing)
                 .filter(|_| !is_resolved),
-            was_complete: self.was_complete || inputs.serves && !is_missing,
-            // Extend the isolation by a grace period, because links recover one by one when a
-            // partition heals.
+            was_complete: self.was_complete || inputs.is_serving && !is_missing,
+            // Add a grace period, because links recover one by one when a partition heals.
             isolated_until_ms: isolation.map_or(0, grace_end_ms).max(self.isolated_until_ms),
             isolation,
             replacement: Streak::next(

@@ -1,13 +1,12 @@
-//! Control items, which describe nodes instead of publications. [`Peers`](super::peers::Peers)
-//! handles them; they never reach the owner cores. Older nodes skip unknown kinds and trailing
-//! fields.
+//! Control items, which describe nodes, not publications. [`Peers`](super::peers::Peers) handles
+//! them; they never reach the owner cores. Older nodes skip unknown kinds and trailing fields.
 
 use super::Item;
 use super::item::Run;
 use crate::limits::SLOW_REDO_MS;
 use bytes::{Buf, BufMut, Bytes};
 
-// The kinds share one number space with those of `item`.
+// Item type tags. They must not collide with the tags in `item.rs`.
 const RETAINED: u8 = 5;
 const RETAINED_END: u8 = 6;
 const RETAINED_EXPIRY: u8 = 10;
@@ -19,8 +18,7 @@ const CORE_LINKS: u8 = 14;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetentionStage {
     All,
-    /// Publications of services over the sudden-loss limit, plus those of
-    /// [`RetentionStage::SlowRedo`].
+    /// Publications of services over the sudden-loss limit, and those of [`Self::SlowRedo`].
     LossGuarded,
     /// Publications of clients that are slow to re-register.
     SlowRedo,
@@ -38,7 +36,7 @@ pub struct Expiry {
     pub elapsed_ms: u32,
 }
 
-/// The end of the retained items.
+/// Marks the end of a transfer of retained items to a starting node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetainedEnd {
     /// The sender received every instance from its peers when it started.
@@ -49,14 +47,13 @@ pub struct RetainedEnd {
 
 #[derive(Debug, PartialEq)]
 pub enum Control {
-    /// For a starting node: precedes the items of a departed node.
+    /// Tells a starting node when the following items of a departed node expire.
     RetainedExpiry { run: Run, expiry: Expiry },
-    /// For a starting node: an item of a departed node, to be listed for this time.
+    /// Gives a starting node one item of a departed node, to be listed for `left_ms`.
     Retained { run: Run, left_ms: u32, item: Bytes },
     /// All retained items were sent. `None` if the sender is an older node, which cannot relay.
     RetainedEnd(Option<RetainedEnd>),
-    /// Sent by a starting node to request the publications of all nodes except `synced`, which it
-    /// already has.
+    /// A starting node requests the publications of all nodes except the `synced` ones.
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
     Shutdown,
@@ -70,13 +67,13 @@ impl Control {
         let mut bytes = Vec::new();
         match self {
             Self::RetainedExpiry { run, expiry } => {
-                put_head(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms);
+                put_header(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms);
                 bytes.put_u32_le(expiry.slow_left_ms);
                 bytes.put_u8(expiry.stage as u8);
                 bytes.put_u32_le(expiry.elapsed_ms);
             }
             Self::Retained { run, left_ms, item } => {
-                put_head(&mut bytes, RETAINED, *run, *left_ms);
+                put_header(&mut bytes, RETAINED, *run, *left_ms);
                 bytes.put_slice(item);
             }
             Self::RetainedEnd(end) => {
@@ -99,7 +96,7 @@ impl Control {
         let mut item = item.clone();
         match item.try_get_u8().ok()? {
             RETAINED_EXPIRY => {
-                let (run, left_ms) = take_head(&mut item)?;
+                let (run, left_ms) = take_header(&mut item)?;
                 let slow_left_ms = item.try_get_u32_le().ok()?;
                 let stages =
                     [RetentionStage::All, RetentionStage::LossGuarded, RetentionStage::SlowRedo];
@@ -111,7 +108,7 @@ impl Control {
                 Some(Self::RetainedExpiry { run, expiry })
             }
             RETAINED => {
-                let (run, left_ms) = take_head(&mut item)?;
+                let (run, left_ms) = take_header(&mut item)?;
                 Some(Self::Retained { run, left_ms, item })
             }
             RETAINED_END => {
@@ -130,14 +127,14 @@ impl Control {
     }
 }
 
-fn put_head(bytes: &mut Vec<u8>, kind: u8, run: Run, left_ms: u32) {
+fn put_header(bytes: &mut Vec<u8>, kind: u8, run: Run, left_ms: u32) {
     bytes.put_u8(kind);
     bytes.put_u64_le(run.node);
     bytes.put_u64_le(run.incarnation);
     bytes.put_u32_le(left_ms);
 }
 
-fn take_head(item: &mut Bytes) -> Option<(Run, u32)> {
+fn take_header(item: &mut Bytes) -> Option<(Run, u32)> {
     let (node, incarnation) = (item.try_get_u64_le().ok()?, item.try_get_u64_le().ok()?);
     Some((Run { node, incarnation }, item.try_get_u32_le().ok()?))
 }

@@ -23,7 +23,7 @@ pub struct CoreLinks<W> {
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
     orphans: Vec<W>,
-    /// A waiting task may have a reply to take.
+    /// True if a waiting task may have a reply, so [`Self::take_replies`] should run.
     is_ready: bool,
     /// Digests are to be sent with the next changes.
     wants_digests: bool,
@@ -52,7 +52,7 @@ struct Outgoing<W> {
     slots: SlotRange,
     queue: Queue,
     waiter: Option<W>,
-    /// The digests of the message in flight.
+    /// The slots whose digests are in the message in flight.
     compared_slots: Option<DigestSlots>,
     /// The slots that are being sent again, and the position of the next page.
     repair: Option<(Vec<u16>, u32)>,
@@ -136,15 +136,14 @@ impl<W> CoreLinks<W> {
         let report = LinkReport::Compared { link, mismatched: slots.len() };
         self.reports.insert(ReportKey::Outgoing(link), report);
         outgoing.is_synced |= slots.is_empty();
-        // A stopping node skips repairs: a client that has left it may have removed instances that
-        // it still publishes.
+        // A stopping node skips repairs: they could restore instances that a moved client removed.
         let is_skipped = slots.is_empty() || self.is_stopping && outgoing.is_synced;
         if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_outdated(compares) {
             outgoing.repair = Some((slots, 0));
         }
     }
 
-    /// Whether changes should be taken now. While every link is busy they are left to coalesce.
+    /// Whether to collect the core's changes now. While every link is busy, changes coalesce.
     pub fn wants_changes(&self) -> bool {
         self.outgoing.is_empty() || self.outgoing.values().any(|link| link.waiter.is_some())
     }
@@ -155,7 +154,7 @@ impl<W> CoreLinks<W> {
     }
 
     /// Queues changes and the digests of this core. They are packed once for each range of slots.
-    pub fn put(&mut self, items: &Items, digests: Option<&Digests>) {
+    pub fn queue_changes(&mut self, items: &Items, digests: Option<&Digests>) {
         let mut parts: BTreeMap<SlotRange, Option<QueueEntry>> = BTreeMap::new();
         let mut full = Vec::new();
         for (link, outgoing) in &mut self.outgoing {
@@ -173,8 +172,8 @@ impl<W> CoreLinks<W> {
         self.is_ready = true;
     }
 
-    /// Whether [`Self::put_page`] or [`Self::take_replies`] may have work.
-    pub fn is_ready(&self) -> bool {
+    /// Whether [`Self::queue_page`] or [`Self::take_replies`] may have work.
+    pub fn has_work(&self) -> bool {
         self.is_ready || self.wants_digests
     }
 
@@ -187,9 +186,8 @@ impl<W> CoreLinks<W> {
         })
     }
 
-    /// Queues a repair page after the changes that it already includes. `next` is the position of
-    /// the next page.
-    pub fn put_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
+    /// Queues a repair page behind the changes that it includes. `next` locates the next page.
+    pub fn queue_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
         outgoing.queue.push(QueueEntry::page(items));
         outgoing.repair = outgoing.repair.take().map(|(slots, _)| slots).zip(next);

@@ -7,7 +7,7 @@ use crate::key::{Core, CoreMap, SLOTS, ServiceKey, mix, slot_and_hash};
 /// The digests of one owner core's slots.
 #[derive(Debug, Clone, Default)]
 pub struct SlotDigests {
-    first: u32,
+    first_slot: u32,
     digests: Vec<u64>,
 }
 
@@ -16,34 +16,33 @@ impl SlotDigests {
         let is_local = |slot: &u32| map.core_of_slot(*slot) == core;
         let first = (0..SLOTS).find(is_local).unwrap_or(0);
         let count = (0..SLOTS).filter(is_local).count();
-        Self { first, digests: vec![0; count] }
+        Self { first_slot: first, digests: vec![0; count] }
     }
 
     pub fn add(&mut self, service: &ServiceKey, client: Origin, version: u32) {
         let (slot, hash) = fingerprint(service, client, version);
-        self.change(slot, |digest| digest.wrapping_add(hash));
+        self.update_slot(slot, |digest| digest.wrapping_add(hash));
     }
 
-    /// Removes a publication that was added.
     pub fn remove(&mut self, service: &ServiceKey, client: Origin, version: u32) {
         let (slot, hash) = fingerprint(service, client, version);
-        self.change(slot, |digest| digest.wrapping_sub(hash));
+        self.update_slot(slot, |digest| digest.wrapping_sub(hash));
     }
 
-    fn change(&mut self, slot: u32, change: impl FnOnce(u64) -> u64) {
-        let at = slot.checked_sub(self.first).map(|at| at as usize);
+    fn update_slot(&mut self, slot: u32, change: impl FnOnce(u64) -> u64) {
+        let at = slot.checked_sub(self.first_slot).map(|at| at as usize);
         if let Some(digest) = at.and_then(|at| self.digests.get_mut(at)) {
             *digest = change(*digest);
         }
     }
 
     pub fn all(&self) -> Digests {
-        Digests { first: self.first as u16, digests: self.digests.clone() }
+        Digests { first: self.first_slot as u16, digests: self.digests.clone() }
     }
 
     /// The slots whose digests differ from `remote`. Slots of other cores are ignored.
     pub fn diff(&self, remote: &Digests) -> Vec<u16> {
-        let (local_first, first) = (self.first as usize, usize::from(remote.first));
+        let (local_first, first) = (self.first_slot as usize, usize::from(remote.first));
         let begin = local_first.max(first);
         let end = (local_first + self.digests.len()).min(first + remote.digests.len()).max(begin);
         if begin == end {
@@ -60,8 +59,7 @@ impl SlotDigests {
     }
 }
 
-/// The slot of a service, and the fingerprint of a publication. Must be the same on every node and
-/// version.
+/// Returns the service's slot and the publication's hash. Must be equal across nodes and versions.
 fn fingerprint(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
     let (slot, hash) = slot_and_hash(service);
     let origin =

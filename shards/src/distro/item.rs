@@ -41,7 +41,7 @@ impl Origin {
     }
 }
 
-/// One run of a node: its id, and a number that differs each time it starts.
+/// One process lifetime of a node: its id, and an incarnation that changes with each start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Run {
     pub node: u64,
@@ -78,13 +78,11 @@ pub enum ReplicatedChange {
     FullSlot {
         items: u32,
     },
-    /// The highest revision that the sender's clients have seen. After moving to this node, they
-    /// would ignore a list with a lower one.
+    /// The highest revision that the sender's clients have seen; they ignore lists with lower ones.
     ServedRevision {
         revision: u64,
     },
-    /// The sender's clock. Needed because a client's latest registration wins and clocks differ
-    /// between nodes.
+    /// The sender's clock. Needed because the latest registration wins and node clocks differ.
     Clock {
         unix_ms: u64,
     },
@@ -100,7 +98,7 @@ const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
 const RELEASED: u8 = 13;
 
-/// Encodes what a client publishes.
+/// Encodes a client's publication as a [`ReplicatedChange::Put`].
 pub fn put(
     service: &ServiceKey,
     client: Origin,
@@ -110,7 +108,7 @@ pub fn put(
     // Only visible instances are replicated. A hidden instance leaves an empty batch.
     let visible = publication.visible().count();
     let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
-    let mut writer = begin(if is_batch { PUT_BATCH } else { PUT }, service, client);
+    let mut writer = write_header(if is_batch { PUT_BATCH } else { PUT }, service, client);
     writer.u64(u64::from(version));
     writer.u64(visible as u64);
     for host in publication.visible() {
@@ -121,10 +119,10 @@ pub fn put(
 
 /// Encodes the removal of a client's publication.
 pub fn removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
-    begin(REMOVED, service, client).finish()
+    write_header(REMOVED, service, client).finish()
 }
 
-/// Encodes that a client has deregistered an address.
+/// Encodes a [`ReplicatedChange::Ended`]: an HTTP client has deregistered an address.
 pub fn ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Vec<u8> {
     let mut writer = Writer::with_capacity(96);
     writer.u8(ENDED);
@@ -135,7 +133,7 @@ pub fn ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Ve
     writer.finish()
 }
 
-/// Encodes that the retained publications of an address are to be dropped.
+/// Encodes a [`ReplicatedChange::Released`], which drops an address's retained publications.
 pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(96);
     writer.u8(RELEASED);
@@ -178,7 +176,7 @@ pub fn is_broadcast(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SERVED_REVISION | CLOCK)))
 }
 
-fn begin(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
+fn write_header(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
     let mut writer = Writer::with_capacity(128);
     writer.u8(kind);
     put_name(&mut writer, service);
@@ -194,7 +192,6 @@ fn put_name(writer: &mut Writer, service: &ServiceKey) {
     writer.text(service.service());
 }
 
-/// Decodes an item.
 pub fn read(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;

@@ -1,5 +1,4 @@
-//! The limits of core links and of returning clients. The other limits of replication are in
-//! [`crate::limits`].
+//! Limits of core links and reconnecting clients. See [`crate::limits`] for other such limits.
 
 use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 
@@ -8,12 +7,10 @@ use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 /// its successor repairs the slots that differ.
 pub const LINK_QUEUE_BYTES_MIN: usize = 2 << 20;
 
-/// Maximum changes of one core that coalesce while all its links are busy. Beyond this they are
-/// encoded and queued.
+/// Maximum changes that a core coalesces while all its links are busy; beyond this they are queued.
 pub const LINK_COALESCED_MAX: usize = 1_024;
 
-/// Maximum concurrent link handshakes of one node: half of what a peer port accepts. Further links
-/// wait.
+/// Maximum concurrent link handshakes of one node: half of what a peer port accepts. Others wait.
 pub const LINK_HANDSHAKES_MAX: usize = 16;
 
 /// Milliseconds between heartbeats on the control connection, which carries no digests.
@@ -26,15 +23,14 @@ pub const LINKS_OPEN_MS: u64 = 3_000;
 /// reported. Longer than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), which a repair may take.
 pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 
-/// Milliseconds of retention for each publication whose client has yet to return. It assumes that
-/// a cluster accepts at least 1,000 returning clients per second.
-pub const RETURN_MS: u64 = 1;
+/// Extra retention in milliseconds per publication whose client has yet to reconnect. Assumes that
+/// a cluster accepts at least 1,000 reconnecting clients per second.
+pub const RETURN_MS_PER_CLIENT: u64 = 1;
 
-/// Minimum number of retained publications for which retention is extended while their clients
-/// return.
+/// Retention is extended for reconnecting clients only if this many publications are retained.
 pub const RETURNING_MIN: u32 = 100;
 
-/// Milliseconds after which returning clients no longer extend a retention.
+/// Milliseconds after which reconnecting clients no longer extend the retention.
 pub const RETURN_WAIT_MS_MAX: u64 = 900_000;
 
 /// How long a member's instances may be missing before this node reports incomplete lists and gives
@@ -65,7 +61,7 @@ pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 /// link is broken, visibility becomes incomplete within this time.
 pub const HANDOVER_MS: u64 = MEMBER_TIMEOUT_MS + DISTRO_COMPARE_MS;
 
-/// A peer's revision that is further ahead of the clock than this is attributed to a wrong clock.
+/// A peer's revision further ahead of the local clock than this indicates a wrong clock.
 pub const REVISION_LEAP_MS: u64 = 5_000;
 
 /// Milliseconds between sweeps for the idle HTTP clients of a departed node.

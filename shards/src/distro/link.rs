@@ -120,16 +120,16 @@ pub enum LinkReport {
 }
 
 /// The first byte of the response to `Control::CoreLinks`. `Differences` start with 0 or 1.
-const CORES: u8 = 2;
+const CORE_COUNT_TAG: u8 = 2;
 
 /// Encodes the response to `Control::CoreLinks`: the receiver's number of cores.
 pub fn encode_cores(map: CoreMap) -> Bytes {
-    [&[CORES][..], &map.cores.to_le_bytes()].concat().into()
+    [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes()].concat().into()
 }
 
 /// Decodes the receiver's number of cores; `None` for any other response.
 pub fn decode_cores(response: &[u8]) -> Option<CoreMap> {
-    let &[CORES, low, high] = response.first_chunk()? else { return None };
+    let &[CORE_COUNT_TAG, low, high] = response.first_chunk()? else { return None };
     let cores = u16::from_le_bytes([low, high]);
     (1..=SLOTS).contains(&cores.into()).then_some(CoreMap { cores })
 }
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(SlotRange { first: 0, end: 2_049 }.owner(CoreMap { cores: 2 }), None);
     }
 
-    /// Fixtures of the formats in `docs/formats.md`.
+    /// The expected bytes are the formats documented in `docs/formats.md`.
     #[test]
     fn link_encoding_is_stable_and_rejects_invalid_values() {
         let range = SlotRange { first: 2_048, end: 4_096 };

@@ -44,7 +44,7 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[EncodedDigests]) -> Bytes {
     message.into()
 }
 
-/// `None` if the message is truncated.
+/// Decodes a message into its items and digests; `None` if it is truncated.
 pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     let items = item::unpack(&mut message)?;
     let Ok(first) = message.try_get_u16_le() else { return Some((items, None)) };

@@ -1,9 +1,7 @@
-//! Replication with all other nodes: the outgoing queue for each, and the state of each node that
-//! has sent messages.
+//! Replication with all other nodes: an outgoing queue (feed) and the sender state of each.
 //!
-//! Like a shard, this is a pure function from (time, event) to effects, here [`PeerAction`]s.
-//! `src/node/cluster` executes them over TLS, the simulation over links that lose and delay
-//! messages.
+//! Like a shard, this is a pure function from (time, event) to [`PeerAction`]s. `src/node/cluster`
+//! executes them over TLS, the simulation over links that lose and delay messages.
 //!
 //! * Changes are encoded once and queued for each node. An unreachable node has no queue: a later
 //!   digest comparison shows what it lacks, and only those slots are sent again.
@@ -37,7 +35,7 @@ use job::{Job, JobKind};
 use links::Link;
 use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use take_over::Introduction;
+use take_over::RetainedTransfer;
 
 /// A longer gap between two ticks means that the process stalled.
 const STALL_MS: u64 = 1_000;
@@ -55,7 +53,7 @@ pub enum PeerAction {
     Call { to: String, core: Core, call: ForwardedCall },
     /// Respond to a message or a call of another node.
     Respond { number: u64, response: Bytes },
-    /// Connect a core link to this run, and pass it to the core; then call [`Peers::on_connect`].
+    /// Open a core link to this peer and pass it to the core; then call [`Peers::on_connect`].
     Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
     Admit { connection: u64, core: Option<Core> },
@@ -90,7 +88,7 @@ pub enum InstanceSync {
 /// The state of replication with all other nodes.
 #[derive(Debug)]
 pub struct Peers {
-    local: u64,
+    local_node: u64,
     map: CoreMap,
     /// Outgoing queues by node address.
     feeds: BTreeMap<String, Feed>,
@@ -99,7 +97,7 @@ pub struct Peers {
     uses_links: bool,
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
-    last_number: u32,
+    last_id: u32,
     /// The job that sends notifications to the cores, in order.
     notify_job: Option<u32>,
     members: Members,
@@ -108,16 +106,16 @@ pub struct Peers {
     excluded: Vec<u64>,
     /// `nacre.naming.unreachable-retention-ms`.
     retention_ms: u64,
-    /// True if the take-over at startup received every instance.
+    /// True if this node received every instance from its peers at startup.
     is_complete: bool,
     first_tick_ms: Option<u64>,
     /// Until this node serves, it accepts the publications that peers retain for departed nodes.
     is_starting: bool,
     is_stopping: bool,
-    ticked_ms: u64,
+    last_tick_ms: u64,
     actions: VecDeque<PeerAction>,
     #[cfg(any(test, feature = "sim"))]
-    pub planted: Option<PlantedBug>,
+    pub planted_bug: Option<PlantedBug>,
 }
 
 impl Peers {
@@ -125,14 +123,14 @@ impl Peers {
     /// [`Peers::start`].
     pub fn new(map: CoreMap, now_ms: u64, retention_ms: u64) -> Self {
         Self {
-            local: 0,
+            local_node: 0,
             map,
             feeds: BTreeMap::new(),
             senders: BTreeMap::new(),
             uses_links: false,
             links: BTreeMap::new(),
             jobs: BTreeMap::new(),
-            last_number: 0,
+            last_id: 0,
             notify_job: None,
             members: Members::default(),
             reachability: Reachability::default(),
@@ -142,18 +140,18 @@ impl Peers {
             first_tick_ms: None,
             is_starting: true,
             is_stopping: false,
-            ticked_ms: now_ms,
+            last_tick_ms: now_ms,
             actions: VecDeque::new(),
             #[cfg(any(test, feature = "sim"))]
-            planted: None,
+            planted_bug: None,
         }
     }
 
     /// Starts collecting changes. `local` is the id of this node.
     pub fn start(&mut self, local: u64) {
-        self.local = local;
+        self.local_node = local;
         for core in (0..self.map.cores).map(Core) {
-            self.start_job(JobKind::Gather, [(core, Request::Changes)]);
+            self.start_job(JobKind::CollectChanges, [(core, Request::Changes)]);
         }
     }
 
@@ -169,14 +167,14 @@ impl Peers {
         self.feeds.retain(|address, feed| {
             let stays = addresses.contains(address);
             if !stays {
-                parked.append(&mut feed.parked);
+                parked.append(&mut feed.waiting_jobs);
             }
             stays
         });
         self.resume(parked);
         for address in addresses {
             if !self.feeds.contains_key(address) {
-                let number = self.next_number();
+                let number = self.next_id();
                 self.feeds.insert(address.clone(), Feed::new(number));
             }
         }
@@ -186,7 +184,7 @@ impl Peers {
     /// Must be called ten times a second, from startup on.
     pub fn tick(&mut self, now_ms: u64) {
         self.check_stall(now_ms);
-        self.ticked_ms = now_ms;
+        self.last_tick_ms = now_ms;
         self.update_links(now_ms);
         self.send_hellos(now_ms);
         self.update_senders(now_ms);
@@ -199,19 +197,19 @@ impl Peers {
     /// and removed instances since; queued changes, and those that the cores report before they
     /// notice the stall, would list these again.
     fn check_stall(&mut self, now_ms: u64) {
-        let gap_ms = now_ms - self.ticked_ms;
+        let gap_ms = now_ms - self.last_tick_ms;
         if gap_ms <= STALL_MS {
             return;
         }
-        self.ticked_ms = now_ms;
+        self.last_tick_ms = now_ms;
         self.senders.values_mut().for_each(|sender| sender.discount_stall(gap_ms));
         let mut parked = Vec::new();
         for feed in self.feeds.values_mut() {
-            parked.append(&mut feed.parked);
+            parked.append(&mut feed.waiting_jobs);
             feed.fail(now_ms);
             // Invalidates the responses to earlier messages, and any repair in progress.
-            self.last_number = self.last_number.wrapping_add(1);
-            (feed.number, feed.is_repairing) = (self.last_number, false);
+            self.last_id = self.last_id.wrapping_add(1);
+            (feed.number, feed.is_repairing) = (self.last_id, false);
         }
         self.resume(parked);
     }
@@ -219,7 +217,7 @@ impl Peers {
     /// Handles the response to a [`PeerAction::Hello`]; `None` if it failed.
     pub fn on_hello(&mut self, now_ms: u64, feed: u32, identity: Option<PeerIdentity>) {
         self.check_stall(now_ms);
-        let Some(state) = self.feed(feed) else { return };
+        let Some(state) = self.feed_mut(feed) else { return };
         match identity {
             Some(identity) => {
                 state.on_response();
@@ -235,7 +233,7 @@ impl Peers {
     /// it failed. If the node has restarted, the handshake is repeated.
     pub fn on_sent(&mut self, now_ms: u64, feed: u32, response: Option<(Bytes, u64)>) {
         self.check_stall(now_ms);
-        let Some(state) = self.feed(feed) else { return };
+        let Some(state) = self.feed_mut(feed) else { return };
         let expected = state.identity.map(|expected| expected.run.incarnation);
         match response.filter(|(_, incarnation)| expected == Some(*incarnation)) {
             Some((response, _)) => {
@@ -254,7 +252,7 @@ impl Peers {
             None => {
                 state.fail(now_ms);
                 // Resume the parked jobs so that they can end: the node is unreachable.
-                let parked = std::mem::take(&mut state.parked);
+                let parked = std::mem::take(&mut state.waiting_jobs);
                 self.resume(parked);
             }
         }
@@ -285,8 +283,7 @@ impl Peers {
         self.start_job(JobKind::Apply { number, peer, digests, mismatched: Vec::new() }, steps);
     }
 
-    /// Handles a call that another node forwards. Leads to a [`PeerAction::Respond`] with this
-    /// number.
+    /// Handles a call forwarded by another node. Leads to a [`PeerAction::Respond`] with `number`.
     pub fn on_call(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
         let step = (self.map.core_of_slot(slot), Request::Execute { from, call });
@@ -297,7 +294,7 @@ impl Peers {
     pub fn on_disconnect(&mut self, run: Run, connection: u64) {
         let is_match = |sender: &Sender| sender.run == run && sender.is_current(connection);
         self.revoke_links(is_match);
-        self.depart(is_match);
+        self.mark_departed(is_match);
     }
 
     /// Begins the shutdown: clients leave this node, which publishes their instances until they
@@ -312,9 +309,8 @@ impl Peers {
         }
     }
 
-    /// For each other node, the number of slots that differed at the last comparison; `None` if it
-    /// is unreachable.
-    pub fn differences(&self) -> Vec<(String, Option<usize>)> {
+    /// For each peer, the number of slots that differed at the last comparison; `None` if down.
+    pub fn mismatched_slots(&self) -> Vec<(String, Option<usize>)> {
         self.feeds
             .iter()
             .map(|(address, feed)| (address.clone(), feed.mismatched_count()))
@@ -323,21 +319,21 @@ impl Peers {
 
     #[cfg(any(test, feature = "sim"))]
     fn has_bug(&self, bug: PlantedBug) -> bool {
-        self.planted == Some(bug)
+        self.planted_bug == Some(bug)
     }
 
-    /// Planted bugs exist only in test builds.
+    /// Always false: bugs are injected only in test and simulation builds.
     #[cfg(not(any(test, feature = "sim")))]
     const fn has_bug(&self, _: PlantedBug) -> bool {
         false
     }
 
-    fn next_number(&mut self) -> u32 {
-        self.last_number = self.last_number.wrapping_add(1);
-        self.last_number
+    fn next_id(&mut self) -> u32 {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.last_id
     }
 
-    fn feed(&mut self, number: u32) -> Option<&mut Feed> {
+    fn feed_mut(&mut self, number: u32) -> Option<&mut Feed> {
         self.feeds.values_mut().find(|feed| feed.number == number)
     }
 
@@ -353,20 +349,22 @@ impl Peers {
 
     /// Records a node's identity. If it has restarted, its previous run departs.
     fn set_identity(&mut self, number: u32, identity: PeerIdentity) {
-        let Some(feed) = self.feed(number) else { return };
+        let Some(feed) = self.feed_mut(number) else { return };
         feed.identity = Some(identity);
-        let is_introduced = feed.introduced == Some(identity.run);
+        let is_introduced = feed.retained_sent_to == Some(identity.run);
         if self.is_stopping {
             self.send_control(number, &Control::Shutdown);
         }
         if is_introduced {
             return self.request_digests();
         }
-        self.depart(|sender| sender.run.node == identity.run.node && sender.run != identity.run);
+        self.mark_departed(|sender| {
+            sender.run.node == identity.run.node && sender.run != identity.run
+        });
         let is_absent = |sender: &Sender| sender.is_departed && sender.run != identity.run;
         let departed = self.senders.iter().filter(|(_, sender)| is_absent(sender));
         let rest = departed.map(|(peer, _)| *peer).collect();
-        self.introduce(Introduction {
+        self.send_retained(RetainedTransfer {
             feed: number,
             to: identity.run,
             remaining: rest,
@@ -382,7 +380,7 @@ impl Peers {
             self.actions.push_back(PeerAction::Send { feed: number, to: address.clone(), message });
         }
         if !feed.is_full() {
-            let parked = std::mem::take(&mut feed.parked);
+            let parked = std::mem::take(&mut feed.waiting_jobs);
             self.resume(parked);
         }
     }
@@ -390,7 +388,7 @@ impl Peers {
     /// Resumes jobs that waited for queue capacity.
     fn resume(&mut self, jobs: Vec<u32>) {
         for job in jobs {
-            self.next_step(self.ticked_ms, job);
+            self.next_step(self.last_tick_ms, job);
         }
     }
 
@@ -421,11 +419,11 @@ impl Peers {
         };
         let senders = self.senders.values().filter(is_reachable);
         let mut nodes: Vec<u64> = senders.map(|sender| sender.run.node).collect();
-        nodes.push(self.local);
+        nodes.push(self.local_node);
         nodes.retain(|node| !self.excluded.contains(node));
         nodes.sort_unstable();
         nodes.dedup();
-        let members = Members { local: self.local, nodes };
+        let members = Members { local: self.local_node, nodes };
         if members != self.members {
             self.members = members.clone();
             self.notify_cores(|| Request::Members(members.clone()));
@@ -436,7 +434,7 @@ impl Peers {
     fn repair(&mut self, number: u32, slots: Vec<u16>) {
         let (is_skipped, is_stopping) =
             (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
-        let Some(feed) = self.feed(number) else { return };
+        let Some(feed) = self.feed_mut(number) else { return };
         let serves = feed.identity.is_some_and(|identity| identity.serves);
         let is_skipped = is_skipped || is_stopping && (feed.was_synced || serves);
         if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.is_repairing, true) {
@@ -457,9 +455,9 @@ impl Peers {
         slots.iter().copied().filter(is_owned).collect()
     }
 
-    /// Marks nodes as departed: a client's new registration replaces what it had published there.
-    fn depart(&mut self, is_match: impl Fn(&Sender) -> bool) {
-        // A stopping node still reports what happens to its clients.
+    /// Marks matching nodes as departed, so their clients' new registrations replace the old ones.
+    fn mark_departed(&mut self, is_match: impl Fn(&Sender) -> bool) {
+        // Keep the links of a stopping node: it still sends its clients' changes.
         self.revoke_links(|sender| is_match(sender) && !sender.is_stopping);
         let senders =
             self.senders.iter_mut().filter(|(_, sender)| is_match(sender) && !sender.is_departed);
@@ -501,15 +499,15 @@ impl Peers {
             }
             return Some(peer);
         }
-        let peer = self.free_peer()?;
+        let peer = self.unused_peer_id()?;
         let mut sender = Sender::new(from.run, from.address.clone(), now_ms);
         sender.on_message(from.connection, now_ms);
         self.senders.insert(peer, sender);
-        self.depart(|sender| sender.run.node == from.run.node && sender.run != from.run);
+        self.mark_departed(|sender| sender.run.node == from.run.node && sender.run != from.run);
         Some(peer)
     }
 
-    fn free_peer(&self) -> Option<Peer> {
+    fn unused_peer_id(&self) -> Option<Peer> {
         (1..PEERS_MAX).map(Peer).find(|peer| !self.senders.contains_key(peer))
     }
 
@@ -519,9 +517,9 @@ impl Peers {
         kind: JobKind,
         steps: impl IntoIterator<Item = (Core, Request)>,
     ) -> u32 {
-        let number = self.next_number();
+        let number = self.next_id();
         self.jobs.insert(number, Job { kind, steps: steps.into_iter().collect() });
-        self.next_step(self.ticked_ms, number);
+        self.next_step(self.last_tick_ms, number);
         number
     }
 
@@ -531,7 +529,7 @@ impl Peers {
             return self.actions.push_back(PeerAction::Request { job: number, core, request });
         }
         if let Some(job) = self.jobs.remove(&number) {
-            self.finish(now_ms, job.kind);
+            self.finish_job(now_ms, job.kind);
         }
     }
 
@@ -541,7 +539,7 @@ impl Peers {
         let Some(mut job) = self.jobs.remove(&number) else { return };
         let mut waits = false;
         match (&mut job.kind, reply) {
-            (JobKind::Gather, reply) => {
+            (JobKind::CollectChanges, reply) => {
                 self.on_changes(now_ms, core, reply);
                 job.steps.push_back((core, Request::Changes));
             }
@@ -555,7 +553,7 @@ impl Peers {
                 self.actions.push_back(PeerAction::Respond { number: *number, response });
             }
             (
-                JobKind::Introduce { introduction, source, left_ms },
+                JobKind::SendRetained { introduction, source, left_ms },
                 Reply::Slots { items, next },
             ) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
@@ -600,7 +598,7 @@ impl Peers {
         steps: &mut VecDeque<(Core, Request)>,
         job: u32,
     ) -> bool {
-        let Some(feed) = self.feed(number).filter(|feed| !feed.is_down()) else {
+        let Some(feed) = self.feed_mut(number).filter(|feed| !feed.is_down()) else {
             steps.clear();
             return false;
         };
@@ -611,9 +609,9 @@ impl Peers {
             steps.push_front(step);
         }
         self.send_next(number);
-        let full = self.feed(number).filter(|feed| feed.is_full());
+        let full = self.feed_mut(number).filter(|feed| feed.is_full());
         full.is_some_and(|feed| {
-            feed.parked.push(job);
+            feed.waiting_jobs.push(job);
             true
         })
     }
@@ -646,17 +644,17 @@ impl Peers {
         let changes = QueueEntry::Changes { core, items, digests };
         let feeds: Vec<u32> = self.feeds.values().map(|feed| feed.number).collect();
         for number in feeds.into_iter().skip(usize::from(is_dropped)) {
-            if let Some(feed) = self.feed(number) {
-                feed.put(changes.clone());
+            if let Some(feed) = self.feed_mut(number) {
+                feed.queue_changes(changes.clone());
             }
             self.send_next(number);
         }
     }
 
     /// Completes a job after all cores have replied.
-    fn finish(&mut self, now_ms: u64, kind: JobKind) {
+    fn finish_job(&mut self, now_ms: u64, kind: JobKind) {
         match kind {
-            JobKind::Gather | JobKind::Notify | JobKind::Execute { .. } => {}
+            JobKind::CollectChanges | JobKind::Notify | JobKind::Execute { .. } => {}
             JobKind::Apply { number, peer, digests, mismatched } => {
                 if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
                     sender.on_compared(digests, &mismatched);
@@ -664,9 +662,9 @@ impl Peers {
                 let response = Differences { has_compared: digests.is_some(), slots: mismatched };
                 self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
-            JobKind::Introduce { introduction, .. } => self.introduce(introduction),
+            JobKind::SendRetained { introduction, .. } => self.send_retained(introduction),
             JobKind::Repair { feed, slots } => {
-                if self.feed(feed).is_some_and(|feed| !feed.end_repair(now_ms)) {
+                if self.feed_mut(feed).is_some_and(|feed| !feed.end_repair(now_ms)) {
                     return;
                 }
                 let map = self.map;

@@ -4,7 +4,7 @@
 use crate::distro::item::{self, Items};
 use crate::distro::message::{self, EncodedDigests};
 use crate::key::Core;
-use crate::limits::{CONSECUTIVE_REPAIRS_MAX, DISTRO_COMPARE_MS, JOINED_BYTES_MAX};
+use crate::limits::{CONSECUTIVE_REPAIRS_MAX, DISTRO_BATCH_BYTES_MAX, DISTRO_COMPARE_MS};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
@@ -12,8 +12,7 @@ use std::collections::VecDeque;
 pub enum QueueEntry {
     /// Changes of a core's local clients, followed by its digests.
     Changes { core: Core, items: Bytes, digests: Option<EncodedDigests> },
-    /// A page of full slots. Sent alone, because anything missing from the message counts as
-    /// removed.
+    /// A page of full slots. Sent alone, because whatever the message lacks counts as removed.
     Page(Bytes),
 }
 
@@ -45,7 +44,7 @@ pub struct DigestSlots {
     pub first: u16,
     pub end: u16,
     /// The digests' sequence number in the queue.
-    number: u64,
+    sequence: u64,
 }
 
 /// Limits how often a repair is directly followed by another comparison. Two nodes may disagree
@@ -72,18 +71,18 @@ pub struct Queue {
     /// Each entry with its sequence number.
     entries: VecDeque<(u64, QueueEntry)>,
     bytes: usize,
-    last_number: u64,
-    last_page: u64,
+    last_sequence: u64,
+    last_page_sequence: u64,
 }
 
 impl Queue {
     pub fn push(&mut self, entry: QueueEntry) {
-        self.last_number += 1;
+        self.last_sequence += 1;
         if matches!(entry, QueueEntry::Page(_)) {
-            self.last_page = self.last_number;
+            self.last_page_sequence = self.last_sequence;
         }
         self.bytes += entry.bytes();
-        self.entries.push_back((self.last_number, entry));
+        self.entries.push_back((self.last_sequence, entry));
     }
 
     pub fn clear(&mut self) {
@@ -100,9 +99,9 @@ impl Queue {
         pages.map(|(_, page)| page.bytes()).sum()
     }
 
-    /// Whether full slots were queued after these digests. They may already repair the difference.
+    /// Whether a repair page was queued after these digests, so their mismatch may be stale.
     pub fn is_outdated(&self, compares: DigestSlots) -> bool {
-        compares.number < self.last_page
+        compares.sequence < self.last_page_sequence
     }
 
     pub fn next(&mut self) -> Option<Message> {
@@ -119,7 +118,7 @@ impl Queue {
                 // Digests must not be sent with changes that they do not cover.
                 QueueEntry::Changes { core, items, digests: newer }
                     if is_first
-                        || bytes + size <= JOINED_BYTES_MAX
+                        || bytes + size <= DISTRO_BATCH_BYTES_MAX
                             && (newer.is_some()
                                 || digests.iter().all(|digest| digest.0 != core)) =>
                 {
@@ -162,7 +161,7 @@ impl Queue {
         }
         let (first, end) = (digests.first()?.2.first, digests.last()?.2.end());
         let number = digests.iter().map(|digest| digest.1).min()?;
-        Some(DigestSlots { first, end, number })
+        Some(DigestSlots { first, end, sequence: number })
     }
 }
 
@@ -181,9 +180,9 @@ mod tests {
     }
 
     /// The slots of a message's items, and the first slot and number of its digests.
-    type Sent = (Vec<u16>, Option<(u16, usize)>);
+    type MessageSummary = (Vec<u16>, Option<(u16, usize)>);
 
-    fn sent(queue: &mut Queue) -> Vec<Sent> {
+    fn drain_messages(queue: &mut Queue) -> Vec<MessageSummary> {
         let next = |queue: &mut Queue| queue.next().map(|message| message.bytes);
         std::iter::from_fn(|| next(queue))
             .map(|message| {
@@ -212,8 +211,7 @@ mod tests {
                 vec![changes(2, &[21], true), changes(0, &[1], true)],
                 vec![(vec![21, 1], Some((0, 10))), (vec![], Some((20, 10)))],
             ),
-            // Later digests replace earlier ones; changes after a core's digests go into the next
-            // message.
+            // Later digests replace earlier ones; changes after a core's digests are deferred.
             (
                 vec![
                     changes(0, &[1], true),
@@ -232,21 +230,22 @@ mod tests {
         for (entries, expected) in cases {
             let (mut queue, debug) = (Queue::default(), format!("{entries:?}"));
             entries.into_iter().for_each(|entries| queue.push(entries));
-            assert_eq!(sent(&mut queue), expected, "{debug}");
+            assert_eq!(drain_messages(&mut queue), expected, "{debug}");
             assert_eq!(queue.bytes(), 0, "{debug}");
         }
     }
 
     #[test]
     fn message_size_is_limited() {
-        let items: Items = vec![(1, vec![0; JOINED_BYTES_MAX / 3].into())];
+        let items: Items = vec![(1, vec![0; DISTRO_BATCH_BYTES_MAX / 3].into())];
         let items = Bytes::from(item::pack(&items));
         let mut queue = Queue::default();
         for core in (0..5).map(Core) {
             queue.push(QueueEntry::Changes { core, items: items.clone(), digests: None });
         }
         assert_eq!(queue.bytes(), 5 * items.len());
-        let counts: Vec<usize> = sent(&mut queue).iter().map(|(items, _)| items.len()).collect();
+        let counts: Vec<usize> =
+            drain_messages(&mut queue).iter().map(|(items, _)| items.len()).collect();
         assert_eq!(counts, [2, 2, 1]);
     }
 

@@ -1,8 +1,7 @@
 //! Registration ids of HTTP clients, which are kept alive by heartbeats.
 //!
-//! Such a client may register one address at several nodes, and each of them may keep it alive
-//! during a partition. These ids let all nodes agree on the latest registration, which is the only
-//! valid one.
+//! Such a client may register one address at several nodes, each of which may keep it alive during
+//! a partition. These ids let all nodes agree on the latest registration, the only valid one.
 
 use super::address_hash;
 use super::item::Origin;
@@ -12,24 +11,23 @@ use crate::key::{ClientKey, mix};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Registration(u64);
 
-/// Marker bit that is set in every registration id and never in client ids assigned by older
-/// versions.
-const MARK: u64 = 1 << 63;
+/// Set in every registration id, and never in the client ids that older versions assigned.
+const MARKER_BIT: u64 = 1 << 63;
 
 /// The bits below the time: a tie-breaker for two nodes that register an address at the same time,
 /// then part of the address' hash.
 const TIME_SHIFT: u32 = 20;
-const ADDRESS_BITS: u64 = 0xfff;
+const ADDRESS_MASK: u64 = 0xfff;
 
 impl Registration {
     /// The latest time that fits, in the year 2248.
-    pub const MS_MAX: u64 = (MARK - 1) >> TIME_SHIFT;
+    pub const MS_MAX: u64 = (MARKER_BIT - 1) >> TIME_SHIFT;
 
     pub fn new(at_ms: u64, ip: &str, port: i32, node: u64) -> Self {
         let address = address_hash(ip, port);
-        let time = (at_ms << TIME_SHIFT) & !MARK;
-        let low = mix(address ^ mix(node ^ at_ms)) & ((1 << TIME_SHIFT) - 1) & !ADDRESS_BITS;
-        Self(MARK | time | low | address & ADDRESS_BITS)
+        let time = (at_ms << TIME_SHIFT) & !MARKER_BIT;
+        let low = mix(address ^ mix(node ^ at_ms)) & ((1 << TIME_SHIFT) - 1) & !ADDRESS_MASK;
+        Self(MARKER_BIT | time | low | address & ADDRESS_MASK)
     }
 
     /// A client's registration. `None` if it has a connection, or an older version assigned its id.
@@ -46,7 +44,7 @@ impl Registration {
     }
 
     pub fn from_number(number: u64) -> Option<Self> {
-        (number & MARK != 0).then_some(Self(number))
+        (number & MARKER_BIT != 0).then_some(Self(number))
     }
 
     pub fn number(self) -> u64 {
@@ -58,9 +56,9 @@ impl Registration {
         ClientKey::Heartbeats { slot: (self.0 >> 32) as u32, generation: self.0 as u32 }
     }
 
-    /// The time of the registration, by the cluster-wide clock, ms.
+    /// The time of the registration in milliseconds, by the cluster-wide clock.
     pub fn at_ms(self) -> u64 {
-        (self.0 & !MARK) >> TIME_SHIFT
+        (self.0 & !MARKER_BIT) >> TIME_SHIFT
     }
 
     /// The immediate successor of this id; no later registration sorts before it.
@@ -70,7 +68,7 @@ impl Registration {
 
     /// Whether this may be a registration of the address with this hash. False positives are rare.
     pub fn may_match(self, address: u64) -> bool {
-        (self.0 ^ address) & ADDRESS_BITS == 0
+        (self.0 ^ address) & ADDRESS_MASK == 0
     }
 }
 

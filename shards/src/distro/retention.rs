@@ -9,8 +9,7 @@ use crate::key::ClientKey;
 use crate::limits::{DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
 use crate::naming::version::Flags;
 
-/// How much of the cluster a node can see. A client that it does not see may be on any member whose
-/// instances do not arrive.
+/// How much of the cluster a node can see. A missing client may be on a member that it cannot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Visibility {
     /// No member may have clients that this node does not know of.
@@ -34,7 +33,7 @@ pub enum Cause {
     /// Like `Departure`, but the service would lose more than `nacre.naming.sudden-loss`.
     SuddenLoss,
     /// An HTTP client that can use other nodes has stopped sending heartbeats.
-    Heartbeats { timeout_ms: u64 },
+    HeartbeatTimeout { timeout_ms: u64 },
     /// An HTTP client was dropped by its node, so another node may have taken it over.
     Handover,
 }
@@ -45,7 +44,7 @@ pub struct Retained {
     pub cause: Cause,
     /// The client's SDK re-registers only long after it has reconnected.
     pub is_slow_sdk: bool,
-    /// The time that a large fleet needs to register again, from the same start as `elapsed_ms`.
+    /// The `elapsed_ms` until which a large number of clients may still be registering again.
     pub returning_ms: u64,
     /// Time since the client was last in contact.
     pub elapsed_ms: u64,
@@ -75,12 +74,13 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::Redirect { grace_ms } => grace_ms.max(returning_ms),
         Cause::Departure => DISTRO_EXPIRY_MS.max(returning_ms),
         Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(returning_ms) + DISTRO_EXPIRY_MS,
-        Cause::Heartbeats { timeout_ms } => timeout_ms,
+        Cause::HeartbeatTimeout { timeout_ms } => timeout_ms,
         Cause::Handover => HANDOVER_MS,
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
         // An isolated node rejects heartbeats, so their clients turn to the quorum.
-        (Visibility::Complete, _) | (Visibility::MemberUnreachable, Cause::Heartbeats { .. }) => 0,
+        (Visibility::Complete, _)
+        | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
         (Visibility::MemberUnreachable, Cause::Handover) => DISTRO_EXPIRY_MS,
         (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
         (Visibility::Isolated, _) => u64::MAX,
@@ -93,8 +93,7 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
 }
 
 impl Retained {
-    /// Creates the inputs for an SDK that re-registers promptly, with no extra time for a large
-    /// fleet.
+    /// Creates the inputs for an SDK that re-registers promptly, with `returning_ms` of zero.
     pub fn new(cause: Cause, elapsed_ms: u64) -> Self {
         Self { cause, is_slow_sdk: false, returning_ms: 0, elapsed_ms }
     }
@@ -112,10 +111,10 @@ pub struct Departure {
     stage: RetentionStage,
     /// True if the [`Cause::SuddenLoss`] rule applies.
     guards_loss: bool,
-    /// `None` until the publications were counted.
+    /// Progress of the clients that register again; `None` until the publications were counted.
     returns: Option<ReturnProgress>,
     returning_ms: u64,
-    count_at_ms: u64,
+    next_count_ms: u64,
     /// The next sweep for HTTP clients; `None` if none is left.
     idle_sweep_ms: Option<u64>,
 }
@@ -127,7 +126,7 @@ impl Departure {
         guards_loss: true,
         returns: None,
         returning_ms: 0,
-        count_at_ms: 0,
+        next_count_ms: 0,
         idle_sweep_ms: Some(0),
     };
 
@@ -147,7 +146,7 @@ impl Departure {
                 ReturnProgress::default()
             }),
             returning_ms,
-            count_at_ms: returning_ms,
+            next_count_ms: returning_ms,
             ..Self::NODE
         }
     }
@@ -186,12 +185,11 @@ impl Departure {
         }
     }
 
-    /// Returns the sweep that is due, if any. Pass its result to [`Self::on_swept`] before the next
-    /// call.
+    /// Returns the sweep that is due. Call [`Self::on_swept`] with its result before calling again.
     pub fn due_sweep(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
         let Some(returns) = self.returns else { return Some(PurgeScope::Moved) };
         let sees_returns = conditions.visibility != Visibility::Isolated;
-        if returns.may_continue() && sees_returns && elapsed_ms >= self.count_at_ms {
+        if returns.may_continue() && sees_returns && elapsed_ms >= self.next_count_ms {
             return Some(PurgeScope::Moved);
         }
         let ends = |stage: RetentionStage| {
@@ -200,7 +198,8 @@ impl Departure {
         // Heartbeats fail until the other nodes have noticed the departure.
         let idle_ms = elapsed_ms.saturating_sub(MEMBER_TIMEOUT_MS);
         let is_idle_due = self.idle_sweep_ms.is_some_and(|at_ms| elapsed_ms >= at_ms)
-            && Retained::new(Cause::Heartbeats { timeout_ms: 1 }, idle_ms).has_expired(conditions);
+            && Retained::new(Cause::HeartbeatTimeout { timeout_ms: 1 }, idle_ms)
+                .has_expired(conditions);
         match () {
             () if ends(RetentionStage::SlowRedo) => Some(PurgeScope::All),
             () if ends(RetentionStage::LossGuarded) => Some(PurgeScope::PromptRedo),
@@ -221,21 +220,21 @@ impl Departure {
         let next_ms = elapsed_ms + DISTRO_EXPIRY_MS;
         match (scope, &mut self.returns) {
             (PurgeScope::Moved, None) => {
-                (self.returns, self.count_at_ms) =
+                (self.returns, self.next_count_ms) =
                     (Some(ReturnProgress::new(kept)), DISTRO_EXPIRY_MS);
             }
             (PurgeScope::Moved, Some(returns)) => {
                 let is_extended = returns.record_count(kept, elapsed_ms);
                 if is_extended {
-                    (self.returning_ms, self.count_at_ms) = (next_ms, next_ms);
+                    (self.returning_ms, self.next_count_ms) = (next_ms, next_ms);
                 }
                 return is_extended;
             }
             (PurgeScope::WithinLossLimit, returns) if guarded > 0 => {
-                // Clients may begin to return only now.
+                // Clients may begin to reconnect only now, so resume tracking their progress.
                 returns.iter_mut().for_each(ReturnProgress::resume);
                 self.stage = RetentionStage::LossGuarded;
-                self.count_at_ms = DISTRO_EXPIRY_MS.max(self.returning_ms) + DISTRO_EXPIRY_MS;
+                self.next_count_ms = DISTRO_EXPIRY_MS.max(self.returning_ms) + DISTRO_EXPIRY_MS;
             }
             (PurgeScope::WithinLossLimit | PurgeScope::PromptRedo | PurgeScope::All, _) => {
                 self.stage = RetentionStage::SlowRedo

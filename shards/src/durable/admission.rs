@@ -28,8 +28,8 @@ const COMMAND_COPIES: u64 = 6;
 /// Number of temporary copies of replaced content while it moves to the history.
 const REPLACED_COPIES: u64 = 4;
 
-/// Temporary memory always available, in total, to commands that free memory.
-const RELEASE_BYTES: u64 = 4 << 20;
+/// Total temporary memory that commands which free memory may use beyond the budget.
+const RELEASE_RESERVE_BYTES: u64 = 4 << 20;
 
 /// The commands of this node that were admitted and have no outcome yet.
 #[derive(Debug, Default)]
@@ -87,7 +87,7 @@ impl Admission {
                     Command::Publish(publish) => {
                         self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
                     }
-                    // The tables may lag, so only the store reports a conflict.
+                    // The tables may be stale, so base conflicts are left for the store to report.
                     Command::Batch(batch) if check_bases(tables, batch).is_ok() => {
                         let counts = self.counts(tables, namespace, pending);
                         let added = growth.configs as isize;
@@ -101,26 +101,29 @@ impl Admission {
             }
         };
         let all_temporary = self.temporary_bytes + temporary_bytes;
-        if !budget.can_apply(pending_bytes + growth.increase().bytes() as u64 + all_temporary) {
+        if !budget.can_apply(pending_bytes + growth.positive_part().bytes() as u64 + all_temporary)
+        {
             let is_release = growth.bytes() < 0 || matches!(command, Command::Remove(_));
             if !is_release {
                 return Err(reject(BudgetRejection::Memory));
             }
             // Commands that free memory are always admitted, but large ones only one at a time.
-            if self.temporary_bytes > 0 && all_temporary > RELEASE_BYTES {
+            if self.temporary_bytes > 0 && all_temporary > RELEASE_RESERVE_BYTES {
                 budget.count_rejection(BudgetRejection::Memory);
                 return Err(Err(CommitError::Full));
             }
         }
-        let reservation =
-            Reservation { namespace: namespace.into(), growth: growth.increase(), temporary_bytes };
+        let reservation = Reservation {
+            namespace: namespace.into(),
+            growth: growth.positive_part(),
+            temporary_bytes,
+        };
         self.temporary_bytes = all_temporary;
         self.add(&reservation.namespace, reservation.growth);
         Ok(reservation)
     }
 
-    /// Releases a reservation. Must be called once the command has completed, when the tables
-    /// include its effect.
+    /// Releases a reservation. Call it once the tables include the command's effect.
     pub fn release(&mut self, reservation: Reservation) {
         self.temporary_bytes -= reservation.temporary_bytes;
         self.add(&reservation.namespace, -reservation.growth);
@@ -134,9 +137,8 @@ impl Admission {
         }
     }
 
-    /// Checks Nacos' capacity limits where applying a command does not: for gray variants, and
-    /// configs that have only gray variants. Applying must stay as released, or a replay would
-    /// differ.
+    /// Checks the Nacos capacity limits that applying skips: those of gray variants and gray-only
+    /// configs. They cannot be checked while applying, or old logs would replay differently.
     fn check_capacity(
         &self,
         tables: &Tables,
@@ -152,19 +154,19 @@ impl Admission {
         capacity::check(&tables.capacities(), publish, counts)
     }
 
-    /// The configs that exist or have been admitted, including those with only gray variants.
+    /// Counts the configs that exist or have been admitted, including gray-only ones.
     fn counts(&self, tables: &Tables, namespace: &str, pending: Amount) -> ConfigCounts {
         ConfigCounts {
-            total: tables.entries() + self.total.configs as usize,
+            total: tables.entry_count() + self.total.configs as usize,
             in_namespace: (tables.budget().usage().get(namespace) + pending).configs as usize,
         }
     }
 }
 
-/// Checks an encoded batch against what readers see, without proposing it.
+/// Checks an encoded batch against the published tables, without proposing it.
 ///
 /// # Errors
-/// The outcome that it would have.
+/// The rejection or commit error that proposing the batch would produce.
 pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
     Admission::default().admit(tables, encoded)?;
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
@@ -183,7 +185,7 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
         Command::Remove(remove) => remove_impact(tables, remove),
         Command::Batch(batch) => batch_impact(tables, batch),
         Command::Naming(change) => naming_impact(tables, change),
-        Command::Lock(change) if change.may_grow() => Impact::Global,
+        Command::Lock(change) if change.may_add_claim() => Impact::Global,
         Command::CreateNamespace(_)
         | Command::UpdateNamespace(_)
         | Command::SetCapacity(_)
@@ -229,8 +231,7 @@ fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
     Impact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
 }
 
-/// Returns a batch's net effect, so that it may replace configs in a namespace that is at its
-/// quota.
+/// Returns a batch's net effect, so that a namespace at its quota can still replace configs.
 fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
     let mut total = batch.apply.map(|apply| apply.footprint(batch.source)).unwrap_or_default();
     let mut replaced = 0;

@@ -1,5 +1,5 @@
-//! The log of each source's recent applies, from which a client detects that its files are older
-//! than those that were applied. The store does not interpret the entries.
+//! The log of recent applies of each source (a directory of config files). It lets a client detect
+//! that newer files than its own were applied. The store does not interpret the entries.
 
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader, Writer};
@@ -11,14 +11,13 @@ use std::sync::Arc;
 /// A log entry for one apply of a directory of config files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Apply<Text> {
-    /// Sequence number in the log. In a batch, the number of the last entry that the client has
-    /// seen, or 0.
+    /// Sequence number in the log. In a batch: the last number that the client has read, or 0.
     pub number: u64,
-    /// The only group that was applied. Empty: all.
+    /// The config group that the apply was limited to; empty for all groups.
     pub group: Text,
     /// Identifies the names and contents of the files.
     pub digest: Md5,
-    /// Identifies the commit. Empty: unknown.
+    /// The version-control commit of the files; empty if unknown.
     pub revision: Text,
 }
 

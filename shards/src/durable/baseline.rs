@@ -19,11 +19,11 @@ use std::sync::Arc;
 pub struct Baseline {
     pub source: Box<str>,
     pub md5: Md5,
-    /// This source applied the config last. A config has at most one owner.
+    /// Whether this source was the last to apply the config. A config has at most one owner.
     pub is_owner: bool,
 }
 
-/// The baselines of one namespace. Those of each config are in the order of recording.
+/// The baselines of one namespace by config, each list oldest first.
 pub type NamespaceBaselines = BTreeMap<ConfigKey, Arc<[Baseline]>>;
 
 /// The baselines and apply logs of one namespace.
@@ -56,8 +56,7 @@ impl Baselines {
         self.0.get(namespace).cloned().unwrap_or_default()
     }
 
-    /// Sets a source's baseline, or removes it if `md5` is `None`. An owner stays one until another
-    /// source `claims` the config.
+    /// Sets a source's baseline, or removes it if `md5` is `None`. `claims` makes it the owner.
     pub fn record(
         &mut self,
         name: ConfigName<'_>,
@@ -176,9 +175,8 @@ impl Applies {
         self.store(namespace, source, log, cx);
     }
 
-    /// Returns true if a key of [`Table::Baseline`] belongs to an apply log, which has an empty
-    /// data ID.
-    pub fn owns(key: &[u8]) -> bool {
+    /// Whether a [`Table::Baseline`] key belongs to an apply log, which has an empty data ID.
+    pub fn is_log_key(key: &[u8]) -> bool {
         Reader::new(key).text() == Ok("")
     }
 

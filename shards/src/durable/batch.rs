@@ -1,5 +1,5 @@
-//! The atomic batch: publishes and deletions of formal configs in one namespace, each conditional
-//! on its base. All of them are applied, or none.
+//! The atomic batch: publishes and deletions of formal (non-gray) configs in one namespace, each
+//! conditional on its base, the expected current MD5. All of them are applied, or none.
 //!
 //! An item embeds the command of a single write, so history, audit records and webhook events are
 //! produced by the same code.
@@ -117,7 +117,7 @@ impl<'a> Batch<'a> {
         self.items().map(change).sum()
     }
 
-    /// Checks every base. `current` returns the MD5 of a formal config.
+    /// Checks that each config still has its item's base MD5. `current` looks up a config's MD5.
     pub(super) fn check_bases(
         &self,
         current: &dyn Fn(ConfigName<'_>) -> Option<Md5>,
@@ -207,7 +207,7 @@ impl BatchBuilder {
         self.0.u8(kind);
     }
 
-    /// The command for the log.
+    /// Returns the encoded batch command.
     pub fn finish(self, namespace: &str, source: &str, apply: Option<Apply<&str>>) -> Bytes {
         Command::Batch(Batch { namespace, source, apply, items: &self.0.finish() }).encode()
     }

@@ -1,5 +1,4 @@
-//! Quotas set for namespaces and groups (`config.md` 12). Without one, the limits of the settings
-//! apply; each command contains them.
+//! Per-namespace and per-group quotas (`config.md` 12). Each command carries the default limits.
 
 use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{Capacities, Capacity};
@@ -35,7 +34,7 @@ pub(super) fn check(
         return limit_exceeded(Code::ClusterQuotaReached);
     }
     let custom = capacities.get(Scope::Namespace, name.namespace);
-    let custom = custom.map(|capacity| capacity.sizes).unwrap_or_default();
+    let custom = custom.map(|capacity| capacity.limits).unwrap_or_default();
     let or_default =
         |custom: u32, default: u32| if custom == 0 { default } else { custom } as usize;
     if publish.content.len() > or_default(custom.content_bytes, content_bytes) {
@@ -56,7 +55,7 @@ impl Capacities {
         reader.finish()?;
         let mut reader = record::read_value(value)?;
         let capacity = Capacity {
-            sizes: CapacityLimits::read(&mut reader)?,
+            limits: CapacityLimits::read(&mut reader)?,
             created_ms: reader.u64()?,
             modified_ms: reader.u64()?,
         };
@@ -73,12 +72,12 @@ impl Capacities {
         cx.revision += 1;
         let existing = self.get(draft.scope, draft.id);
         let created_ms = existing.map_or(draft.at_ms, |existing| existing.created_ms);
-        let capacity = Capacity { sizes: draft.sizes, created_ms, modified_ms: draft.at_ms };
+        let capacity = Capacity { limits: draft.sizes, created_ms, modified_ms: draft.at_ms };
         let mut key = Writer::with_capacity(draft.id.len() + 4);
         key.u8(draft.scope as u8);
         key.text(draft.id);
         let mut writer = record::value(40);
-        capacity.sizes.write(&mut writer);
+        capacity.limits.write(&mut writer);
         writer.u64(capacity.created_ms);
         writer.u64(capacity.modified_ms);
         cx.records.push(record::put(Table::Capacity, key.finish().into(), writer));

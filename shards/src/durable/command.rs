@@ -42,7 +42,7 @@ pub(super) mod opcode {
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
     "a config's name over 65,535 bytes, or with a NUL";
 
-/// Initial capacity for a command's bytes, besides its content.
+/// Buffer capacity reserved for a command's fields other than its content.
 const OVERHEAD_BYTES: usize = 256;
 
 /// One change of the replicated state. Borrows from the log or from a request.
@@ -90,8 +90,7 @@ pub struct Publish<'a> {
     pub name: ConfigName<'a>,
     /// The gray variant to publish; `None` for the formal config.
     pub gray: Option<GrayDraft<'a>>,
-    /// Compare-and-swap condition: the MD5 that the current content must have. Empty to publish
-    /// unconditionally.
+    /// Compare-and-swap: the MD5 that the current content must have; empty for no condition.
     pub cas_md5: &'a str,
     pub md5: Md5,
     pub details: Details<'a>,
@@ -200,7 +199,7 @@ impl<'a> Command<'a> {
         writer.finish().into()
     }
 
-    /// Decodes a command inside a batch. It cannot be a batch, which bounds the recursion.
+    /// Decodes a command inside a batch. Rejects a nested batch, which bounds the recursion.
     pub(super) fn decode_unnested(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         match bytes {
             [_, opcode::BATCH, ..] => Err("a batch inside a batch"),

@@ -24,11 +24,11 @@ use crate::naming::fuzzy::NameChange;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A change of one config, sent to all cores. At most one for each config and batch.
+/// A change of one config, sent to all cores. At most one per config and batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     pub key: ConfigKey,
-    /// Listeners of the config must be notified.
+    /// Whether the config's listeners must be notified.
     pub notifies: bool,
     /// Set if the formal config was created or deleted.
     pub presence: Option<NameChange>,
@@ -72,7 +72,7 @@ impl NamespaceCounts {
         self.by_namespace.get(namespace).copied().unwrap_or(0)
     }
 
-    /// Sets the numbers for one namespace.
+    /// Replaces all counts with `total` and the count of one namespace.
     pub fn set(&mut self, namespace: &str, total: usize, in_namespace: usize) {
         self.total = total;
         self.by_namespace = BTreeMap::from([(namespace.into(), in_namespace)]);
@@ -109,7 +109,7 @@ pub(super) struct Configs {
     pub capacities: Capacities,
     /// Whether readers see the current `capacities`.
     pub capacities_published: bool,
-    pub touched: Vec<DirtyConfig>,
+    pub dirty: Vec<DirtyConfig>,
     /// The removals of the current batch.
     pub removals: Vec<Removal>,
     /// Loaded history rows that are not sorted yet: (number, time, size, config).
@@ -192,7 +192,7 @@ impl ResourceKind for Configs {
                 self.load_entry(ConfigKey::from_valid(name), cx, |entry| {
                     let mut grays = std::mem::take(&mut entry.grays).into_vec();
                     grays.push(gray);
-                    entry::sort(&mut grays);
+                    entry::sort_grays(&mut grays);
                     entry.grays = grays.into();
                 });
             }
@@ -210,7 +210,7 @@ impl ResourceKind for Configs {
                 self.capacities.load(key, value)?;
                 self.capacities_published = false;
             }
-            Table::Baseline if Applies::owns(key) => self.applies.load(key, value, cx)?,
+            Table::Baseline if Applies::is_log_key(key) => self.applies.load(key, value, cx)?,
             Table::Baseline => self.baselines.load(key, value, cx)?,
             // The contents of history rows are not kept in memory.
             _ => {}
@@ -225,9 +225,9 @@ impl ResourceKind for Configs {
         for (number, at_ms, weight, key) in rows {
             self.history.add(number, at_ms, weight, &key);
         }
-        let preloaded = std::mem::take(&mut self.preload.touched);
+        let preloaded = std::mem::take(&mut self.preload.dirty);
         if cx.tables.is_ready() && cx.scope == StateScope::All {
-            self.touched.extend(preloaded);
+            self.dirty.extend(preloaded);
             self.mark_differences(&cx.tables);
         }
     }
@@ -239,7 +239,7 @@ impl ResourceKind for Configs {
         self.history.clear();
         (self.baselines, self.applies) = Default::default();
         (self.capacities, self.capacities_published) = (Capacities::default(), false);
-        self.touched.clear();
+        self.dirty.clear();
         self.unsorted.clear();
     }
 
@@ -249,7 +249,7 @@ impl ResourceKind for Configs {
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
         }
-        cx.tables.set_configs(self.counts.total);
+        cx.tables.set_config_count(self.counts.total);
     }
 
     #[cfg(any(test, feature = "sim"))]
@@ -266,7 +266,13 @@ impl ResourceKind for Configs {
         let baselines = self.baselines.in_namespace(examples::NAME.namespace);
         format!(
             "{:?}",
-            (tables.get(examples::NAME), tables.configs(), tables.capacities(), history, baselines)
+            (
+                tables.get(examples::NAME),
+                tables.config_count(),
+                tables.capacities(),
+                history,
+                baselines
+            )
         )
     }
 }
@@ -288,15 +294,15 @@ impl Configs {
     pub fn take_changes(&mut self, scope: StateScope) -> Arc<[ConfigChange]> {
         self.removals.clear();
         if !scope.includes::<Self>() {
-            self.touched.clear();
+            self.dirty.clear();
         }
-        let mut touched = std::mem::take(&mut self.touched);
+        let mut touched = std::mem::take(&mut self.dirty);
         touched.retain(|touched| !is_internal_group(touched.key.name().group));
         touched.sort_by(|a, b| a.key.cmp(&b.key));
         let mut changes: Vec<ConfigChange> = Vec::with_capacity(touched.len());
         for same in touched.chunk_by(|a, b| a.key == b.key) {
             let exists = self.exists(&same[0].key);
-            let presence = presence(same[0].existed, exists);
+            let presence = presence_change(same[0].existed, exists);
             let notifies = same.iter().any(|touched| touched.notifies);
             if notifies || presence.is_some() {
                 changes.push(ConfigChange { key: same[0].key.clone(), notifies, presence });
@@ -304,7 +310,7 @@ impl Configs {
         }
         // Keeps the vector's capacity.
         touched.clear();
-        self.touched = touched;
+        self.dirty = touched;
         changes.into()
     }
 
@@ -340,18 +346,18 @@ impl Configs {
         if is_empty { self.entries.remove(name) } else { self.entries.put(Arc::new(entry)) }
     }
 
-    /// Marks every config as changed that differs from what readers see.
+    /// Marks as dirty every config that differs from the published tables.
     fn mark_differences(&mut self, tables: &Tables) {
         for slot in 0..SLOTS {
             for old in tables.slot(slot).entries() {
                 let notifies = self.entries.get(old.key.name()).is_none_or(|new| **new != **old);
                 let existed = old.formal.is_some();
-                self.touched.push(DirtyConfig { key: old.key.clone(), existed, notifies });
+                self.dirty.push(DirtyConfig { key: old.key.clone(), existed, notifies });
             }
         }
         for new in self.entries.iter() {
             if tables.get(new.key.name()).is_none() {
-                self.touched.push(DirtyConfig {
+                self.dirty.push(DirtyConfig {
                     key: new.key.clone(),
                     existed: false,
                     notifies: true,
@@ -365,7 +371,7 @@ impl Configs {
     }
 }
 
-fn presence(existed: bool, exists: bool) -> Option<NameChange> {
+fn presence_change(existed: bool, exists: bool) -> Option<NameChange> {
     match (existed, exists) {
         (false, true) => Some(NameChange::Added),
         (true, false) => Some(NameChange::Deleted),

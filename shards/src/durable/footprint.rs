@@ -1,5 +1,4 @@
-//! Estimates how much each replicated object counts against the memory budget and the storage
-//! quota.
+//! Estimates what each replicated object counts against the memory budget and the storage quota.
 
 use crate::budget::usage::Amount;
 use crate::config::details::Details;

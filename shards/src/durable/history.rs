@@ -1,15 +1,14 @@
 //! Config history (`config.md` 11): rows on disk, and an index of them in memory.
 //!
-//! The index takes some 40 bytes a row. It contains what the limits need: age, number of rows for
-//! each config, and total bytes. Contents have records of their own, which a start does not read.
+//! The index takes about 40 bytes per row and holds what the limits need: age, rows per config and
+//! total bytes. Contents are in separate records, which are not read at startup.
 //! Each content is on disk only once: the current one in the config's record, a replaced or removed
 //! one in the record of its history row. The row of an insert has no content
 //! ([`ContentLocation::After`]), because the next row or the config itself has it.
 //!
-//! The index is a queue in the order in which rows were written, with a linked list through the
-//! rows of each config. So the oldest row of all and the oldest row of one config are found without
-//! a search. Rows removed from the middle leave holes. When more than half are holes, the queue is
-//! compacted.
+//! The index is a queue in write order, with a linked list through each config's rows, so the
+//! oldest row, overall or of one config, is found without a search. Rows removed from the middle
+//! leave holes; the queue is compacted when more than half of it is holes.
 
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
@@ -92,28 +91,27 @@ pub enum ContentLocation {
     After,
 }
 
-/// The size of a row for the limits, and whether its content has its own record. Packed into 32
-/// bits.
+/// A row's size in bytes and whether its content has a separate record, packed into 32 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RowSize(NonZeroU32);
 
 impl RowSize {
-    const SEPARATE: u32 = 1 << 31;
+    const OWN_RECORD_BIT: u32 = 1 << 31;
 
     /// Packs the size of a row's records, clamped to between 1 byte and 2 GiB.
     pub fn new(bytes: usize, has_own_record: bool) -> Self {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).clamp(1, Self::SEPARATE - 1);
-        let bits = bytes | if has_own_record { Self::SEPARATE } else { 0 };
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).clamp(1, Self::OWN_RECORD_BIT - 1);
+        let bits = bytes | if has_own_record { Self::OWN_RECORD_BIT } else { 0 };
         Self(NonZeroU32::new(bits).unwrap_or(NonZeroU32::MIN))
     }
 
     /// Total size of the row's records.
     pub fn bytes(self) -> u32 {
-        self.0.get() & !Self::SEPARATE
+        self.0.get() & !Self::OWN_RECORD_BIT
     }
 
     pub fn has_own_record(self) -> bool {
-        self.0.get() & Self::SEPARATE != 0
+        self.0.get() & Self::OWN_RECORD_BIT != 0
     }
 }
 
@@ -124,13 +122,13 @@ struct IndexEntry {
     /// Position of the config's next row.
     next: u64,
     /// The row's size; `None` marks a hole left by a removed row.
-    weight: Option<RowSize>,
+    size: Option<RowSize>,
     config: u32,
 }
 
 const _: () = assert!(size_of::<IndexEntry>() == 32, "memory of a million rows");
 
-/// The rows of one config.
+/// The linked list of one config's history rows.
 #[derive(Debug)]
 struct Chain {
     key: ConfigKey,
@@ -155,7 +153,7 @@ pub struct History {
     ledger: Ledger,
 }
 
-/// The memory of one row of the index, and of its chain if it is the only row.
+/// The memory of one index entry, plus that of its chain if it is the config's only row.
 fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     let ConfigName { data_id, group, namespace } = key.name();
     let chain = 2 * size_of::<Chain>() + data_id.len() + group.len() + namespace.len();
@@ -185,17 +183,16 @@ impl History {
         self.len() == 0
     }
 
-    /// Bytes of all records.
+    /// Total size of all rows' records.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Number of rows of one config.
     pub fn row_count(&self, key: &ConfigKey) -> u32 {
         self.find(key).map_or(0, |config| self.chains[config].rows)
     }
 
-    /// The chain number of a config that has rows.
+    /// Returns a config's chain number, or `None` if it has no rows.
     fn find(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.chains[at].key == *key)
     }
@@ -230,7 +227,7 @@ impl History {
             at -= 1;
             let item = &self.items[at];
             // Skip holes: their chain may no longer exist.
-            let Some(chain) = item.weight.map(|_| &self.chains[item.config]) else { continue };
+            let Some(chain) = item.size.map(|_| &self.chains[item.config]) else { continue };
             let is_newest = chain.last == self.base + at as u64;
             if is_listed(&chain.key, namespace) && filter(&chain.key, is_newest) {
                 numbers.push(item.number);
@@ -272,7 +269,7 @@ impl History {
             number,
             at_ms,
             next: position,
-            weight: Some(weight),
+            size: Some(weight),
             config,
         });
         config
@@ -334,7 +331,7 @@ impl History {
         let chain = &mut self.chains[config];
         let item = &mut self.items[(chain.first - self.base) as usize];
         let key = record::history_key(item.number);
-        if let Some(weight) = item.weight.take() {
+        if let Some(weight) = item.size.take() {
             self.bytes -= u64::from(weight.bytes());
             if weight.has_own_record() {
                 records.push(record::delete(Table::HistoryRow, key.clone()));
@@ -351,7 +348,7 @@ impl History {
             self.by_key.remove(&chain.key, config);
             self.chains.remove(config);
         }
-        while self.items.front().is_some_and(|item| item.weight.is_none()) {
+        while self.items.front().is_some_and(|item| item.size.is_none()) {
             self.items.pop_front();
             self.base += 1;
             self.holes -= 1;
@@ -361,10 +358,10 @@ impl History {
         }
     }
 
-    /// Compacts the queue. Takes time in proportion to the rows removed since the last time.
+    /// Removes the holes. The cost is proportional to the rows removed since the last compaction.
     fn compact(&mut self) {
         let items = std::mem::take(&mut self.items);
-        let left: Vec<_> = items.into_iter().filter(|item| item.weight.is_some()).collect();
+        let left: Vec<_> = items.into_iter().filter(|item| item.size.is_some()).collect();
         let (base, mut seen) = (self.base, HashMap::<u32, u64, RandomState>::default());
         self.items.reserve(left.len());
         self.holes = 0;

@@ -1,8 +1,8 @@
 //! Commands that change users, roles and permissions (`auth.md` 6, 7).
 //!
-//! One record for each user (with its roles), one for each role (with its permissions), and one for
-//! the signing key. All checks that depend on the state are here. So there can only be one first
-//! administrator, even if it is requested on several nodes at once.
+//! There is one record per user (with its roles), per role (with its permissions) and for the
+//! signing key. All state-dependent checks run here, so concurrent requests on several nodes
+//! cannot create two first administrators.
 
 pub mod change;
 
@@ -66,9 +66,7 @@ impl ResourceKind for IdentityState {
         let Command::Identity(change) = command else { return kind::unhandled() };
         let records = &mut cx.records;
         let result = match *change {
-            IdentityChange::FirstAdministrator { hash } => {
-                self.first_administrator(hash.0, records)
-            }
+            IdentityChange::FirstAdministrator { hash } => self.create_first_admin(hash.0, records),
             IdentityChange::CreateUser { name, hash } => self.create_user(name, hash.0, records),
             IdentityChange::SetPassword { name, hash } => self.set_password(name, hash.0, records),
             IdentityChange::DeleteUser { name } => self.delete_user(name, records),
@@ -225,14 +223,14 @@ impl PermissionAction {
         match number {
             1 => Ok(PermissionAction::Read),
             2 => Ok(PermissionAction::Write),
-            3 => Ok(PermissionAction::Both),
+            3 => Ok(PermissionAction::ReadWrite),
             _ => Err("invalid permission action: expected r, w or rw"),
         }
     }
 }
 
 impl IdentityState {
-    fn first_administrator(
+    fn create_first_admin(
         &mut self,
         hash: &str,
         records: &mut Vec<Record>,
@@ -278,8 +276,7 @@ impl IdentityState {
         Ok(())
     }
 
-    /// Deletes a user and its role bindings, so a later user with the same name starts without
-    /// roles.
+    /// Deletes a user and its role bindings, so that a later user of that name inherits no roles.
     fn delete_user(&mut self, name: &str, records: &mut Vec<Record>) -> Result<(), CommandReply> {
         let Some(user) = self.working.users.get(name) else { return Ok(()) };
         if user.is_administrator() {
@@ -386,8 +383,7 @@ impl IdentityState {
         }
     }
 
-    /// Stores the signing key if there is none yet. Later proposals come from nodes that had not
-    /// seen the first one, and are ignored.
+    /// Stores the signing key if there is none yet; concurrent offers of other nodes are ignored.
     fn offer_key(&mut self, offered: &[u8], records: &mut Vec<Record>) {
         if self.working.signing_key.is_some() {
             return;

@@ -20,8 +20,7 @@ pub(super) trait ResourceKind: Default {
     /// True if an external database, when configured, stores this kind instead of the Raft log.
     const IN_DATABASE: bool;
 
-    /// The cluster version that a command requires. Override for commands added after the kind
-    /// itself.
+    /// The cluster version that a command requires. Override for commands newer than the kind.
     fn required_version(_: &Command<'_>) -> u16 {
         Self::MIN_VERSION
     }

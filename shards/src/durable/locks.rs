@@ -1,7 +1,7 @@
 //! Distributed locks in the replicated state (`docs/locks.md`).
 //!
-//! Applying never compares times. Each holder and waiter has a timeout and a version; the leader
-//! measures the timeout on its monotonic clock and proposes the expiry of that version.
+//! Applying a command never compares times. Each holder and waiter (a "claim") has a timeout and a
+//! version; the leader tracks the timeout on its monotonic clock and proposes the version's expiry.
 
 pub mod change;
 pub mod claim;
@@ -42,7 +42,7 @@ pub struct LockHeader {
     pub longest_lease_ms: u32,
 }
 
-/// A change that the node of a waiter's session must act on.
+/// An event for a waiter, delivered by the node that serves the waiter's session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockEvent {
     /// A waiter of the typed API has become the holder.
@@ -55,7 +55,7 @@ pub enum LockEvent {
 pub struct Locks {
     header: LockHeader,
     table: LockTable,
-    /// The events since the last publication.
+    /// Events since the last [`ResourceKind::publish`].
     pub(super) events: Vec<LockEvent>,
 }
 
@@ -83,7 +83,7 @@ impl Transaction<'_> {
             LockOperation::Renew { target, token, lease_ms, session } => {
                 let key = target.key();
                 match self.take_holder(&key, target.owner, token) {
-                    Some(holder) => self.hold(&key, Claim { session, ..holder }, lease_ms),
+                    Some(holder) => self.store_holder(&key, Claim { session, ..holder }, lease_ms),
                     None => LockOutcome::NotFound,
                 }
             }
@@ -92,10 +92,12 @@ impl Transaction<'_> {
                 self.remove(&target.key(), ClaimSelector::Waiter { owner: target.owner })
             }
             LockOperation::EndSession { session } => self.end_session(session),
-            LockOperation::Expire { version } => match self.locks.table.key_of(version).cloned() {
-                Some(key) => self.remove(&key, ClaimSelector::Version(version)),
-                None => LockOutcome::NotFound,
-            },
+            LockOperation::Expire { version } => {
+                match self.locks.table.key_by_version(version).cloned() {
+                    Some(key) => self.remove(&key, ClaimSelector::Version(version)),
+                    None => LockOutcome::NotFound,
+                }
+            }
         }
     }
 
@@ -106,14 +108,14 @@ impl Transaction<'_> {
         let is_free = lock.is_none_or(|lock| lock.holder.is_none());
         let waiters = lock.map_or(0, |lock| lock.waiters.len());
         let position = lock.and_then(|lock| lock.waiters.iter().position(|it| *it.owner == *owner));
-        if let Some(outcome) = self.acquire_again(&key, acquire, position.is_some()) {
+        if let Some(outcome) = self.reacquire(&key, acquire, position.is_some()) {
             return outcome;
         }
         let is_next = is_free && (waiters == 0 || position == Some(0));
         match position {
             None if acquire.is_refresh() => return LockOutcome::NotFound,
             _ if !is_next && acquire.queue_ms == 0 => return LockOutcome::Busy,
-            None if self.locks.table.claims() >= acquire.claims_max as usize => {
+            None if self.locks.table.claim_count() >= acquire.claims_max as usize => {
                 return LockOutcome::TooManyClaims;
             }
             None if !is_next && waiters >= acquire.waiters_max as usize => {
@@ -145,7 +147,7 @@ impl Transaction<'_> {
     }
 
     /// Handles an acquisition by the holder, if it is a duplicate or the lock is reentrant.
-    fn acquire_again(
+    fn reacquire(
         &mut self,
         key: &LockKey,
         acquire: &Acquire<'_>,
@@ -157,8 +159,8 @@ impl Transaction<'_> {
             // Detach the session: the client may have received either call's response, so
             // cancelling one call must not release the lock.
             Api::Typed => (true, Session::NONE),
-            // A waiter that lost the response along with its connection does not know that it holds
-            // the lock.
+            // A waiter that lost the response with its connection is unaware that it holds the
+            // lock.
             Api::Nacos => {
                 let has_reconnected = holder.session != acquire.session;
                 (acquire.is_retry && !is_queued && has_reconnected, acquire.session)
@@ -169,7 +171,7 @@ impl Transaction<'_> {
         }
         let holder = self.take(key, ClaimSelector::Holder)?;
         let hold_count = holder.hold_count.saturating_add((!is_duplicate).into());
-        Some(self.hold(key, Claim { session, hold_count, ..holder }, acquire.lease_ms))
+        Some(self.store_holder(key, Claim { session, hold_count, ..holder }, acquire.lease_ms))
     }
 
     fn release(&mut self, target: LockTarget<'_>, token: u64, api: Api) -> LockOutcome {
@@ -193,7 +195,7 @@ impl Transaction<'_> {
         // Remove all claims before advancing any lock, or a lock could pass to the same session.
         let mut keys = Vec::new();
         for version in self.locks.table.session_versions(session) {
-            if let Some(key) = self.locks.table.key_of(version).cloned() {
+            if let Some(key) = self.locks.table.key_by_version(version).cloned() {
                 self.take(&key, ClaimSelector::Version(version));
                 keys.push(key);
             }
@@ -231,17 +233,20 @@ impl Transaction<'_> {
     }
 
     fn grant(&mut self, key: &LockKey, waiter: Claim) -> LockOutcome {
-        // Use the clock as a floor for tokens, because a restore from backup resets the counter but
-        // not the clock.
+        // The clock is a lower bound for tokens, because restoring a backup rewinds the counter.
         let floor = self.at_ms.min(TOKEN_CLOCK_MS_MAX) * 1_000;
         self.locks.header.counter = self.locks.header.counter.max(floor);
         let (number, since_ms) = (self.next_number(), self.at_ms);
-        self.hold(key, Claim { number, since_ms, hold_count: 1, is_offered: false, ..waiter }, 0)
+        self.store_holder(
+            key,
+            Claim { number, since_ms, hold_count: 1, is_offered: false, ..waiter },
+            0,
+        )
     }
 
     /// Stores the holder and restarts its lease. The lease never gets shorter: a delayed request
     /// must not end it before the time that a later response has promised.
-    fn hold(&mut self, key: &LockKey, holder: Claim, lease_ms: u32) -> LockOutcome {
+    fn store_holder(&mut self, key: &LockKey, holder: Claim, lease_ms: u32) -> LockOutcome {
         let lease_ms = holder.lease_ms.max(lease_ms);
         let header = &mut self.locks.header;
         header.longest_lease_ms = header.longest_lease_ms.max(lease_ms);
@@ -273,7 +278,7 @@ impl Transaction<'_> {
 }
 
 impl LockHeader {
-    fn record(self) -> Record {
+    fn to_record(self) -> Record {
         let mut writer = value(24);
         writer.u64(self.counter);
         writer.u64(self.cluster);
@@ -306,7 +311,7 @@ impl ResourceKind for Locks {
         let outcome =
             Transaction { locks: self, records, at_ms: change.at_ms }.apply(&change.operation);
         if self.header != header {
-            cx.records.push(self.header.record());
+            cx.records.push(self.header.to_record());
         }
         CommandReply::Lock(outcome)
     }

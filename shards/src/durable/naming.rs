@@ -1,5 +1,4 @@
-//! Commands that change services and persistent instances (`naming.md` 3.3, 11), and their
-//! encoding.
+//! Encodes the commands that change services and persistent instances (`naming.md` 3.3, 11).
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{NAME_PART_BYTES_MAX, ServiceKey};
@@ -15,19 +14,17 @@ pub enum NamingChange<'a> {
     Deregister { service: ServiceRef<'a>, ip: &'a str, port: i32 },
     /// Changes the health of instances, possibly of several services.
     SetHealth { changes: HealthChanges<'a> },
-    /// Creates a service explicitly, if its settings still have the revision `seen` (0: there are
-    /// none).
+    /// Creates a service explicitly, if its settings are still at revision `seen` (0: no settings).
     Create { service: ServiceRef<'a>, seen: u64, ephemeral: bool, settings: SettingsDraft<'a> },
     /// Replaces the settings of a service.
     Update { service: ServiceRef<'a>, settings: SettingsDraft<'a> },
-    /// Removes the settings of a service, if they still have the revision `seen` and the service
-    /// has no instance.
+    /// Removes a service's settings, if they are still at revision `seen` and it has no instances.
     Remove { service: ServiceRef<'a>, seen: u64 },
     /// Sets the health checks and metadata of one cluster.
     SetCluster { service: ServiceRef<'a>, cluster: ClusterDraft<'a> },
     /// Sets administrators' overrides for instances: weight, enabled and metadata.
     Edit { service: ServiceRef<'a>, edit: EditDraft<'a>, instances: InstanceRefs<'a> },
-    /// Removes overrides that still have the revision `seen`.
+    /// Removes the overrides that are still at the expected revision.
     RemoveOverrides { service: ServiceRef<'a>, instances: InstanceRefs<'a> },
 }
 
@@ -93,8 +90,7 @@ pub struct EditDraft<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HealthChanges<'a>(&'a [u8]);
 
-/// An encoded list of instances, each with the revision at which it was seen (0 if that is not
-/// checked).
+/// An encoded list of [`InstanceRef`]s.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceRefs<'a>(&'a [u8]);
 
@@ -104,17 +100,17 @@ pub struct HealthChange<'a> {
     pub ip: &'a str,
     pub port: i32,
     pub healthy: bool,
-    /// Revision of the registration that was checked.
-    pub seen: u64,
+    /// Revision of the registration that the health check ran against.
+    pub revision: u64,
 }
 
-/// One instance: its address and cluster.
+/// Identifies an instance, with the expected revision of its override (0 where it is not checked).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceRef<'a> {
     pub ip: &'a str,
     pub port: i32,
     pub cluster: &'a str,
-    pub seen: u64,
+    pub revision: u64,
 }
 
 impl<'a> ServiceRef<'a> {
@@ -149,17 +145,17 @@ impl HealthChange<'_> {
         self.service.write(writer);
         write_address(self.ip, self.port, writer);
         writer.u8(u8::from(self.healthy));
-        writer.u64(self.seen);
+        writer.u64(self.revision);
     }
 
     fn read<'a>(reader: &mut Reader<'a>) -> Result<HealthChange<'a>, DecodeError> {
         let service = ServiceRef::read(reader)?;
         let (ip, port) = read_address(reader)?;
-        Ok(HealthChange { service, ip, port, healthy: read_bool(reader)?, seen: reader.u64()? })
+        Ok(HealthChange { service, ip, port, healthy: read_bool(reader)?, revision: reader.u64()? })
     }
 
     /// Encodes a list for [`HealthChanges::new`].
-    pub fn list<'a>(changes: impl ExactSizeIterator<Item = HealthChange<'a>>) -> Vec<u8> {
+    pub fn encode_list<'a>(changes: impl ExactSizeIterator<Item = HealthChange<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(changes.len() * ENTRY_BYTES);
         writer.u64(changes.len() as u64);
         changes.for_each(|change| change.write(&mut writer));
@@ -169,23 +165,23 @@ impl HealthChange<'_> {
 
 pub(super) const INVALID_SERVICE_NAME: DecodeError = "a service's name longer than 65,535 bytes";
 
-/// Estimated bytes of one entry.
+/// Estimated encoded size of a list entry, for preallocation.
 const ENTRY_BYTES: usize = 64;
 
 impl InstanceRef<'_> {
     fn write(&self, writer: &mut Writer) {
         write_address(self.ip, self.port, writer);
         writer.text(self.cluster);
-        writer.u64(self.seen);
+        writer.u64(self.revision);
     }
 
     fn read<'a>(reader: &mut Reader<'a>) -> Result<InstanceRef<'a>, DecodeError> {
         let (ip, port) = read_address(reader)?;
-        Ok(InstanceRef { ip, port, cluster: reader.text()?, seen: reader.u64()? })
+        Ok(InstanceRef { ip, port, cluster: reader.text()?, revision: reader.u64()? })
     }
 
     /// Encodes a list for [`InstanceRefs::new`].
-    pub fn list<'a>(instances: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
+    pub fn encode_list<'a>(instances: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(instances.len() * ENTRY_BYTES);
         writer.u64(instances.len() as u64);
         instances.for_each(|instance| instance.write(&mut writer));
@@ -194,15 +190,14 @@ impl InstanceRef<'_> {
 }
 
 impl<'a> HealthChanges<'a> {
-    /// Wraps a list that [`HealthChange::list`] encoded.
+    /// Wraps the output of [`HealthChange::encode_list`].
     pub fn new(list: &'a [u8]) -> Self {
         Self(list)
     }
 
-    /// All entries. Ends at the first invalid one; `NamingChange::read` rejects lists with invalid
-    /// entries.
+    /// Stops at the first invalid entry; `NamingChange::read` rejects such lists.
     pub fn iter(self) -> impl Iterator<Item = HealthChange<'a>> {
-        items(self.0, HealthChange::read)
+        decode_list(self.0, HealthChange::read)
     }
 }
 
@@ -211,14 +206,13 @@ impl<'a> InstanceRefs<'a> {
         Self(list)
     }
 
-    /// All entries. Ends at the first invalid one; `NamingChange::read` rejects lists with invalid
-    /// entries.
+    /// Stops at the first invalid entry; `NamingChange::read` rejects such lists.
     pub fn iter(self) -> impl Iterator<Item = InstanceRef<'a>> {
-        items(self.0, InstanceRef::read)
+        decode_list(self.0, InstanceRef::read)
     }
 }
 
-fn items<'a, T>(
+fn decode_list<'a, T>(
     list: &'a [u8],
     read: fn(&mut Reader<'a>) -> Result<T, DecodeError>,
 ) -> impl Iterator<Item = T> {
@@ -309,11 +303,11 @@ impl EditMode {
     }
 }
 
-/// Bit flags: which fields an edit or override contains.
-const WEIGHT: u8 = 1;
-const IS_ENABLED: u8 = 2;
+/// Bit flags for the fields present in an edit or override. `ENABLED` is that field's value.
+const HAS_WEIGHT: u8 = 1;
+const HAS_ENABLED: u8 = 2;
 const ENABLED: u8 = 4;
-const METADATA: u8 = 8;
+const HAS_METADATA: u8 = 8;
 
 /// Encodes the fields of an edit or override.
 pub(crate) fn write_override_values(
@@ -323,10 +317,10 @@ pub(crate) fn write_override_values(
     writer: &mut Writer,
 ) {
     let flag = |on: bool, bit: u8| if on { bit } else { 0 };
-    writer.u8(flag(weight_bits.is_some(), WEIGHT)
-        | flag(enabled.is_some(), IS_ENABLED)
+    writer.u8(flag(weight_bits.is_some(), HAS_WEIGHT)
+        | flag(enabled.is_some(), HAS_ENABLED)
         | flag(enabled == Some(true), ENABLED)
-        | flag(metadata.is_some(), METADATA));
+        | flag(metadata.is_some(), HAS_METADATA));
     if let Some(bits) = weight_bits {
         writer.raw(&bits.to_le_bytes());
     }
@@ -342,13 +336,13 @@ pub(crate) fn read_override_values<'a>(
     reader: &mut Reader<'a>,
 ) -> Result<OverrideValues<'a>, DecodeError> {
     let flags = reader.u8()?;
-    if flags & !(WEIGHT | IS_ENABLED | ENABLED | METADATA) != 0 {
+    if flags & !(HAS_WEIGHT | HAS_ENABLED | ENABLED | HAS_METADATA) != 0 {
         return Err("unknown fields in an edit");
     }
     let has = |bit: u8| flags & bit != 0;
-    let weight = if has(WEIGHT) { Some(u64::from_le_bytes(reader.array()?)) } else { None };
-    let enabled = has(IS_ENABLED).then_some(has(ENABLED));
-    let metadata = if has(METADATA) { Some(reader.text()?) } else { None };
+    let weight = if has(HAS_WEIGHT) { Some(u64::from_le_bytes(reader.array()?)) } else { None };
+    let enabled = has(HAS_ENABLED).then_some(has(ENABLED));
+    let metadata = if has(HAS_METADATA) { Some(reader.text()?) } else { None };
     Ok((weight, enabled, metadata))
 }
 

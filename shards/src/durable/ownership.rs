@@ -16,10 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The owner precedes every field of unbounded size, so it is within this many bytes of a record.
-const HEAD_BYTES: usize = 4_096;
+const RECORD_HEAD_BYTES: usize = 4_096;
 
-/// Index of the configs and services that belong to private AI resources. Derived from their
-/// records and never stored.
+/// In-memory index of the configs and services of private AI resources, built from their records.
 #[derive(Debug, Default)]
 pub(super) struct PrivateIndex {
     /// Claims by namespace and record key.
@@ -36,7 +35,7 @@ impl PrivateIndex {
         if name.group != AI_RECORD_GROUP {
             return;
         }
-        let new = entry.formal.as_ref().and_then(|record| claims(name.data_id, record));
+        let new = entry.formal.as_ref().and_then(|record| private_claims(name.data_id, record));
         let records = self.claims.entry(name.namespace.into()).or_default();
         if records.get(&entry.key) != new.as_ref() {
             self.changed.insert(name.namespace.into());
@@ -54,8 +53,7 @@ impl PrivateIndex {
         self.changed.extend(std::mem::take(&mut self.claims).into_keys());
     }
 
-    /// Publishes the index. Must be called before the configs are published, so that a private
-    /// config is never readable.
+    /// Must be called before the configs are published, so that a private config is never exposed.
     pub fn publish(&mut self, tables: &Tables) {
         if self.changed.is_empty() {
             return;
@@ -69,22 +67,21 @@ impl PrivateIndex {
 }
 
 /// The configs of a private resource, including those that are being removed.
-fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
-    memchr::memmem::find(head(record), b"PRIVATE")?;
+fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
+    memchr::memmem::find(record_head(record), b"PRIVATE")?;
     let record: Value = serde_json::from_str(&record.content()).ok()?;
     if record["scope"] != "PRIVATE" {
         return None;
     }
     let (kind, name) = (data_id.split_once('.')?.0, record["name"].as_str()?);
-    let (retired, mut keys) = (items(&record["pending"]["retired"]), Vec::new());
+    let (retired, mut keys) = (array_items(&record["pending"]["retired"]), Vec::new());
     if let Some(prefix) = layout::group_prefix(kind) {
         let retired = retired.iter().map(|retired| &retired["version"]);
-        let versions = items(&record["versions"]).iter().chain(retired);
+        let versions = array_items(&record["versions"]).iter().chain(retired);
         for version in versions.filter_map(|version| version["version"].as_str()) {
             keys.push((layout::version_group(prefix, name, version), DataIds::All));
         }
-        // Claim the index config only while it is published; otherwise that key may belong to an
-        // application.
+        // Claim the index config only while published; otherwise an application may own that key.
         if record["enabled"] == true && record["labels"]["latest"].is_string() {
             let (group, data_id) = layout::index_key(kind, name);
             keys.push((group, DataIds::One(data_id)));
@@ -99,7 +96,7 @@ fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
             }
         }
     }
-    for key in items(&record["pending"]["stale"]) {
+    for key in array_items(&record["pending"]["stale"]) {
         let (group, data_id) = (key["group"].as_str()?, key["dataId"].as_str()?);
         keys.push((group.to_owned(), DataIds::One(data_id.to_owned())));
     }
@@ -122,24 +119,22 @@ fn claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
     (!claims.is_empty()).then_some(claims)
 }
 
-fn items(array: &Value) -> &[Value] {
+fn array_items(array: &Value) -> &[Value] {
     array.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn head(record: &Variant) -> &[u8] {
-    &record.escaped[..record.escaped.len().min(HEAD_BYTES)]
+fn record_head(record: &Variant) -> &[u8] {
+    &record.escaped[..record.escaped.len().min(RECORD_HEAD_BYTES)]
 }
 
-/// The records of the resources that a user owns.
-pub fn owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
-    // Prefilter by the longest alphanumeric part of the name, which JSON escaping leaves unchanged,
-    // to avoid decoding most records.
+pub fn records_owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
+    // Avoid decoding most records: prefilter by the name's longest alphanumeric (unescaped) part.
     let plain = user.split(|it: char| !it.is_ascii_alphanumeric()).max_by_key(|it| it.len());
     let finder = memchr::memmem::Finder::new(plain.unwrap_or_default());
     let is_owned = |entry: &&Arc<Entry>| {
         entry.key.name().group == AI_RECORD_GROUP
             && entry.formal.as_ref().is_some_and(|record| {
-                finder.find(head(record)).is_some()
+                finder.find(record_head(record)).is_some()
                     && without_owner(&record.content(), user).is_some()
             })
     };

@@ -40,7 +40,7 @@ pub enum StateQuery {
         key: ConfigKey,
         number: u64,
     },
-    /// The newest row with this config id. If there is none, the newest row with a number below it.
+    /// The newest row whose config ID is `id`, or else the newest row with a number below `id`.
     Previous {
         key: ConfigKey,
         id: u64,
@@ -86,7 +86,7 @@ pub enum StateReply {
         rest: OlderRows,
     },
     Row(Option<Box<HistoryRow>>),
-    /// By id, `public` first. Each with its number of formal configs.
+    /// Sorted by ID with `public` first, each with its number of formal (non-gray) configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
     Baselines(Result<Sources, BaselinesUnsupported>),
@@ -96,7 +96,7 @@ pub enum StateReply {
     Failed(String),
 }
 
-/// Tells whether older rows exist beyond those in a [`StateReply::Recent`].
+/// Whether rows exist that are older than those in a [`StateReply::Recent`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum OlderRows {
     #[default]
@@ -146,8 +146,7 @@ impl HistoryRow {
         record::history_key(number)
     }
 
-    /// Decodes a row's record of [`Table::History`](crate::durable::Table::History), with the
-    /// content if the record contains it.
+    /// Decodes a history record. `with_content` also returns the content if it is stored inline.
     pub fn read(number: u64, value: &[u8], with_content: bool) -> Result<Self, DecodeError> {
         let (row, location, _) = record::read_history(value)?;
         let gray = |(name, rule): (&str, Rule<'_>)| HistoryGray {
@@ -174,7 +173,7 @@ impl HistoryRow {
         })
     }
 
-    /// Decodes a row's record of `Table::HistoryRow`: the content.
+    /// Decodes the separately stored content of a row, from a `Table::HistoryRow` record.
     pub fn read_content(value: &[u8]) -> Result<String, DecodeError> {
         record::read_content(value).map(str::to_owned)
     }
@@ -191,14 +190,13 @@ impl HistoryRow {
             None => entry.formal.as_ref(),
             Some(gray) => entry.gray(&gray.name).map(|gray| &gray.variant),
         };
-        // If the md5 differs, the row in between was lost.
+        // A different md5 means that a history row between this one and the config was lost.
         let same = variant.filter(|variant| variant.md5 == self.md5);
         same.map(|variant| variant.content().into_owned())
     }
 }
 
 impl HistoryGray {
-    /// The `version` of the gray rule.
     pub const fn version(&self) -> &'static str {
         self.kind.version()
     }
@@ -207,10 +205,8 @@ impl HistoryGray {
 /// The history rows of one config that must be read from disk.
 #[derive(Debug, Default, PartialEq)]
 pub struct RowsToRead {
-    /// Total number of rows.
     pub total: usize,
-    /// Numbers of the rows to read, newest first. For [`StateQuery::Row`]: that row, which is the
-    /// last one, and all newer ones.
+    /// Rows to read, newest first. For [`StateQuery::Row`]: all newer rows, then the requested one.
     pub numbers: Vec<u64>,
     /// The current config, if it exists.
     pub entry: Option<Arc<Entry>>,
@@ -315,7 +311,7 @@ mod tests {
         ConfigKey::from_valid(ConfigName { data_id: "a", group: "g", namespace: "public" })
     }
 
-    fn numbers(state: &ReplicatedState, query: &StateQuery) -> (usize, Vec<u64>) {
+    fn lookup_row_numbers(state: &ReplicatedState, query: &StateQuery) -> (usize, Vec<u64>) {
         match state.lookup(query) {
             Lookup::Rows(RowsToRead { total, numbers, .. }) => (total, numbers),
             other => panic!("{other:?}"),
@@ -330,12 +326,14 @@ mod tests {
         }
         fixture.publish("b", "other");
         let state = &fixture.state;
-        let page = |number, size| numbers(state, &StateQuery::Page { key: key(), number, size });
+        let page = |number, size| {
+            lookup_row_numbers(state, &StateQuery::Page { key: key(), number, size })
+        };
         assert_eq!(page(1, 2), (3, vec![3, 2]));
         assert_eq!(page(2, 2), (3, vec![1]));
         assert_eq!(page(0, 100), (3, vec![3, 2, 1]));
         assert_eq!(page(usize::MAX, usize::MAX), (3, vec![]));
-        let row = |number| numbers(state, &StateQuery::Row { key: key(), number }).1;
+        let row = |number| lookup_row_numbers(state, &StateQuery::Row { key: key(), number }).1;
         assert_eq!((row(2), row(4)), (vec![3, 2], vec![]), "4 belongs to another config");
     }
 
@@ -347,7 +345,7 @@ mod tests {
         }
         let recent = |namespace: &str, size| {
             let namespace = namespace.into();
-            numbers(
+            lookup_row_numbers(
                 &fixture.state,
                 &StateQuery::Recent { namespace, deleted: false, before: u64::MAX, size },
             )
@@ -375,7 +373,7 @@ mod tests {
         let mut fixture = ConfigFixture::new(Settings::default());
         let deleted = |fixture: &ConfigFixture, size| {
             let namespace = "public".into();
-            numbers(
+            lookup_row_numbers(
                 &fixture.state,
                 &StateQuery::Recent { namespace, deleted: true, before: u64::MAX, size },
             )

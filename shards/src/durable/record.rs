@@ -1,5 +1,5 @@
-//! The encoding of configs, history and other data as records of a checkpoint. Every value begins
-//! with a version byte. Keys contain the length of each part.
+//! Encodes configs, history and other data as checkpoint records. Every value begins with a version
+//! byte; the parts of a key are length-prefixed.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::details::Details;
@@ -24,7 +24,7 @@ const COMMENTED_HISTORY_VERSION: u8 = 3;
 /// The key of the revision in [`Table::Global`], which also contains the switches.
 pub const REVISION_KEY: &[u8] = b"revision";
 
-/// Begins a value: a writer that contains the version byte.
+/// Starts a record value by writing the version byte. `bytes` is a capacity hint.
 pub fn value(bytes: usize) -> Writer {
     let mut writer = Writer::with_capacity(bytes + 1);
     writer.u8(VERSION);

@@ -32,9 +32,8 @@ use nacre_proto::text::Pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Maximum persistent instances in the whole cluster, at about 500 bytes each; further ones are
-/// rejected with 503. These limits are part of the commands' semantics and must be the same on all
-/// nodes.
+/// Maximum persistent instances in the cluster (about 500 bytes each); more are rejected with 503.
+/// This limit and those below affect how commands apply, so they must be equal on all nodes.
 pub const INSTANCES_MAX: usize = 1_048_576;
 
 /// Maximum persistent instances per service. Each batch that changes the service copies its table,
@@ -43,15 +42,13 @@ pub const INSTANCES_PER_SERVICE_MAX: usize = 131_072;
 
 /// Maximum explicitly created or configured services, whose metadata comes from clients. The
 /// cleaner removes unused ones.
-pub const EXPLICIT_MAX: usize = 262_144;
+pub const EXPLICIT_SERVICES_MAX: usize = 262_144;
 
 /// Maximum clusters with explicit settings per service.
 pub const CLUSTERS_PER_SERVICE_MAX: usize = 1_024;
 
-/// Maximum instance overrides in total.
 pub const OVERRIDES_MAX: usize = 262_144;
 
-/// Maximum instance overrides per service.
 pub const OVERRIDES_PER_SERVICE_MAX: usize = 65_536;
 
 /// Maximum metadata keys per override. One change is limited to a few thousand characters, but
@@ -64,12 +61,11 @@ pub(super) struct Services {
     slots: Box<[Vec<Arc<Entry>>]>,
     /// Services changed since the last [`Services::publish`].
     drafts: BTreeMap<ServiceKey, Draft>,
-    /// Slots with changes that are not published to readers yet.
-    stale: BTreeSet<u32>,
+    unpublished_slots: BTreeSet<u32>,
     /// Slots whose changes were published, and whose owner cores must be notified.
-    touched: BTreeSet<u32>,
+    touched_slots: BTreeSet<u32>,
     instances: usize,
-    explicit: usize,
+    explicit_count: usize,
     overrides: usize,
 }
 
@@ -78,10 +74,10 @@ impl Default for Services {
         Self {
             slots: (0..SLOTS).map(|_| Vec::new()).collect(),
             drafts: BTreeMap::new(),
-            stale: BTreeSet::new(),
-            touched: BTreeSet::new(),
+            unpublished_slots: BTreeSet::new(),
+            touched_slots: BTreeSet::new(),
             instances: 0,
-            explicit: 0,
+            explicit_count: 0,
             overrides: 0,
         }
     }
@@ -117,9 +113,8 @@ impl Draft {
         replicated::find_instance(&self.instances, ip, port).ok()
     }
 
-    /// Returns the explicit settings, or else defaults that are ephemeral unless the service has
-    /// persistent instances.
-    fn explicit(&self) -> ExplicitSettings {
+    /// The service's explicit settings, or defaults: ephemeral unless it has persistent instances.
+    fn settings_or_default(&self) -> ExplicitSettings {
         match &self.explicit {
             Some(explicit) => (**explicit).clone(),
             None => ExplicitSettings {
@@ -147,7 +142,7 @@ impl Services {
     }
 
     pub fn take_touched(&mut self) -> Arc<[u32]> {
-        std::mem::take(&mut self.touched).into_iter().collect()
+        std::mem::take(&mut self.touched_slots).into_iter().collect()
     }
 
     fn load_instance(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
@@ -169,7 +164,7 @@ impl Services {
                 if draft.explicit.replace(Arc::new(explicit)).is_some() {
                     return Err("a duplicate service");
                 }
-                self.explicit += 1;
+                self.explicit_count += 1;
             }
             record::Metadata::Instance(service, instance_override) => {
                 let draft = self.draft(&service);
@@ -244,11 +239,11 @@ impl ResourceKind for Services {
         for (slot, entries) in self.slots.iter_mut().enumerate() {
             if !entries.is_empty() {
                 *entries = Vec::new();
-                self.stale.insert(slot as u32);
+                self.unpublished_slots.insert(slot as u32);
             }
         }
         self.drafts.clear();
-        (self.instances, self.explicit, self.overrides) = (0, 0, 0);
+        (self.instances, self.explicit_count, self.overrides) = (0, 0, 0);
     }
 
     fn publish(&mut self, cx: &mut ApplyContext) {
@@ -266,17 +261,17 @@ impl ResourceKind for Services {
                 (Err(_), true) => continue,
                 (Err(at), false) => entries.insert(at, Arc::new(entry)),
             }
-            self.stale.insert(slot);
+            self.unpublished_slots.insert(slot);
         }
-        if self.stale.is_empty() {
+        if self.unpublished_slots.is_empty() {
             return;
         }
         let table = |slot: &u32| {
             let entries = self.slots[*slot as usize].clone().into_boxed_slice();
             (*slot, Slot { entries })
         };
-        cx.tables.services().publish(self.stale.iter().map(table));
-        self.touched.append(&mut self.stale);
+        cx.tables.services().publish(self.unpublished_slots.iter().map(table));
+        self.touched_slots.append(&mut self.unpublished_slots);
     }
 
     #[cfg(any(test, feature = "sim"))]
@@ -361,7 +356,7 @@ impl Services {
             let draft = self.draft(&key);
             let Some(at) = draft.find(change.ip, change.port) else { continue };
             let stored = &draft.instances[at];
-            if stored.revision != change.seen || stored.host.healthy() == change.healthy {
+            if stored.revision != change.revision || stored.host.healthy() == change.healthy {
                 continue;
             }
             let mut stored = (**stored).clone();
@@ -388,8 +383,9 @@ impl Services {
             let text = format!("specified service already exists, serviceName: {}", key.grouped());
             return CommandReply::rejected(Code::ServiceAlreadyExist, text);
         }
-        let explicit = ExplicitSettings { ephemeral, clusters: [].into(), ..draft.explicit() };
-        self.put_explicit(&key, ExplicitSettings { settings: settings(new), ..explicit }, cx)
+        let explicit =
+            ExplicitSettings { ephemeral, clusters: [].into(), ..draft.settings_or_default() };
+        self.put_explicit(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
     }
 
     fn update_service(
@@ -399,8 +395,8 @@ impl Services {
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
-        let explicit = self.draft(&key).explicit();
-        self.put_explicit(&key, ExplicitSettings { settings: settings(new), ..explicit }, cx)
+        let explicit = self.draft(&key).settings_or_default();
+        self.put_explicit(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
     }
 
     fn set_cluster(
@@ -410,7 +406,7 @@ impl Services {
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
-        let explicit = self.draft(&key).explicit();
+        let explicit = self.draft(&key).settings_or_default();
         let mut clusters = explicit.clusters.to_vec();
         let new = Arc::new(to_cluster(cluster));
         let find = |other: &Arc<Cluster>| (*other.name).cmp(cluster.name);
@@ -431,19 +427,19 @@ impl Services {
         explicit: ExplicitSettings,
         cx: &mut ApplyContext,
     ) -> CommandReply {
-        let total = self.explicit;
+        let total = self.explicit_count;
         let draft = self.draft(key);
         let is_new = draft.explicit.is_none();
-        if is_new && total >= EXPLICIT_MAX {
+        if is_new && total >= EXPLICIT_SERVICES_MAX {
             return over_limit(format!(
-                "the limit of {EXPLICIT_MAX} services with settings is reached"
+                "the limit of {EXPLICIT_SERVICES_MAX} services with settings is reached"
             ));
         }
         cx.revision += 1;
         let explicit = ExplicitSettings { revision: cx.revision, ..explicit };
         cx.records.push(record::service(key, &explicit));
         draft.explicit = Some(Arc::new(explicit));
-        self.explicit += usize::from(is_new);
+        self.explicit_count += usize::from(is_new);
         cx.done()
     }
 
@@ -469,7 +465,7 @@ impl Services {
             return CommandReply::rejected(Code::ServiceDeleteFailure, text);
         }
         draft.explicit = None;
-        self.explicit -= 1;
+        self.explicit_count -= 1;
         cx.revision += 1;
         cx.records.push(record::delete_service(&key));
         cx.done()
@@ -539,7 +535,7 @@ impl Services {
     ) {
         let key = service.key();
         let mut has_changed = false;
-        for InstanceRef { ip, port, cluster, seen } in instances.iter() {
+        for InstanceRef { ip, port, cluster, revision: seen } in instances.iter() {
             let draft = self.draft(&key);
             let Ok(at) = replicated::find_override(&draft.overrides, ip, port, cluster) else {
                 continue;
@@ -558,11 +554,11 @@ impl Services {
     /// Numbers of persistent instances, services with settings, and instances with overrides.
     #[cfg(any(test, feature = "sim"))]
     pub fn counts(&self) -> (usize, usize, usize) {
-        (self.instances, self.explicit, self.overrides)
+        (self.instances, self.explicit_count, self.overrides)
     }
 }
 
-fn settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
+fn to_settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
     ServiceSettings {
         protect_threshold: f32::from_bits(draft.protect_threshold_bits),
         metadata: draft.metadata.into(),

@@ -37,7 +37,7 @@ impl ReplicatedState {
         Self::with_scope(tables, StateScope::All)
     }
 
-    /// An empty state that publishes only this part of its data.
+    /// An empty state that publishes only the data within `scope`.
     pub fn with_scope(tables: Arc<Tables>, scope: StateScope) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
         let cx = ApplyContext {
@@ -95,9 +95,9 @@ impl ReplicatedState {
         self.kinds.services.take_touched()
     }
 
-    /// Advances the preload, which runs only if memory may not suffice for both the old and the new
-    /// state. Call before [`ReplicatedState::clear`]; while it returns `true`, pass every snapshot
-    /// record to [`ReplicatedState::preload`].
+    /// Starts the next preload pass. Preloading replaces configs one by one when memory may not
+    /// hold both the old and the new state. Call before [`ReplicatedState::clear`]; while it
+    /// returns `true`, pass every snapshot record to [`ReplicatedState::preload`].
     pub fn next_preload_pass(&mut self) -> bool {
         self.cx.scope == StateScope::All && self.kinds.configs.next_preload_pass(&self.cx.tables)
     }
@@ -110,8 +110,8 @@ impl ReplicatedState {
         result.map_err(|reason| RecordError { table: *table, reason })
     }
 
-    /// Removes everything, before a snapshot is loaded or the store is reopened. Readers keep the
-    /// old data.
+    /// Clears the state before loading a snapshot or reopening the store. Readers keep the old
+    /// data.
     pub fn clear(&mut self) {
         self.kinds.clear();
         self.cx.ledger.clear();
@@ -161,7 +161,6 @@ impl ReplicatedState {
         &self.kinds.namespaces
     }
 
-    /// The quotas of namespaces and groups.
     pub fn capacities(&self) -> &Capacities {
         &self.kinds.configs.capacities
     }

@@ -1,5 +1,4 @@
-//! Rows that an external database stores instead of the Raft log: configs, namespaces, quotas and
-//! users.
+//! Rows kept in an external database instead of the Raft log: configs, namespaces, quotas, users.
 //!
 //! The database thread reads rows and evaluates commands with a [`ScratchState`]; the Raft core
 //! loads the resulting rows into the [`ReplicatedState`] that readers see. So a command has the
@@ -28,7 +27,7 @@ use std::sync::Arc;
 /// The current state of one row; `None`, or an empty list, if it was deleted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StoredRow {
-    /// A config with its gray variants, in the order of [`sorted`].
+    /// A config with its gray (canary) variants, in the order of [`sorted_grays`].
     Config {
         key: ConfigKey,
         formal: Option<Variant>,
@@ -71,13 +70,13 @@ impl StoredRow {
 }
 
 /// Sorts gray variants into the order in which their rules are tried.
-pub fn sorted(mut grays: Vec<Gray>) -> Box<[Gray]> {
-    entry::sort(&mut grays);
+pub fn sorted_grays(mut grays: Vec<Gray>) -> Box<[Gray]> {
+    entry::sort_grays(&mut grays);
     grays.into()
 }
 
-/// A permission from its columns; `None` if Nacos does not define the action.
-pub fn permission(resource: &str, action: &str) -> Option<Permission> {
+/// Parses a permission from its database columns; `None` if Nacos does not define the action.
+pub fn parse_permission(resource: &str, action: &str) -> Option<Permission> {
     let action = PermissionAction::parse(action)?;
     Some(Permission { pattern: Pattern::new(resource), action })
 }
@@ -118,7 +117,7 @@ impl ReplicatedState {
         }
     }
 
-    /// Copies the signing key of tokens from the Raft log's state.
+    /// Copies the token signing key from the Raft log's state.
     pub fn copy_signing_key(&mut self, log: &Identities) {
         if self.kinds.identity.working.signing_key != log.signing_key {
             self.kinds.identity.working.signing_key.clone_from(&log.signing_key);
@@ -161,13 +160,13 @@ impl Configs {
     }
 }
 
-/// The result of a command on rows of a database.
+/// The result of evaluating a command against database rows.
 #[derive(Debug, PartialEq)]
 pub struct Evaluation {
     pub reply: CommandReply,
     /// The rows that change. The database assigns the ids and times of new ones.
     pub rows: Vec<StoredRow>,
-    /// The rows of history to add, with their contents.
+    /// The history rows to insert, with their contents.
     pub history: Vec<HistoryRow>,
 }
 
@@ -186,11 +185,10 @@ impl Default for ScratchState {
     }
 }
 
-/// The numbers of formal configs, for commands that enforce quotas.
+/// Counts of formal (non-gray) configs, for commands that enforce quotas.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct QuotaUsage {
     pub total: usize,
-    /// Number of formal configs in the command's namespace.
     pub in_namespace: usize,
 }
 
@@ -216,12 +214,12 @@ impl ScratchState {
         let mut records = Vec::new();
         let reply = self.0.apply(0, &command.encode(), &mut records);
         let result =
-            self.changes(&records).map(|(rows, history)| Evaluation { reply, rows, history });
+            self.changed_rows(&records).map(|(rows, history)| Evaluation { reply, rows, history });
         self.reset();
         result.map_err(ScratchError)
     }
 
-    fn changes(
+    fn changed_rows(
         &self,
         records: &[Record],
     ) -> Result<(Vec<StoredRow>, Vec<HistoryRow>), DecodeError> {
@@ -255,7 +253,7 @@ impl ScratchState {
                     }));
                 }
                 Table::Identity => rows.push(self.identity_row(&record.key)?),
-                // Ignore the revision record and the kinds that the database does not store.
+                // Ignore the revision record and resources that the database does not store.
                 _ => {}
             }
         }
@@ -274,7 +272,7 @@ impl ScratchState {
         }
     }
 
-    /// Fills in the content of an insert's row, which is stored only with the config.
+    /// Copies the config's content into the history row of an insert, which stores none itself.
     fn fill_content(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());
@@ -297,11 +295,11 @@ impl ScratchState {
         })
     }
 
-    /// Drops all rows; the allocated tables stay.
+    /// Drops all rows but keeps the tables allocated.
     fn reset(&mut self) {
         let ReplicatedState { kinds, cx } = &mut self.0;
         let configs = &mut kinds.configs;
-        for touched in std::mem::take(&mut configs.touched) {
+        for touched in std::mem::take(&mut configs.dirty) {
             configs.entries.remove(touched.key.name());
         }
         configs.removals.clear();

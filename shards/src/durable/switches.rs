@@ -1,4 +1,4 @@
-//! The switches of the naming module in the replicated state, stored as one record.
+//! The naming module's runtime settings (Nacos' "switches"), replicated as one record.
 
 use crate::codec::DecodeError;
 use crate::durable::answer::CommandReply;

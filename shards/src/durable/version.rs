@@ -25,7 +25,7 @@ pub const COMMENTS: u16 = 3;
 /// The first cluster version with atomic batches and baselines.
 pub const BATCHES: u16 = 4;
 
-/// The first cluster version in which a write can leave no history.
+/// The first cluster version in which a write can skip the history.
 pub const NO_HISTORY: u16 = 4;
 
 const KEY: &[u8] = b"version";
@@ -41,8 +41,7 @@ pub enum UnsupportedError {
     Version(u16),
 }
 
-/// Checks that this binary can apply a committed command in the same way as the node that proposed
-/// it.
+/// Checks that this binary can apply a committed command exactly as its proposer does.
 ///
 /// # Errors
 /// On error the node must halt: skipping the command would make its state diverge.

@@ -48,11 +48,10 @@ pub enum ProbeOutcome {
 pub enum SkipReason {
     /// The policy forbids the instance's address.
     Forbidden,
-    /// The instance has a host name instead of an IP address. Names are not resolved, because the
-    /// name's owner could direct probes to any address.
-    Name,
-    /// The instance's cluster has an unusable checker or port.
-    Checker,
+    /// Host names are not resolved, because a name's owner could direct probes to any address.
+    HostName,
+    /// The instance's cluster has an unusable health checker setting or port.
+    InvalidChecker,
 }
 
 /// Values for the metrics. The first four are gauges, the others are counters.
@@ -64,7 +63,7 @@ pub struct CheckCounters {
     pub in_flight: usize,
     /// Due instances that are waiting for a free probe slot.
     pub waiting: usize,
-    /// Probes started, by kind: a connection, a GET request, a gRPC call, a command for MySQL.
+    /// This and the next three fields count the probes started: TCP, HTTP, gRPC, MySQL.
     pub connects: u64,
     pub requests: u64,
     pub calls: u64,

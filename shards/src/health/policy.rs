@@ -3,9 +3,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Never probed, whatever the settings: "this network", link-local addresses, metadata services of
-/// clouds, multicast, broadcast.
-const NEVER: &[Network] = &[
+/// Never probed, whatever the settings: unspecified, link-local, cloud metadata, multicast and
+/// broadcast addresses.
+const FORBIDDEN_NETWORKS: &[Network] = &[
     Network::v4([0, 0, 0, 0], 8),
     Network::v4([169, 254, 0, 0], 16),
     Network::v4([100, 100, 100, 200], 32),
@@ -24,17 +24,16 @@ const NEVER: &[Network] = &[
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     address: IpAddr,
-    /// Length of the prefix in bits.
-    bits: u8,
+    prefix_len: u8,
 }
 
 impl Network {
     const fn v4([a, b, c, d]: [u8; 4], bits: u8) -> Self {
-        Self { address: IpAddr::V4(Ipv4Addr::new(a, b, c, d)), bits }
+        Self { address: IpAddr::V4(Ipv4Addr::new(a, b, c, d)), prefix_len: bits }
     }
 
     const fn v6([a, b, c, d, e, f, g, h]: [u16; 8], bits: u8) -> Self {
-        Self { address: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), bits }
+        Self { address: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), prefix_len: bits }
     }
 
     /// Parses a range such as `10.0.0.0/8`, or a single address.
@@ -46,7 +45,7 @@ impl Network {
         let address: IpAddr = address.parse().ok()?;
         let bits_max = if address.is_ipv4() { 32 } else { 128 };
         let bits = bits.map_or(Some(bits_max), |bits| bits.parse().ok())?;
-        (bits <= bits_max).then_some(Self { address, bits })
+        (bits <= bits_max).then_some(Self { address, prefix_len: bits })
     }
 
     /// Returns true if `ip` is in the range. An address of the other IP version never is.
@@ -54,30 +53,30 @@ impl Network {
         match (self.address, ip) {
             (IpAddr::V4(network), IpAddr::V4(ip)) => {
                 let differing = network.to_bits() ^ ip.to_bits();
-                differing.checked_shr(32 - u32::from(self.bits)).unwrap_or(0) == 0
+                differing.checked_shr(32 - u32::from(self.prefix_len)).unwrap_or(0) == 0
             }
             (IpAddr::V6(network), IpAddr::V6(ip)) => {
                 let differing = network.to_bits() ^ ip.to_bits();
-                differing.checked_shr(128 - u32::from(self.bits)).unwrap_or(0) == 0
+                differing.checked_shr(128 - u32::from(self.prefix_len)).unwrap_or(0) == 0
             }
             _ => false,
         }
     }
 }
 
-/// Addresses that the settings allow in addition to ordinary ones.
+/// Settings that allow probes of loopback addresses, which are forbidden by default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Loopback addresses may be probed: set if the server itself listens on one.
+    /// Allows all loopback addresses. Set if the server itself listens on one.
     pub loopback: bool,
-    /// `nacre.health.allow-targets`.
+    /// Allowed ranges, from `nacre.health.allow-targets`.
     pub targets: Box<[Network]>,
 }
 
 impl Policy {
     pub fn allows(&self, ip: IpAddr) -> bool {
         let inner = embedded_ipv4(ip);
-        let is_forbidden = |ip: IpAddr| NEVER.iter().any(|never| never.contains(ip));
+        let is_forbidden = |ip: IpAddr| FORBIDDEN_NETWORKS.iter().any(|never| never.contains(ip));
         if is_forbidden(ip) || inner.is_some_and(is_forbidden) {
             return false;
         }

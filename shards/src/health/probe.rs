@@ -28,7 +28,7 @@ pub enum Probe {
 pub struct Get {
     /// Starts with a slash, and contains no character that ends a request line.
     pub path: Box<str>,
-    /// Header `Host`; the address if `None`.
+    /// The `Host` header; defaults to the instance's address.
     pub host: Option<Box<str>>,
     /// Header lines with their line ends, without `Host`.
     pub headers: Box<str>,
@@ -43,8 +43,7 @@ pub struct Query {
 }
 
 impl Query {
-    /// The query with which Nacos' users check that a server is writable. A read-only server fails
-    /// the check.
+    /// The query that Nacos users configure to fail the check if the server is read-only.
     pub const IS_READ_ONLY: &str = "show global variables where variable_name='read_only'";
 }
 
@@ -73,8 +72,7 @@ pub enum ProbeError {
 }
 
 impl Probe {
-    /// Creates a MySQL probe. Fails if the command is empty, or a string is too long or contains a
-    /// NUL.
+    /// Creates a MySQL probe. Fails on an empty command, oversized input or NUL in the credentials.
     pub fn query(user: &str, password: &str, command: &str) -> Result<Self, ProbeError> {
         if command.trim().is_empty() {
             return Err(ProbeError::MissingCommand);
@@ -101,7 +99,7 @@ impl Get {
         if path.len() + headers.len() > PROBE_TEXT_BYTES_MAX {
             return Err(ProbeError::RequestTooLong);
         }
-        let mut get = Self { path: target(path)?, host: None, headers: Box::default() };
+        let mut get = Self { path: request_target(path)?, host: None, headers: Box::default() };
         let mut lines = String::new();
         for header in headers.split('|').filter(|header| !header.trim().is_empty()) {
             let (name, value) = header.split_once(':').ok_or(ProbeError::HeaderSyntax)?;
@@ -120,8 +118,8 @@ impl Get {
     }
 }
 
-/// The path as written in a request line.
-fn target(path: &str) -> Result<Box<str>, ProbeError> {
+/// Percent-encodes `path` as an HTTP request target. Rejects spaces and control characters.
+fn request_target(path: &str) -> Result<Box<str>, ProbeError> {
     let mut out = String::with_capacity(path.len() + 1);
     if !path.starts_with('/') {
         out.push('/');

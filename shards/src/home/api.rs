@@ -76,7 +76,7 @@ impl HomeState {
         };
         let mut context =
             CallContext { rules: &self.cx.env.settings.naming, now: turn.now, ids: &mut self.ids };
-        let checked = validate::call::accept(call, &mut context)?;
+        let checked = validate::call::validate_call(call, &mut context)?;
         let to = self.target_core(&checked);
         if !self.cx.env.queues.has_capacity(to, turn) {
             return Err(CallError::busy("Server is busy, please try again later."));
@@ -99,11 +99,10 @@ impl HomeState {
         Ok(())
     }
 
-    /// Handles the response of an owner core: passes it to the caller, or sends the approved
-    /// command to the Raft core.
+    /// Passes an owner core's response to the caller, or an approved command to the Raft core.
     pub(crate) fn on_api_reply(&mut self, waiter: Waiter, result: CallResult, turn: &mut Turn<'_>) {
         if waiter == Waiter::for_verification(self.cx.env.home) {
-            return self.listeners.round_ended(&mut self.cx, &result);
+            return self.listeners.on_round_result(&mut self.cx, &result);
         }
         let result = match result {
             CallResult::Lock(reply) => return self.cx.conns.on_lock_reply(waiter, reply, turn),
@@ -165,7 +164,7 @@ mod tests {
     use crate::settings::Settings;
 
     /// A call about a service that the other core owns.
-    fn delete() -> Call {
+    fn delete_call() -> Call {
         let names = (0..).map(|number| format!("s{number}"));
         let others = |name: &String| {
             let key = ServiceKey::from_valid("public", "DEFAULT_GROUP", name);
@@ -179,7 +178,7 @@ mod tests {
         bench.handle(Message::ApiCall { ticket, call })
     }
 
-    fn status(effects: &[Effect]) -> (u32, ErrorKind) {
+    fn rejection_of(effects: &[Effect]) -> (u32, ErrorKind) {
         match effects {
             [Effect::ApiReply { ticket, result: CallResult::Rejected(refused) }] => {
                 (*ticket, refused.reason)
@@ -191,7 +190,7 @@ mod tests {
     #[test]
     fn call_is_sent_to_owner_and_reply_returns_to_ticket() {
         let mut bench = Fixture::new(Settings::default());
-        let effects = call(&mut bench, 7, delete());
+        let effects = call(&mut bench, 7, delete_call());
         let [Effect::CoreRequest { to, core_request: CoreRequest::ApiCall { waiter, .. } }] =
             &effects[..]
         else {
@@ -202,7 +201,7 @@ mod tests {
             bench.owner_reply(CoreReply::ApiReply { waiter: *waiter, result: CallResult::Done });
         assert_eq!(effects, [Effect::ApiReply { ticket: 7, result: CallResult::Done }]);
         // A `CoreReply::Response` can also be addressed to a ticket.
-        call(&mut bench, 9, delete());
+        call(&mut bench, 9, delete_call());
         let waiter = Waiter::for_ticket(Home(Core(0)), 9);
         let effects =
             bench.owner_reply(CoreReply::Response { waiter, body: response::naming::health() });
@@ -214,9 +213,9 @@ mod tests {
     fn rejected_call_gets_immediate_reply() {
         let mut bench = Fixture::new(Settings::default());
         let nameless = Call::Delete { name: Name::default() };
-        assert_eq!(status(&call(&mut bench, 1, nameless)), (1, ErrorKind::Invalid));
+        assert_eq!(rejection_of(&call(&mut bench, 1, nameless)), (1, ErrorKind::Invalid));
         let mut starting = Fixture::starting(Settings::default());
-        assert_eq!(status(&call(&mut starting, 2, delete())), (2, ErrorKind::Busy));
+        assert_eq!(rejection_of(&call(&mut starting, 2, delete_call())), (2, ErrorKind::Busy));
     }
 
     #[test]
@@ -225,15 +224,18 @@ mod tests {
         let settings = Settings { queues: Some(limits), ..Settings::default() };
         let mut bench = Fixture::new(settings);
         for ticket in 0..3 {
-            assert!(matches!(call(&mut bench, ticket, delete())[..], [Effect::CoreRequest { .. }]));
+            assert!(matches!(
+                call(&mut bench, ticket, delete_call())[..],
+                [Effect::CoreRequest { .. }]
+            ));
         }
         for ticket in 3..6 {
-            assert!(call(&mut bench, ticket, delete()).is_empty(), "it is queued");
+            assert!(call(&mut bench, ticket, delete_call()).is_empty(), "it is queued");
         }
-        assert_eq!(status(&call(&mut bench, 6, delete())), (6, ErrorKind::Busy));
+        assert_eq!(rejection_of(&call(&mut bench, 6, delete_call())), (6, ErrorKind::Busy));
         assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 1);
         let waiter = Waiter::for_ticket(Home(Core(0)), 0);
         bench.owner_reply(CoreReply::ApiReply { waiter, result: CallResult::Done });
-        assert!(matches!(call(&mut bench, 7, delete())[..], [Effect::CoreRequest { .. }]));
+        assert!(matches!(call(&mut bench, 7, delete_call())[..], [Effect::CoreRequest { .. }]));
     }
 }

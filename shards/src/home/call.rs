@@ -22,14 +22,13 @@ use nacre_proto::request::{Kind, Module, Request};
 use std::borrow::Cow;
 
 impl Connections {
-    /// Responds to a `ServerCheckRequest`, which needs no connection setup and does not count as
-    /// activity.
+    /// Responds to a `ServerCheckRequest`. It needs no setup and does not count as activity.
     pub(crate) fn server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
         let body = match self.get(waiter.conn) {
             None => return,
             Some(_) if env.phase == Phase::Starting => {
                 env.counters.rejections.starting += 1;
-                starting()
+                starting_error()
             }
             Some(connection) => response::naming::server_check(&connection.id()),
         };
@@ -49,7 +48,7 @@ impl Connections {
         connection.record_activity(turn.run_time_ms);
         env.counters.rejections.denied += 1;
         if matches!(denial, Denial::Revoked | Denial::Expired) {
-            self.token_rejected(env, waiter.conn, kind, turn);
+            self.on_token_rejected(env, waiter.conn, kind, turn);
         }
         let code = i32::from(denial.status());
         let delay_ms = if code == 503 { REJECTION_DELAY_MS } else { 0 };
@@ -57,8 +56,7 @@ impl Connections {
         self.respond_after(waiter, body, delay_ms, turn);
     }
 
-    /// Returns the connection if the node has started and the connection is registered. Otherwise
-    /// sends the error response.
+    /// Returns the connection, or sends an error if it is unregistered or the node is starting.
     pub(crate) fn require_registered(
         &mut self,
         env: &mut Env,
@@ -67,7 +65,7 @@ impl Connections {
     ) -> Option<&mut Connection> {
         if env.phase == Phase::Starting {
             env.counters.rejections.starting += 1;
-            self.respond(waiter, starting(), turn);
+            self.respond(waiter, starting_error(), turn);
             return None;
         }
         let registered = |connection: &&Connection| connection.stage == Stage::Registered;
@@ -79,8 +77,7 @@ impl Connections {
         self.get_mut(waiter.conn)
     }
 
-    /// Sends the error response for a request that its handler rejected. Error code 503 is delayed
-    /// by a second.
+    /// Sends the error response for a rejected request. Error code 503 is delayed by a second.
     pub(crate) fn reject(
         &mut self,
         env: &mut Env,
@@ -103,7 +100,7 @@ impl Connections {
         waiter: Waiter,
     ) -> Result<(), GrpcRejection> {
         let connection = self.get(waiter.conn).expect("checked by the caller");
-        if connection.naming {
+        if connection.is_naming {
             return Ok(());
         }
         env.counters.rejections.not_naming += 1;
@@ -157,7 +154,7 @@ impl HomeState {
         // would drop the content they have.
         if kind.module() == Module::Config && !self.cx.env.config_tables.is_ready() {
             self.cx.env.counters.rejections.starting += 1;
-            return self.cx.conns.respond(waiter, starting(), turn);
+            return self.cx.conns.respond(waiter, starting_error(), turn);
         }
         let call = UnaryCall { waiter, kind, tag, author: author.unwrap_or_default() };
         match requests::handler(&request).handle(self, &call, turn) {
@@ -169,8 +166,7 @@ impl HomeState {
         }
     }
 
-    /// Sends a read-only call, shared with the HTTP API, to the core that has the data. `write`
-    /// encodes the response.
+    /// Sends a read-only call to the core that has the data. `write` encodes the response.
     pub(crate) fn read(
         &mut self,
         waiter: Waiter,
@@ -196,7 +192,7 @@ impl HomeState {
         }
     }
 
-    /// The service's owner core, if its queue has capacity for a request that may be rejected.
+    /// Returns the service's owner core, or rejects the request if the queue to that core is full.
     pub(crate) fn owner_with_capacity(
         &mut self,
         service: &ServiceKey,
@@ -218,11 +214,10 @@ impl HomeState {
     }
 }
 
-/// Nacos' CLIENT_DISCONNECT.
+/// Nacos' `CLIENT_DISCONNECT` error code: the connection is not a naming client.
 const NOT_NAMING: i32 = -401;
 
-/// The error response sent while the node is starting.
-fn starting() -> Body {
+fn starting_error() -> Body {
     response::naming::error(300, "Server is starting,please try later.")
 }
 

@@ -44,7 +44,7 @@ impl ConfigListeners {
         }
     }
 
-    /// The listeners of connections, with their notifications.
+    /// The config subscriptions of gRPC connections, with their pending notifications.
     pub(crate) fn notifications(&self) -> &Subscriptions<Configs> {
         &self.listeners
     }
@@ -65,8 +65,8 @@ impl ConfigListeners {
         self.listeners.has_work() || self.polls.has_work() || self.verifier.has_work()
     }
 
-    /// Registers a listener, or updates it. The caller has checked the limits. Returns false if the
-    /// client must not be notified yet that its copy differs.
+    /// Registers or updates a listener; the caller has checked the limits. Returns false if change
+    /// notifications must wait for verification, because the client's copy may be newer.
     pub(crate) fn listen(
         &mut self,
         cx: &mut Context,
@@ -107,7 +107,7 @@ impl ConfigListeners {
         tick: Tick,
         turn: &mut Turn<'_>,
     ) {
-        self.polls.due(index, tick, &mut cx.env.wheel, &cx.env.config_tables, turn);
+        self.polls.on_timer(index, tick, &mut cx.env.wheel, &cx.env.config_tables, turn);
     }
 
     pub(crate) fn cancel_poll(&mut self, cx: &mut Context, ticket: u32) {

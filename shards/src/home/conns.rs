@@ -1,5 +1,4 @@
-//! Connections of this home core: their records and setups, and the abilities this server
-//! announces.
+//! Connections of this home core: their records and setups, and the server's announced abilities.
 //!
 //! [`Connections`] also detects dead clients and stores each connection's user. Invariants:
 //!
@@ -38,9 +37,9 @@ pub struct Connections {
     table: ConnectionTable,
     profiles: Interner<Profile>,
     connection_users: ConnectionUsers,
-    storm: SetupRate,
+    setup_rate: SetupRate,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
-    reset_from: u32,
+    reset_cursor: u32,
     /// Running time in ms until which a disconnect is attributed to a stall of this process.
     stall_window_until_ms: u64,
 }
@@ -56,8 +55,8 @@ impl Connections {
             table: ConnectionTable::new(home),
             profiles: Interner::new(hasher.clone()),
             connection_users: ConnectionUsers::new(hasher),
-            storm,
-            reset_from: 0,
+            setup_rate: storm,
+            reset_cursor: 0,
             stall_window_until_ms: 0,
         }
     }
@@ -107,12 +106,12 @@ impl Connections {
         self.connection_users.is_sweeping()
     }
 
-    pub(crate) fn node_started(&mut self, now_ms: u64) {
-        self.storm.node_started(now_ms);
+    pub(crate) fn on_node_started(&mut self, now_ms: u64) {
+        self.setup_rate.on_node_started(now_ms);
     }
 
     pub(crate) fn is_storm(&mut self, now_ms: u64) -> bool {
-        self.storm.is_exceeded(now_ms)
+        self.setup_rate.is_storm(now_ms)
     }
 
     pub(crate) fn set_stall_window(&mut self, until_ms: u64) {
@@ -120,11 +119,11 @@ impl Connections {
     }
 
     pub(crate) fn restart_resets(&mut self) {
-        self.reset_from = 0;
+        self.reset_cursor = 0;
     }
 
-    pub(crate) fn has_resets(&self) -> bool {
-        self.reset_from < self.table.slots()
+    pub(crate) fn has_pending_resets(&self) -> bool {
+        self.reset_cursor < self.table.slots()
     }
 
     /// Sends the response to a call, unless its connection is gone.

@@ -1,5 +1,4 @@
-//! A home side for tests: core 0 of two. All services are owned by core 1, which the test
-//! simulates.
+//! Test fixture: the home state of core 0 of two. Core 1 owns all services; the test simulates it.
 
 use crate::home::HomeState;
 use crate::home::push::subscription::Stage;
@@ -63,8 +62,8 @@ impl Fixture {
         self.turn(|home, turn| home.drain(usize::MAX, turn))
     }
 
-    /// Advances the time in steps of one wheel bucket, with a tick and a drain each.
-    pub fn pass(&mut self, ms: u64) -> Vec<Effect> {
+    /// Advances the time in steps of one timer wheel bucket, with a tick and a drain each.
+    pub fn advance(&mut self, ms: u64) -> Vec<Effect> {
         let mut all = Vec::new();
         let end = self.now_ms + ms;
         while self.now_ms < end {
@@ -76,7 +75,7 @@ impl Fixture {
     }
 
     pub fn connect(&mut self, slot: u32) -> ConnKey {
-        let conn = key(slot);
+        let conn = conn_key(slot);
         let peer = "10.0.0.7:5000".parse().unwrap();
         assert_eq!(self.handle(Message::Connected { conn, peer, id_ms: 42 }), []);
         conn
@@ -87,7 +86,7 @@ impl Fixture {
         self.handle(Message::Setup { conn, client_ip: "192.0.2.2", setup })
     }
 
-    /// A naming client with a setup.
+    /// Connects a naming client and completes its setup.
     pub fn client(&mut self, slot: u32) -> ConnKey {
         let conn = self.connect(slot);
         assert_eq!(self.set_up(conn, "naming", false), []);
@@ -115,15 +114,20 @@ impl Fixture {
         self.handle(Message::CoreReply { from: OWNER, core_reply })
     }
 
-    /// The owner core's response to a subscribe request.
-    pub fn subscribed(&mut self, conn: ConnKey, key: &ServiceKey, revision: u64) -> Vec<Effect> {
+    /// Delivers the owner core's response to a subscribe request.
+    pub fn confirm_subscribe(
+        &mut self,
+        conn: ConnKey,
+        key: &ServiceKey,
+        revision: u64,
+    ) -> Vec<Effect> {
         let waiter = Waiter { conn, stream: 9 };
         let (service, filter) = (key.clone(), Box::new(Filter::all()));
         let view = view(key, revision);
         self.owner_reply(CoreReply::Subscribed { waiter, service, filter, view })
     }
 
-    pub fn changed(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
+    pub fn notify_change(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
         self.owner_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
     }
 
@@ -131,25 +135,25 @@ impl Fixture {
     pub fn subscriber(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
         let conn = self.client(slot);
         self.subscribe(conn, service, true);
-        reply(&self.subscribed(conn, service, 1));
+        only_reply(&self.confirm_subscribe(conn, service, 1));
         let id = pushes(&self.first_push(conn, service))[0].0;
         assert_eq!(self.ack(conn, id, true), []);
         conn
     }
 
-    /// The push that repeats the response to a first subscription, without its delay.
+    /// Triggers the first push after a subscription, skipping its usual delay.
     pub fn first_push(&mut self, conn: ConnKey, service: &ServiceKey) -> Vec<Effect> {
         let subscriptions = &mut self.home.subscriptions;
         let index = subscriptions.find(conn.slot, service).expect("it subscribed");
         let subscription = subscriptions.record_mut(index);
-        assert_eq!((subscription.owed, subscription.stage), (true, Stage::Delayed));
+        assert_eq!((subscription.must_push, subscription.stage), (true, Stage::Delayed));
         subscription.stage = Stage::Idle;
         subscriptions.schedule(index);
         self.drain()
     }
 }
 
-pub fn key(slot: u32) -> ConnKey {
+pub fn conn_key(slot: u32) -> ConnKey {
     ConnKey { home: Home(Core(0)), slot, generation: 1 }
 }
 
@@ -212,14 +216,18 @@ pub fn pushes(effects: &[Effect]) -> Vec<(u64, ConnKey, u64)> {
     let push = |effect: &Effect| match effect {
         Effect::Push { conn, body } => {
             let text = text(body);
-            Some((number(&text, "\"requestId\":\""), *conn, number(&text, "\"lastRefTime\":")))
+            Some((
+                number_after(&text, "\"requestId\":\""),
+                *conn,
+                number_after(&text, "\"lastRefTime\":"),
+            ))
         }
         _ => None,
     };
     effects.iter().filter_map(push).collect()
 }
 
-fn number(text: &str, before: &str) -> u64 {
+fn number_after(text: &str, before: &str) -> u64 {
     let Some(at) = text.find(before) else { return 0 };
     let digits: String =
         text[at + before.len()..].chars().take_while(char::is_ascii_digit).collect();
@@ -238,7 +246,7 @@ pub fn requests(effects: &[Effect]) -> Vec<&CoreRequest> {
 }
 
 /// The only response among the effects: its type, text and delay.
-pub fn reply(effects: &[Effect]) -> (&'static str, String, u32) {
+pub fn only_reply(effects: &[Effect]) -> (&'static str, String, u32) {
     match effects {
         [Effect::Reply { body, delay_ms, .. }] => (body.kind, text(body), *delay_ms),
         other => panic!("expected one response, not {other:?}"),

@@ -1,5 +1,4 @@
-//! Messages to fuzzy watchers: the initial synchronisation in batches, then added and removed names
-//! (`naming.md` 8.3, 8.4, `config.md` 7).
+//! Messages to fuzzy (pattern) watchers: an initial sync in batches, then added and removed names.
 //!
 //! Matching names are found elsewhere: by the directory core for services, by a scan of the tables
 //! for configs. This module keeps the watchers; `delivery` keeps the messages that each of
@@ -13,7 +12,7 @@ pub mod delivery;
 pub mod patterns;
 
 use crate::auth::ResourceKind;
-use crate::auth::request::watched;
+use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::for_service;
 use crate::config::class::MCP_SERVICE_GROUP;
 use crate::containers::slab::END;
@@ -51,11 +50,11 @@ pub trait FuzzyModule {
     fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<Self::Name>>>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
-    fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
+    fn on_watch_ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
     /// Returns true if this change of a watched name may be sent to the connection in this slot.
-    fn discloses(cx: &mut Context, slot: u32, name: &Self::Name, change: NameChange) -> bool;
-    fn sync(request_id: u64, sync: &FuzzySync<'_, Self::Name>) -> Body;
-    fn change(request_id: u64, name: &Self::Name, change: NameChange) -> Body;
+    fn may_disclose(cx: &mut Context, slot: u32, name: &Self::Name, change: NameChange) -> bool;
+    fn sync_message(request_id: u64, sync: &FuzzySync<'_, Self::Name>) -> Body;
+    fn change_message(request_id: u64, name: &Self::Name, change: NameChange) -> Body;
 }
 
 /// Fuzzy watches of services.
@@ -70,15 +69,15 @@ impl FuzzyModule for Services {
 
     fn timing(settings: &Settings) -> FuzzyTiming {
         FuzzyTiming {
-            batch: FUZZY_BATCH_NAMES,
-            first_ms: 1_000,
-            finish_ms: 500,
+            batch_size: FUZZY_BATCH_NAMES,
+            first_delay_ms: 1_000,
+            finish_delay_ms: 500,
             finish_batches: 1,
-            timeout_ms: u64::from(settings.push_timeout_ms),
+            ack_timeout_ms: u64::from(settings.push_timeout_ms),
             // The interval of Nacos' push task.
-            repeat_ms: 100,
-            step_ms: 0,
-            tries_max: None,
+            retry_delay_ms: 100,
+            backoff_step_ms: 0,
+            retries_max: None,
         }
     }
 
@@ -90,7 +89,7 @@ impl FuzzyModule for Services {
         Timer::Fuzzy(slot)
     }
 
-    fn ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>) {
+    fn on_watch_ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>) {
         let Some(parsed) = Pattern::parse(&pattern) else { return };
         let directory = cx.env.map.directory(parsed.namespace());
         let waiter = Waiter::without_response(conn);
@@ -98,17 +97,17 @@ impl FuzzyModule for Services {
     }
 
     /// Withholds the services of other users' private MCP servers.
-    fn discloses(cx: &mut Context, slot: u32, service: &ServiceKey, _: NameChange) -> bool {
+    fn may_disclose(cx: &mut Context, slot: u32, service: &ServiceKey, _: NameChange) -> bool {
         service.group() != MCP_SERVICE_GROUP
             || !cx.conns.has_user(slot)
             || cx.conns.may_read(cx.conns.at(slot), &cx.env.config_tables, &for_service(service))
     }
 
-    fn sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
+    fn sync_message(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
         response::naming::fuzzy_sync(request_id, sync)
     }
 
-    fn change(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
+    fn change_message(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
         response::naming::fuzzy_change(request_id, service, change)
     }
 }
@@ -170,7 +169,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let Some(at) = fuzzy.position(pattern) else { return };
         let is_active = fuzzy.remove(at);
         if is_active {
-            self.patterns.leave(pattern, conn.slot);
+            self.patterns.remove_watcher(pattern, conn.slot);
         }
     }
 
@@ -184,16 +183,16 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     ) {
         for watch in fuzzy.watches {
             if watch.active {
-                self.patterns.leave(&watch.pattern, conn.slot);
+                self.patterns.remove_watcher(&watch.pattern, conn.slot);
             }
             if cx.env.phase != Phase::Stopping {
-                M::ended(cx, conn, watch.pattern, turn);
+                M::on_watch_ended(cx, conn, watch.pattern, turn);
             }
         }
     }
 
     /// Handles the directory core's reply to a watch request: queues the messages for the client.
-    pub(crate) fn watched(
+    pub(crate) fn on_watch_reply(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -204,19 +203,19 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if cx.env.phase == Phase::Stopping || cx.conns.get(conn).is_none() {
             return Ok(());
         }
-        // A deletion names only what the client has sent.
+        // Deletions need no permission check: they only list names that the client sent.
         differences.retain(|(name, change)| {
-            *change == NameChange::Deleted || M::discloses(cx, conn.slot, name, *change)
+            *change == NameChange::Deleted || M::may_disclose(cx, conn.slot, name, *change)
         });
         let timing = M::timing(&cx.env.settings);
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
         if fuzzy.position(&watch.pattern).is_none() {
             return Ok(());
         }
-        fuzzy.synchronise(watch, differences, &timing, turn.run_time_ms);
+        fuzzy.queue_sync(watch, differences, &timing, turn.run_time_ms);
         self.activate(cx, conn, &watch.pattern);
         self.close_on_overflow(cx, conn.slot)?;
-        self.arm(cx, conn.slot, turn.run_time_ms);
+        self.schedule_next(cx, conn.slot, turn.run_time_ms);
         Ok(())
     }
 
@@ -226,12 +225,11 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if let Some(at) = fuzzy.position(pattern)
             && !std::mem::replace(&mut fuzzy.watches[at].active, true)
         {
-            self.patterns.join(pattern, conn.slot);
+            self.patterns.add_watcher(pattern, conn.slot);
         }
     }
 
-    /// Sends pending changes of names again, with their current state. `current` returns that
-    /// state.
+    /// Resends the pending name changes, each with the state that `current` returns.
     pub(crate) fn refresh(
         &mut self,
         cx: &mut Context,
@@ -244,9 +242,9 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    pub(crate) fn name_changed(&mut self, cx: &mut Context, name: M::Name, change: NameChange) {
+    pub(crate) fn on_name_changed(&mut self, cx: &mut Context, name: M::Name, change: NameChange) {
         if cx.env.phase != Phase::Stopping {
-            self.patterns.announce(name, change);
+            self.patterns.start_fan_out(name, change);
         }
     }
 
@@ -261,10 +259,10 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             && let Some((slot, name, change)) = self.patterns.next_change()
         {
             *left -= 1;
-            if M::discloses(cx, slot, &name, change)
+            if M::may_disclose(cx, slot, &name, change)
                 && let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
             {
-                fuzzy.change(&name, change, turn.run_time_ms);
+                fuzzy.queue_change(&name, change, turn.run_time_ms);
                 self.close_on_overflow(cx, slot)?;
                 self.deliver(cx, slot, left, turn)?;
             }
@@ -307,21 +305,21 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
                 break;
             }
             if delivery.due_ms <= now_ms && delivery.number.is_some() {
-                delivery.failed(&timing, now_ms);
+                delivery.record_failure(&timing, now_ms);
             }
-            is_exhausted |= delivery.has_no_retries(&timing);
+            is_exhausted |= delivery.is_out_of_retries(&timing);
             if delivery.due_ms > now_ms {
                 continue;
             }
             *left -= 1;
             requests += 1;
             delivery.number = NonZeroU64::new(requests);
-            delivery.due_ms = now_ms + timing.timeout_ms;
+            delivery.due_ms = now_ms + timing.ack_timeout_ms;
             cx.env.counters.fuzzy_pushes += 1;
             let request_id = id::for_connection(requests);
             let body = match &delivery.payload {
-                Payload::Change { name, change } => M::change(request_id, name, *change),
-                Payload::Sync(sync) => M::sync(request_id, &sync.message()),
+                Payload::Change { name, change } => M::change_message(request_id, name, *change),
+                Payload::Sync(sync) => M::sync_message(request_id, &sync.message()),
             };
             turn.effects.push(Effect::Push { conn, body });
         }
@@ -329,12 +327,12 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if is_exhausted {
             return Err(Close(conn, CloseReason::TooSlow));
         }
-        self.arm(cx, slot, now_ms);
+        self.schedule_next(cx, slot, now_ms);
         Ok(())
     }
 
     /// Handles the timer of a connection's pending messages: queues the connection for sending.
-    pub(crate) fn fuzzy_due(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
+    pub(crate) fn on_timer(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
             fuzzy.timer = NO_TICK;
@@ -342,7 +340,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Queues a connection for the next round.
+    /// Queues a connection, so that [`Self::send_due`] sends its due messages.
     pub(crate) fn resume(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
@@ -354,7 +352,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     /// Handles a client's ack of a fuzzy watch message.
-    pub(crate) fn fuzzy_acknowledged(
+    pub(crate) fn on_ack(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -364,16 +362,15 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     ) {
         let timing = M::timing(&cx.env.settings);
         if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) {
-            fuzzy.acknowledged(number, accepted, &timing, turn.run_time_ms);
-            self.arm(cx, conn.slot, turn.run_time_ms);
+            fuzzy.on_ack(number, accepted, &timing, turn.run_time_ms);
+            self.schedule_next(cx, conn.slot, turn.run_time_ms);
         }
     }
 
-    /// Makes sure that a connection's next message is sent in time: in this turn, or by a timer
-    /// entry.
-    fn arm(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
+    /// Schedules a connection's next message: immediately if it is due, otherwise with a timer.
+    fn schedule_next(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
-        let Some(due) = fuzzy.next_ms() else { return };
+        let Some(due) = fuzzy.next_due_ms() else { return };
         if due <= now_ms {
             return self.resume(cx, slot);
         }
@@ -406,11 +403,12 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         };
         let patterns: Vec<Box<str>> = fuzzy.patterns().map(Into::into).collect();
         for pattern in patterns {
-            let (connection, resource) = (cx.conns.at(conn.slot), watched(&pattern, M::KIND));
+            let (connection, resource) =
+                (cx.conns.at(conn.slot), for_watch_pattern(&pattern, M::KIND));
             if !cx.conns.may_read(connection, &cx.env.config_tables, &resource) {
                 cx.env.counters.withheld += 1;
                 self.unwatch(cx, conn, &pattern);
-                M::ended(cx, conn, pattern, turn);
+                M::on_watch_ended(cx, conn, pattern, turn);
             }
         }
     }

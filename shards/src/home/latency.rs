@@ -5,7 +5,7 @@
 
 use crate::config::function_mode::Module;
 use crate::key::mix;
-use crate::limits::CHANGE_TIMES;
+use crate::limits::CHANGE_TIMES_MAX;
 
 /// An acknowledged push of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ struct ChangeTime {
 /// The times of recent changes on one home core.
 #[derive(Debug, Default)]
 pub(crate) struct PushLatency {
-    /// Start time of the current turn. Wraps around.
+    /// Start time of the current event loop iteration. Wraps around.
     pub turn_us: u32,
     /// The last acknowledgement, until the driver takes it.
     pub delivery: Option<Delivery>,
@@ -40,28 +40,28 @@ pub(crate) struct PushLatency {
 }
 
 impl PushLatency {
-    pub fn acknowledged(&mut self, module: Module, topic: u64, revision: u64) {
+    pub fn record_ack(&mut self, module: Module, topic: u64, revision: u64) {
         self.delivery = Some(Delivery { module, changed_us: self.get(topic, revision) });
     }
 
     /// Records the time of a topic's new revision. `topic` is the topic's hash.
-    pub fn changed(&mut self, topic: u64, revision: u64) {
+    pub fn record_change(&mut self, topic: u64, revision: u64) {
         if self.times.is_empty() {
-            self.times = vec![ChangeTime::default(); CHANGE_TIMES];
+            self.times = vec![ChangeTime::default(); CHANGE_TIMES_MAX];
         }
-        let (index, tag) = position(topic, revision);
+        let (index, tag) = index_and_tag(topic, revision);
         self.times[index] = ChangeTime { tag, at_us: self.turn_us };
     }
 
     fn get(&self, topic: u64, revision: u64) -> Option<u32> {
-        let (index, tag) = position(topic, revision);
+        let (index, tag) = index_and_tag(topic, revision);
         self.times.get(index).filter(|time| time.tag == tag).map(|time| time.at_us)
     }
 }
 
-fn position(topic: u64, revision: u64) -> (usize, u32) {
+fn index_and_tag(topic: u64, revision: u64) -> (usize, u32) {
     let hash = mix(topic ^ revision);
-    (hash as usize % CHANGE_TIMES, (hash >> 32) as u32)
+    (hash as usize % CHANGE_TIMES_MAX, (hash >> 32) as u32)
 }
 
 #[cfg(test)]
@@ -71,14 +71,14 @@ mod tests {
     #[test]
     fn evicted_change_has_no_timestamp() {
         let mut latency = PushLatency::default();
-        let revisions = 0..4 * CHANGE_TIMES as u32;
+        let revisions = 0..4 * CHANGE_TIMES_MAX as u32;
         for revision in revisions.clone() {
             latency.turn_us = revision;
-            latency.changed(7, revision.into());
+            latency.record_change(7, revision.into());
         }
         let kept: Vec<_> =
             revisions.filter_map(|at| Some((at, latency.get(7, at.into())?))).collect();
-        assert!((CHANGE_TIMES / 2..=CHANGE_TIMES).contains(&kept.len()));
+        assert!((CHANGE_TIMES_MAX / 2..=CHANGE_TIMES_MAX).contains(&kept.len()));
         assert!(kept.iter().all(|(revision, at_us)| revision == at_us));
     }
 

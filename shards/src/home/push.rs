@@ -28,30 +28,29 @@ use crate::home::push::subscription::{SubscribedTopic, Subscription};
 use crate::home::push::window::Window;
 use std::collections::VecDeque;
 
-/// All subscriptions of one home core to topics of one module.
+/// This core's subscriptions to the topics (services or configs) of one module.
 pub struct Subscriptions<M: PushModule> {
     records: Slab<Subscription<M>>,
     topics: Slab<SubscribedTopic<M>>,
     /// Index of `records` by connection slot and topic.
-    pairs: Index,
+    by_pair: Index,
     /// Index of `topics` by key.
     by_key: Index,
-    /// Individual subscriptions to check. May contain indexes that were removed or reused; checking
-    /// them is harmless.
+    /// Subscriptions to check for a due push. May contain stale indexes, which are harmless.
     ready: VecDeque<u32>,
     /// Round-robin queue of topics whose subscribers are being notified. May contain stale indexes.
-    fanning: VecDeque<u32>,
-    /// Queues and paces large topics, which bypass `ready` and `fanning`.
+    fan_out_queue: VecDeque<u32>,
+    /// Queues and paces topics with large payloads, which bypass `ready` and `fan_out_queue`.
     window: Window,
     ledger: Ledger,
     filters: M::Filters,
-    /// Bytes of this turn's pushes that were built for a single subscriber.
+    /// Bytes of push bodies built for a single subscriber in this event-loop iteration.
     copied_bytes: usize,
     /// Indexes of the subscriptions that are withheld for lack of permission.
     withheld: Vec<u32>,
 }
 
-/// The remaining limits of one drain.
+/// How many more pushes (`left`) and subscriber checks (`visits`) the current drain may make.
 pub(crate) struct PushBudget {
     pub left: usize,
     visits: usize,

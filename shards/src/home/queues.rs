@@ -1,10 +1,9 @@
 //! Requests in flight to each owner core, and those that wait for queue capacity.
 //!
-//! Every request reserves capacity for its response, so their number is limited for each pair of
-//! cores.
+//! Every request reserves capacity for its response, so requests are limited per pair of cores.
 //!
-//! * Mandatory requests (a disconnect, the end of an interest) are queued without a limit. There is
-//!   at most one per publication, subscription or other client resource.
+//! * Mandatory requests (disconnects, `Uninterested`) are queued without a limit. There is at most
+//!   one per publication, subscription or other client resource.
 //! * Optional requests wait behind them, and are rejected beyond their share. So when many clients
 //!   disconnect at once, the calls of others are delayed, not rejected.
 //!
@@ -119,9 +118,8 @@ impl CoreQueues {
         }
     }
 
-    /// Counts a request sent by the owner side of this core (`CoreRequest::UpdateName`) as in
-    /// flight.
-    pub fn sent_by_owner(&mut self, to: Owner) {
+    /// Counts a request from this core's `OwnerState` (`CoreRequest::UpdateName`) as in flight.
+    pub fn count_owner_request(&mut self, to: Owner) {
         if to.0 != self.core {
             self.in_flight[usize::from(to.0.0)] += 1;
         }

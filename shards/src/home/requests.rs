@@ -1,6 +1,5 @@
-//! The unary requests of Nacos' gRPC, one file for each, or for a few that share most of their
-//! code. A file declares the permission that the request needs, validates it in the same order as
-//! Nacos, and executes it.
+//! Handlers of Nacos' unary gRPC requests, roughly one file each. A handler declares the required
+//! permission, validates the request in the same order as Nacos, and executes it.
 //!
 //! To add a request, write its fields (`proto/src/naming.rs`, `proto/src/config.rs`), its row in
 //! `proto/src/request.rs`, its file here, and its line in `handler`. It can use every owner call of
@@ -41,8 +40,7 @@ pub(crate) struct UnaryCall<'a> {
     pub author: &'a str,
 }
 
-/// A unary request type. No method has a default, so that each new type must implement all of them
-/// explicitly.
+/// A unary request type. No method has a default, so that a new type cannot omit one by mistake.
 pub(crate) trait UnaryRequest {
     /// The required permission (`grpc-protocol.md` 9.1, 11), if any.
     fn permission(&self) -> Option<(Action, Resource<'_>)>;

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 pub enum Phase {
     Starting,
     Serving,
-    /// Disconnects change no service list, and nothing is pushed.
+    /// The node is shutting down: disconnects no longer change service lists; pushes stop.
     Stopping,
 }
 

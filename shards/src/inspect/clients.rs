@@ -34,8 +34,7 @@ impl Connections {
         id: Option<&str>,
         from: u32,
     ) -> InspectionReply {
-        // The id begins with `id_ms`, which the record contains. Comparing it first avoids
-        // formatting an id for every connection.
+        // Comparing the id's `id_ms` prefix first avoids formatting every connection's id.
         let id_ms = |id: &str| id.split('_').next().and_then(|ms| ms.parse::<u64>().ok());
         let (id_ms, visits) = match id {
             Some(id) => match id_ms(id) {
@@ -81,11 +80,11 @@ impl Connections {
             app: profile.app.clone(),
             tenant: profile.tenant.clone(),
             source: profile.source,
-            naming: connection.naming,
+            is_naming: connection.is_naming,
             labels: profile.labels.clone(),
             abilities: profile.abilities.clone(),
             created_ms: connection.id_ms,
-            active_ms: clock.unix_at(connection.last_active_ms),
+            active_ms: clock.to_unix_ms(connection.last_active_ms),
             congested: connection.congested,
         })
     }
@@ -93,7 +92,7 @@ impl Connections {
     pub(crate) fn inspect_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
         let lookup = |conn: &ConnKey| {
             let connection = self.get(*conn);
-            let row = |it: &Connection| (it.id(), clock.unix_at(it.last_active_ms));
+            let row = |it: &Connection| (it.id(), clock.to_unix_ms(it.last_active_ms));
             connection.map(row).unwrap_or_default()
         };
         InspectionReply::Ids(conns.iter().take(INSPECTION_ROWS_MAX).map(lookup).collect())
@@ -126,8 +125,7 @@ impl Subscriptions<Services> {
                 let next = Some(Cursor { slot: index, ..Cursor::default() });
                 return InspectionReply::SubscriberRows { rows, next };
             }
-            // The subscription may have ended since the last query, and another client may use its
-            // record.
+            // Since the last query, another client may have reused the subscription's record.
             let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else { break };
             rows.extend(self.subscriber_row(conns, index));
@@ -179,8 +177,7 @@ impl Subscriptions<Configs> {
         let links = conns.get(conn).and_then(|connection| connection.links.as_deref());
         let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
         while index != END && rows.len() < INSPECTION_ROWS_MAX {
-            // The listener may have been removed since the last query, and another client may use
-            // its record.
+            // Since the last query, another client may have reused the listener's record.
             let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else {
                 return InspectionReply::Listened { rows, next: None };
@@ -205,7 +202,7 @@ impl OwnerState {
             let publication =
                 self.service(key).and_then(|service| service.publishers.get(conn.into()));
             let hosts = publication.map_or(&[][..], Publication::hosts);
-            if !take_hosts(&mut rows, &mut at, key, Client::Connection(conn), hosts) {
+            if !append_hosts(&mut rows, &mut at, key, Client::Connection(conn), hosts) {
                 return InspectionReply::Publishers { rows, next: Some(at) };
             }
             at.slot += 1;
@@ -213,8 +210,7 @@ impl OwnerState {
         InspectionReply::Publishers { rows, next: None }
     }
 
-    /// The publishers of a service: clients in the order in which they registered, then persistent
-    /// instances.
+    /// Lists a service's publishers: clients in registration order, then persistent instances.
     pub(crate) fn inspect_publishers(&self, key: &ServiceKey, mut at: Cursor) -> InspectionReply {
         let mut rows = Vec::new();
         let empty = InspectionReply::Publishers { rows: Vec::new(), next: None };
@@ -225,13 +221,13 @@ impl OwnerState {
                     (at.slot, at.offset) = (slot, 0);
                 }
                 let client = match publisher {
-                    // Its connection is on another node, and can be inspected there.
+                    // A remote client's connection can be inspected only on its own node.
                     ClientKey::Heartbeats { .. } | ClientKey::Remote { .. } => Client::Heartbeats,
                     ClientKey::Connection { home, slot, generation } => {
                         Client::Connection(ConnKey { home, slot, generation })
                     }
                 };
-                if !take_hosts(&mut rows, &mut at, key, client, publication.hosts()) {
+                if !append_hosts(&mut rows, &mut at, key, client, publication.hosts()) {
                     return InspectionReply::Publishers { rows, next: Some(at) };
                 }
             }
@@ -248,8 +244,7 @@ impl OwnerState {
         InspectionReply::Publishers { rows, next: None }
     }
 
-    /// Lists the clients that send heartbeats, then those that poll, optionally filtered by
-    /// address.
+    /// Lists heartbeat clients, then polling clients, optionally filtered by address.
     pub(crate) fn inspect_addresses(
         &self,
         clock: Clock,
@@ -301,7 +296,7 @@ impl OwnerState {
             service: service.key.clone(),
             address: Address { ip: instance.ip.into(), port: instance.port },
             role: Role::Publishes { cluster },
-            active_ms: clock.unix_at(instance.last_ms),
+            active_ms: clock.to_unix_ms(instance.last_ms),
         })
     }
 
@@ -311,7 +306,7 @@ impl OwnerState {
         address: Option<&Address>,
         at: u32,
     ) -> Option<AddressRow> {
-        let poller = self.pollers().at(at)?;
+        let poller = self.pollers().info(at)?;
         let port = i32::from(poller.to.port());
         if address.is_some_and(|address| address.port != port) {
             return None;
@@ -324,12 +319,12 @@ impl OwnerState {
             service: self.services().peek(poller.service)?.key.clone(),
             address: Address { ip: ip.into(), port },
             role: Role::Polls { agent: poller.agent.into() },
-            active_ms: clock.unix_at(poller.seen_ms),
+            active_ms: clock.to_unix_ms(poller.seen_ms),
         })
     }
 
     fn poller_row(&self, at: u32) -> Option<SubscriberRow> {
-        let poller = self.pollers().at(at)?;
+        let poller = self.pollers().info(at)?;
         Some(SubscriberRow {
             service: self.services().peek(poller.service)?.key.clone(),
             id: format!("{}#true", poller.to),
@@ -358,9 +353,8 @@ impl OwnerState {
     }
 }
 
-/// Adds the instances of one publication, starting at the cursor. Returns false if the response is
-/// full.
-fn take_hosts(
+/// Appends one publication's instances from the cursor on. Returns false if the response is full.
+fn append_hosts(
     rows: &mut Vec<PublisherRow>,
     at: &mut Cursor,
     service: &ServiceKey,
@@ -401,7 +395,7 @@ pub(crate) fn subscribers(
     if at.part == 0 {
         let range = home.subscriptions.subscribed_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
-        if !page.take(&mut at, range, lists, |index| {
+        if !page.fill(&mut at, range, lists, |index| {
             home.subscriptions.subscriber_row(&home.cx.conns, index)
         }) {
             return InspectionReply::SubscriberRows { rows: page.rows, next: Some(at) };
@@ -410,7 +404,7 @@ pub(crate) fn subscribers(
     }
     let range = owner.polled_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
-    let done = page.take(&mut at, range, lists, |at| owner.poller_row(at));
+    let done = page.fill(&mut at, range, lists, |at| owner.poller_row(at));
     InspectionReply::SubscriberRows { rows: page.rows, next: (!done).then_some(at) }
 }
 
@@ -423,7 +417,7 @@ struct RowPage {
 
 impl RowPage {
     /// Collects rows from the lists of a range of slots. Returns false if the response is full.
-    fn take<'a>(
+    fn fill<'a>(
         &mut self,
         at: &mut Cursor,
         (first, end): (u32, u32),

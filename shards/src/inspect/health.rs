@@ -61,8 +61,8 @@ impl OwnerState {
             }
             ClientKey::Heartbeats { .. } => match self.heartbeat_record(key, host) {
                 Some(row) => HealthSource::Heartbeats {
-                    last_ms: clock.unix_at(row.last_ms),
-                    unhealthy_ms: row.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
+                    last_ms: clock.to_unix_ms(row.last_ms),
+                    unhealthy_ms: row.unhealthy_ms.map(|at_ms| clock.to_unix_ms(at_ms)),
                 },
                 None => HealthSource::Remote,
             },
@@ -82,8 +82,8 @@ impl OwnerState {
         match self.checks().state(key, &address.ip, address.port) {
             Some(state) => HealthSource::Checked {
                 unchecked: state.unchecked,
-                last: state.last.map(|(outcome, at_ms)| (outcome, clock.unix_at(at_ms))),
-                unhealthy_ms: state.unhealthy_ms.map(|at_ms| clock.unix_at(at_ms)),
+                last: state.last.map(|(outcome, at_ms)| (outcome, clock.to_unix_ms(at_ms))),
+                unhealthy_ms: state.unhealthy_ms.map(|at_ms| clock.to_unix_ms(at_ms)),
             },
             None => HealthSource::Unchecked,
         }

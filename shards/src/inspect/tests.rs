@@ -10,14 +10,14 @@ use crate::message::inspection::Inspection;
 use crate::settings::Settings;
 
 /// A service that the other core owns.
-fn service(name: &str) -> ServiceKey {
+fn other_core_service(name: &str) -> ServiceKey {
     let names =
         (0..).map(|number| ServiceKey::from_valid("public", "G", &format!("{name}{number}")));
     let mut others = names.into_iter().filter(|key| CoreMap { cores: 2 }.owner(key).0 == Core(1));
     others.next().expect("the sequence is infinite")
 }
 
-fn pushed(effects: &[Effect]) -> Vec<u64> {
+fn push_ids(effects: &[Effect]) -> Vec<u64> {
     let mut ids = Vec::new();
     for effect in effects {
         if let Effect::Push { body, .. } = effect {
@@ -43,8 +43,8 @@ fn trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
 fn subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
     let conn = bench.client(slot);
     bench.subscribe(conn, key, true);
-    bench.subscribed(conn, key, 5);
-    let id = pushed(&bench.first_push(conn, key))[0];
+    bench.confirm_subscribe(conn, key, 5);
+    let id = push_ids(&bench.first_push(conn, key))[0];
     bench.now_ms += 3;
     bench.ack(conn, id, true);
     conn
@@ -53,14 +53,14 @@ fn subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
 #[test]
 fn trace_lists_pushes_and_their_outcomes() {
     let mut bench = Fixture::new(Settings::default());
-    let key = service("s");
+    let key = other_core_service("s");
     let topic = Topic::Service(key.clone());
     assert_eq!(trace(&bench, &topic), TopicTrace::default());
     let conn = subscriber(&mut bench, 1, &key);
     let (first, second) = (bench.now_ms, bench.now_ms + 40);
     bench.now_ms = second;
-    bench.changed(&key, 6);
-    let ids = pushed(&bench.drain());
+    bench.notify_change(&key, 6);
+    let ids = push_ids(&bench.drain());
     let seen = trace(&bench, &topic);
     assert_eq!((seen.revision, seen.subscribers.len()), (6, 1));
     let one = &seen.subscribers[0];
@@ -80,7 +80,7 @@ fn trace_lists_pushes_and_their_outcomes() {
     assert!(matches!(one.stage, PushStage::Scheduled { .. }), "{:?}", one.stage);
     assert_eq!(one.pushes.last().unwrap().outcome, PushOutcome::Rejected);
     // The push is retried, and times out.
-    bench.pass(20_000);
+    bench.advance(20_000);
     let one = trace(&bench, &topic).subscribers.remove(0);
     let unanswered = one.pushes.iter().filter(|t| t.outcome == PushOutcome::TimedOut);
     assert!(unanswered.count() > 0, "{:?}", one.pushes);
@@ -89,13 +89,13 @@ fn trace_lists_pushes_and_their_outcomes() {
 #[test]
 fn trace_shows_latest_pushes_and_counts_overwritten_events() {
     let mut bench = Fixture::new(Settings::default());
-    let key = service("loud");
+    let key = other_core_service("loud");
     let topic = Topic::Service(key.clone());
     let conn = subscriber(&mut bench, 1, &key);
     for revision in 6..6 + TRACE_RING_EVENTS as u64 {
         bench.now_ms += 1;
-        bench.changed(&key, revision);
-        let ids = pushed(&bench.drain());
+        bench.notify_change(&key, revision);
+        let ids = push_ids(&bench.drain());
         bench.ack(conn, ids[0], true);
     }
     let seen = trace(&bench, &topic);
@@ -110,7 +110,7 @@ fn trace_shows_latest_pushes_and_counts_overwritten_events() {
 #[test]
 fn trace_includes_disconnected_clients() {
     let mut bench = Fixture::new(Settings::default());
-    let key = service("s");
+    let key = other_core_service("s");
     let topic = Topic::Service(key.clone());
     let conn = subscriber(&mut bench, 1, &key);
     bench.handle(Message::Disconnected { conn });
@@ -131,7 +131,7 @@ fn listener_trace_shows_reported_md5() {
     let change =
         crate::durable::state::ConfigChange { key: key.clone(), notifies: true, presence: None };
     bench.home.configs_changed(&[change]);
-    let ids = pushed(&bench.drain());
+    let ids = push_ids(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
     assert!(matches!(trace(&bench, &topic).subscribers[0].stage, PushStage::Scheduled { .. }));
@@ -146,7 +146,7 @@ fn listener_trace_shows_reported_md5() {
 #[test]
 fn clients_are_listed_in_bounded_steps() {
     let mut bench = Fixture::new(Settings::default());
-    let key = service("s");
+    let key = other_core_service("s");
     for slot in 0..INSPECTION_ROWS_MAX as u32 + 10 {
         let conn = bench.client(slot * 3);
         if slot < 2 {
@@ -184,7 +184,7 @@ fn clients_are_listed_in_bounded_steps() {
         assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(
-        bench.home.subscriptions.count_subscribers(&[key, service("t")]),
+        bench.home.subscriptions.count_subscribers(&[key, other_core_service("t")]),
         InspectionReply::Numbers(vec![2, 0])
     );
 }
@@ -246,7 +246,7 @@ fn services_are_listed_with_instance_counts() {
         RowFilter { namespace: Some("dev".to_owned()), rows: 10, ..RowFilter::default() };
     let none = InspectionReply::Services { rows: Vec::new(), next: None };
     assert_eq!(query(Inspection::Services { from: 0, filter: elsewhere }), none);
-    assert_eq!(query(Inspection::Service { service: service("absent") }), none);
+    assert_eq!(query(Inspection::Service { service: other_core_service("absent") }), none);
     let InspectionReply::Counts(counts) = query(Inspection::Counts) else { panic!() };
     assert_eq!(counts.owner.instances, 4);
 }
@@ -326,7 +326,7 @@ fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> Insp
 }
 
 /// A shard with a service that each of `count` clients publishes to and polls.
-fn with_clients(count: u32) -> (crate::shard::Shard, Now) {
+fn shard_with_clients(count: u32) -> (crate::shard::Shard, Now) {
     use crate::message::call::{Call, MustExist, Name, Poller};
     let mut shard = crate::shard::Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = crate::message::effect::Effects::default();
@@ -354,7 +354,7 @@ fn with_clients(count: u32) -> (crate::shard::Shard, Now) {
 fn publishers_and_pollers_are_paginated_without_duplicates() {
     use crate::message::inspection::clients::{Client, Cursor, ServiceFilter};
     let count = INSPECTION_ROWS_MAX as u32 * 2 + 10;
-    let (mut shard, now) = with_clients(count);
+    let (mut shard, now) = shard_with_clients(count);
     let service = ServiceKey::from_valid("public", "DEFAULT_GROUP", "s");
     let (mut ips, mut steps) = (Vec::new(), 0);
     let mut at = Some(Cursor::default());
@@ -395,7 +395,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
         let query = Inspection::CountSubscribers { filter: filter.clone(), at: Cursor::default() };
         let reply = inspect(&mut shard, now, query);
         assert_eq!(reply, InspectionReply::Count { count: expected.into(), next: None });
-        let at = Cursor::past(300);
+        let at = Cursor::skipping(300);
         let InspectionReply::SubscriberRows { rows, .. } =
             inspect(&mut shard, now, Inspection::SubscriberRows { filter, at, rows: 5 })
         else {
@@ -411,7 +411,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
 #[test]
 fn connection_is_found_only_by_its_full_id() {
     let mut bench = Fixture::new(Settings::default());
-    let key = service("s");
+    let key = other_core_service("s");
     let conn = bench.client(5_000);
     bench.subscribe(conn, &key, true);
     bench.connect(5_001);

@@ -19,16 +19,14 @@ impl Body {
     }
 }
 
-/// JSON in at most three chunks, so that text encoded once for many clients is not copied into each
-/// message.
+/// JSON in at most three chunks, so that text shared by many clients is not copied per message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json {
     /// Constant JSON, identical for every client.
     Static(&'static str),
     /// JSON built for a single client.
     Owned(Vec<u8>),
-    /// A shared middle part (a `ServiceInfo`, a config's content) with a per-message prefix and
-    /// suffix.
+    /// A shared part (a `ServiceInfo`, a config's content) with a per-message prefix and suffix.
     Shared { before: InlineBytes, shared: Bytes, after: Cow<'static, [u8]> },
 }
 

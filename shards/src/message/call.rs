@@ -38,8 +38,7 @@ pub struct Address {
 pub struct Poller {
     pub to: SocketAddr,
     pub user: Option<Box<Subject>>,
-    /// Name and version of the client's software, for lists of subscribers; at most
-    /// `AGENT_BYTES_MAX`.
+    /// The client's user agent, shown in subscriber lists; at most `AGENT_BYTES_MAX` bytes.
     pub agent: Box<str>,
 }
 
@@ -137,7 +136,7 @@ pub enum Call {
         name: Name,
         cluster: Cluster,
     },
-    Detail {
+    GetInstance {
         name: Name,
         address: Address,
     },
@@ -186,8 +185,8 @@ pub enum Call {
         settings: Settings,
         ephemeral: bool,
     },
-    /// Change a service's settings.
-    Change {
+    /// Update a service's settings.
+    Update {
         name: Name,
         settings: Settings,
     },
@@ -215,7 +214,7 @@ pub enum Call {
         core: Core,
         reset: Box<Reset>,
     },
-    /// A request of the cluster's links to one owner core.
+    /// A Distro replication request to one owner core.
     Distro {
         core: Core,
         request: Box<distro::Request>,

@@ -18,7 +18,7 @@ pub enum CheckedCall {
         host: Host,
         timeouts: HeartbeatTimes,
     },
-    /// Check a command against what clients publish. If it passes, it is proposed to the Raft log.
+    /// Proposes a command to the Raft log if its precondition holds on the owner core.
     Approve {
         service: ServiceKey,
         check: Precondition,
@@ -54,7 +54,7 @@ pub enum CheckedCall {
         address: InstanceAddr,
         healthy: bool,
     },
-    Detail {
+    GetInstance {
         service: ServiceKey,
         address: InstanceAddr,
     },
@@ -123,7 +123,7 @@ impl CheckedCall {
             | CheckedCall::Deregister { service, .. }
             | CheckedCall::DeregisterMirror { service, .. }
             | CheckedCall::Edit { service, .. }
-            | CheckedCall::Detail { service, .. }
+            | CheckedCall::GetInstance { service, .. }
             | CheckedCall::Heartbeat { service, .. }
             | CheckedCall::List { service, .. }
             | CheckedCall::Create { service, .. }
@@ -140,13 +140,11 @@ pub struct Approved {
     pub command: Bytes,
 }
 
-/// A condition that the owner core checks before a command is proposed, because only the owner
-/// knows what clients publish.
+/// A condition for proposing a command. The owner core checks it, as only it knows the publishers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precondition {
     Nothing,
-    /// No client may publish ephemeral instances of the service, now or until the command is
-    /// decided.
+    /// No client may publish ephemeral instances of the service until the command is decided.
     Persistent,
     /// The service exists, through clients or the Raft log.
     Exists,

@@ -42,7 +42,7 @@ pub enum Call {
         request: Box<ConfigRemoveRequest<'static>>,
         source: WriteSource,
     },
-    /// A long poll: compares, and waits for a change.
+    /// A long poll: waits until a config differs from the client's MD5.
     Poll(Box<Poll>),
     /// Creates or updates a namespace.
     Namespace {
@@ -138,7 +138,7 @@ pub struct WriteSource {
     pub client_ip: Box<str>,
     /// Empty while authentication is off.
     pub user: Box<str>,
-    /// The origin of the write. Must be a purpose whose response the API handler encodes.
+    /// The origin of the write. Must be a [`Purpose`] whose response the API handler encodes.
     pub purpose: Purpose,
 }
 

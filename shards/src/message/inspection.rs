@@ -24,8 +24,7 @@ pub enum Inspection {
         from: u32,
         filter: RowFilter,
     },
-    /// Instances owned by this core, starting at this slot and, within its service, at this
-    /// instance.
+    /// Instances owned by this core, starting at `from`: (service slot, instance index).
     Targets {
         from: (u32, u32),
         filter: TargetFilter,
@@ -52,8 +51,7 @@ pub enum Inspection {
     PollReceipts {
         config: ConfigKey,
     },
-    /// This core's connections with all their setup data, starting at this slot. With an id, only
-    /// that connection.
+    /// This core's connections with their setup data from slot `from` on, or the one with `id`.
     Connections {
         id: Option<Box<str>>,
         from: u32,
@@ -74,12 +72,12 @@ pub enum Inspection {
         conn: ConnKey,
         from: u32,
     },
-    /// Subscriptions of a connection, starting at this one; `None`: at the first.
+    /// A connection's subscriptions, starting at record `from`, or at the first if `None`.
     Subscribed {
         conn: ConnKey,
         from: Option<u32>,
     },
-    /// Configs that a connection listens to, starting at this listener; `None`: at the first.
+    /// The configs a connection listens to, starting at record `from`, or at the first if `None`.
     Listened {
         conn: ConnKey,
         from: Option<u32>,
@@ -95,8 +93,7 @@ pub enum Inspection {
         service: ServiceKey,
         at: clients::Cursor,
     },
-    /// The publications and polls of connectionless clients on this core, optionally filtered by
-    /// address.
+    /// Publications and polls of this core's connectionless clients, optionally of one address.
     Addresses {
         address: Option<clients::Address>,
         at: clients::Cursor,
@@ -117,8 +114,8 @@ pub enum Inspection {
     Events(EventRead),
     /// Cancels the [`Inspection::Events`] with the same waiter.
     CancelEvents,
-    /// Waits until the names that this core lists have changed since this change number, for at
-    /// most [`crate::limits::LIST_HOLD_MS`]. `None`: returns the current number.
+    /// Waits until this core's service names change after change number `after`, for at most
+    /// [`crate::limits::LIST_HOLD_MS`]. With `None`, returns the current number.
     ListChange {
         after: Option<u64>,
     },
@@ -136,8 +133,7 @@ pub struct RowFilter {
     pub text: String,
     /// Only congested clients, to which nothing is pushed.
     pub congested: bool,
-    /// Only services with an unhealthy instance, with disabled instances only, or with subscribers
-    /// but no instances.
+    /// Only services with an unhealthy instance, no enabled one, or subscribers but no instances.
     pub degraded: bool,
     /// Maximum number of rows; capped at [`INSPECTION_ROWS_MAX`].
     pub rows: usize,
@@ -157,7 +153,7 @@ pub struct TargetFilter {
     pub service: Option<String>,
 }
 
-/// The subject of pushes.
+/// The service or config that clients subscribe to.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Topic {
     Service(ServiceKey),
@@ -193,8 +189,7 @@ pub enum InspectionReply {
         rows: Vec<clients::ConnectionRow>,
         next: Option<u32>,
     },
-    /// Connection ids in the order of the query, each with the time of its last activity in Unix
-    /// ms.
+    /// Connection ids in query order, each with the time of its last activity in Unix ms.
     Ids(Vec<(String, u64)>),
     /// Health sources, each with the index of its instance in the query.
     Health {
@@ -241,8 +236,7 @@ pub struct ServiceRow {
     pub publishers: u32,
     pub revision: u64,
     pub persistent: bool,
-    /// True if the service appears in name lists: it has or had a publisher, or was created
-    /// explicitly.
+    /// Whether name lists show the service: it has or had a publisher, or was created explicitly.
     pub listed: bool,
     /// True if any home core of this node is interested in the service.
     pub watched: bool,
@@ -292,15 +286,14 @@ pub struct SubscriberTrace {
     pub id: String,
     pub ip: String,
     pub app: Box<str>,
-    /// The last revision sent to the subscriber, in a response or push. 0 if there is none, and for
-    /// configs.
+    /// The last revision sent in a response or push. 0 if there is none, and for configs.
     pub revision: u64,
     /// Listeners only: the MD5 of the client's copy.
     pub md5: Option<Md5>,
     /// Listeners only: the MD5 of the variant that the client's address, tag and labels select.
     pub served: Option<Md5>,
     pub stage: PushStage,
-    /// A newer state waits for the acknowledgement.
+    /// Whether a newer state is held back until the current push is acknowledged.
     pub held: bool,
     /// The client does not read, so nothing is pushed to it.
     pub congested: bool,
@@ -317,9 +310,9 @@ pub struct PollReceipt {
     pub version: u64,
     /// The time at which the core learned of the change, in Unix ms.
     pub changed_ms: u64,
-    /// The number of clients whose held poll the change made outdated.
+    /// Number of clients whose pending long poll was completed by the change.
     pub notified: u32,
-    /// Clients that have polled with the new content.
+    /// Number of clients that have polled again with the new content.
     pub returned: u32,
     /// Polls that are held with the current content. Zero, except for the latest change.
     pub held: u32,

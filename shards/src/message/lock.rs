@@ -7,8 +7,7 @@ use crate::durable::locks::claim::{Lock, LockKey};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockCall {
     Request(LockRequest),
-    /// A Nacos connection that may hold or wait for locks has ended. `release` is true if the
-    /// client closed it.
+    /// A connection that may hold or await locks has ended. `release`: the client closed it.
     Disconnected {
         connection: u64,
         release: bool,
@@ -62,7 +61,7 @@ pub enum LockReply {
     Failed(LockError),
     /// Nothing is sent to the client. A waiting call gets its response later, as a notice.
     Pending,
-    /// A notice for a Nacos waiter: the lock is reserved for it.
+    /// Notifies a waiting Nacos client that the lock is reserved for it.
     Offer {
         key: LockKey,
         owner: Box<str>,

@@ -1,7 +1,5 @@
-//! Client setups, stored once per core for all connections with equal ones.
-//!
-//! The setups of many clients differ in nothing but the address, which is not part of this record
-//! (see [`crate::containers::intern`]).
+//! Client profiles: the data of a connection setup, without the address. Many clients have equal
+//! ones, so each is stored once per core (see [`crate::containers::intern`]).
 
 use crate::limits::PROFILE_BYTES_MAX;
 use nacre_proto::link::ConnectionSetupRequest;
@@ -24,7 +22,7 @@ pub struct Profile {
 /// Ability names, each with a flag that is true if the client supports it.
 pub type Abilities = Box<[(Box<str>, bool)]>;
 
-/// Label `source`.
+/// The setup's `source` label: the kind of peer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Source {
     Sdk,
@@ -68,14 +66,13 @@ impl Module {
 }
 
 impl Profile {
-    /// Returns true if the client's SDK may need more than 30 s to register again after a
-    /// reconnect.
+    /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
     pub fn has_slow_redo(&self) -> bool {
         self.client_version.starts_with("Nacos-Python-Client")
     }
 
-    /// Reads a setup, up to the size limit.
-    pub fn read(setup: &ConnectionSetupRequest<'_>) -> Self {
+    /// Copies a setup request, dropping what exceeds [`PROFILE_BYTES_MAX`].
+    pub fn from_setup(setup: &ConnectionSetupRequest<'_>) -> Self {
         let mut left = PROFILE_BYTES_MAX;
         let label = |name: &str| {
             let found = setup.labels.0.iter().find(|(key, _)| key.0 == name);
@@ -152,12 +149,12 @@ mod tests {
             ]),
             ability_table: Some(Flags(vec![(text("lock"), true)])),
         };
-        let profile = Profile::read(&setup);
+        let profile = Profile::from_setup(&setup);
         assert_eq!((profile.source, profile.module), (Source::Sdk, Module::Naming));
         assert_eq!((&*profile.app, &*profile.tenant), ("shop", ""));
         assert_eq!(profile.labels.len(), 3);
         assert_eq!(profile.abilities.unwrap()[0], ("lock".into(), true));
-        assert_eq!(&*Profile::read(&ConnectionSetupRequest::default()).app, "-");
+        assert_eq!(&*Profile::from_setup(&ConnectionSetupRequest::default()).app, "-");
     }
 
     #[test]
@@ -165,6 +162,6 @@ mod tests {
         let value = "x".repeat(PROFILE_BYTES_MAX / 2);
         let labels = (0..5).map(|_| (text("app_x"), text(&value))).collect();
         let setup = ConnectionSetupRequest { labels: Pairs(labels), ..Default::default() };
-        assert_eq!(Profile::read(&setup).labels.len(), 1);
+        assert_eq!(Profile::from_setup(&setup).labels.len(), 1);
     }
 }

@@ -10,7 +10,7 @@ pub struct Reset {
     pub to: Option<ServerAddr>,
 }
 
-/// The connections of a [`Reset`].
+/// Selects the connections that a [`Reset`] redirects.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ResetScope {
     Listed(Vec<ConnKey>),
@@ -18,8 +18,7 @@ pub enum ResetScope {
     Any(usize),
     /// As many service subscribers as the limit of one request allows.
     Subscribers,
-    /// As many clients as the limit of one request allows. In this scope, clients that stay are not
-    /// closed.
+    /// As many clients as one request allows; those that ignore the redirect stay connected.
     Optional,
 }
 

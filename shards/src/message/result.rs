@@ -122,7 +122,7 @@ pub struct CallError {
     pub code: Code,
     pub text: Cow<'static, str>,
     /// True for parameter check errors, which are plain text in every API version.
-    pub plain: bool,
+    pub is_plain_text: bool,
     pub cause: Option<Unavailable>,
 }
 
@@ -136,16 +136,16 @@ pub enum Unavailable {
 
 impl CallError {
     pub fn new(reason: ErrorKind, code: Code, text: impl Into<Cow<'static, str>>) -> Self {
-        Self { reason, code, text: text.into(), plain: false, cause: None }
+        Self { reason, code, text: text.into(), is_plain_text: false, cause: None }
     }
 
-    /// A rejection by the handler's own checks.
+    /// Creates the error for a request that fails the handler's own validation.
     pub fn invalid(text: impl Into<Cow<'static, str>>) -> Self {
         Self::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
     }
 
-    pub fn param(text: String) -> Self {
-        Self { plain: true, ..Self::invalid(text) }
+    pub fn invalid_param(text: String) -> Self {
+        Self { is_plain_text: true, ..Self::invalid(text) }
     }
 
     /// A limit is reached, or a queue between cores is full.

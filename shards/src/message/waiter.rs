@@ -24,8 +24,7 @@ pub enum Purpose {
     TypedApi,
 }
 
-/// The destination of a response: a stream of a connection on its home core. Stream 0 means that no
-/// response is sent.
+/// The destination of a response: a stream of a connection. Stream 0 means no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Waiter {
     pub conn: ConnKey,
@@ -33,9 +32,8 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// Creates the waiter of an HTTP API call. Valid for any core request: the response becomes an
-    /// [`crate::message::effect::Effect::ApiReply`], and an encoded body becomes
-    /// `CallResult::Body`.
+    /// Creates the waiter of an HTTP API call. The response to any core request then becomes an
+    /// [`crate::message::effect::Effect::ApiReply`], with an encoded body as `CallResult::Body`.
     pub const fn for_ticket(home: Home, ticket: u32) -> Self {
         Self { conn: ConnKey::from_ticket(home, ticket), stream: 1 }
     }

@@ -50,7 +50,7 @@ pub enum ParamError {
 }
 
 /// Validates a set of parameters. The error text lacks Nacos' prefix `Param check invalid:`.
-pub fn params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), ParamError> {
+pub fn validate_params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), ParamError> {
     check_field(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_namespace)?;
     check_field(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_group)?;
     check_field(params.service, "serviceName", SERVICE_UNITS_MAX, is_service)?;
@@ -77,9 +77,8 @@ pub fn too_long(name: &str, max: usize) -> String {
     format!("Param '{name}' is illegal, the param length should not exceed {max}.")
 }
 
-/// The checks of an ephemeral registration (`grpc-protocol.md` 9.5), over gRPC and HTTP. `Err` is
-/// Nacos' text.
-pub fn registration(times: HeartbeatTimes, cluster: &str) -> Result<(), ParamError> {
+/// Validates an ephemeral registration over gRPC or HTTP. The error texts are those of Nacos.
+pub fn validate_registration(times: HeartbeatTimes, cluster: &str) -> Result<(), ParamError> {
     if times.timeout_ms < times.interval_ms || times.delete_ms < times.interval_ms {
         return Err(ParamError::HeartbeatInterval);
     }
@@ -193,11 +192,11 @@ mod tests {
 
     const ILLEGAL: &str = "illegal characters should not appear in the param.";
 
-    fn reason(input: Params<'_>) -> Option<String> {
-        params(&input, 1_024).err().map(|error| error.to_string())
+    fn error_text(input: Params<'_>) -> Option<String> {
+        validate_params(&input, 1_024).err().map(|error| error.to_string())
     }
 
-    fn illegal(name: &str) -> Option<String> {
+    fn illegal_chars_text(name: &str) -> Option<String> {
         Some(format!("Param '{name}' is illegal, {ILLEGAL}"))
     }
 
@@ -225,20 +224,20 @@ mod tests {
         ];
         for (service, legal) in table {
             let input = Params { service: Some(service), ..Params::default() };
-            let expected = if legal { None } else { illegal("serviceName") };
-            assert_eq!(reason(input), expected, "{service:?}");
+            let expected = if legal { None } else { illegal_chars_text("serviceName") };
+            assert_eq!(error_text(input), expected, "{service:?}");
         }
     }
 
     #[test]
     fn namespace_group_cluster_and_ip_checks_match_nacos() {
-        type Set = fn(&str) -> Params<'_>;
-        let namespace: Set = |text| Params { namespace: Some(text), ..Params::default() };
-        let group: Set = |text| Params { group: Some(text), ..Params::default() };
-        let cluster: Set = |text| Params { cluster: Some(text), ..Params::default() };
-        let clusters: Set = |text| Params { clusters: Some(text), ..Params::default() };
-        let ip: Set = |text| Params { ip: Some(text), ..Params::default() };
-        let table: &[(Set, &str, Option<&str>)] = &[
+        type MakeParams = fn(&str) -> Params<'_>;
+        let namespace: MakeParams = |text| Params { namespace: Some(text), ..Params::default() };
+        let group: MakeParams = |text| Params { group: Some(text), ..Params::default() };
+        let cluster: MakeParams = |text| Params { cluster: Some(text), ..Params::default() };
+        let clusters: MakeParams = |text| Params { clusters: Some(text), ..Params::default() };
+        let ip: MakeParams = |text| Params { ip: Some(text), ..Params::default() };
+        let table: &[(MakeParams, &str, Option<&str>)] = &[
             (namespace, "public", None),
             (namespace, "a_b-9", None),
             (namespace, " ", None),
@@ -261,7 +260,7 @@ mod tests {
             (ip, "一", Some("ip")),
         ];
         for (set, text, name) in table {
-            assert_eq!(reason(set(text)), name.and_then(illegal), "{text:?}");
+            assert_eq!(error_text(set(text)), name.and_then(illegal_chars_text), "{text:?}");
         }
     }
 
@@ -278,7 +277,7 @@ mod tests {
         for (name, max, char) in table {
             let at_limit = char.repeat(*max);
             let over = char.repeat(max + 1);
-            fn set<'a>(name: &str, text: &'a str) -> Params<'a> {
+            fn params_with<'a>(name: &str, text: &'a str) -> Params<'a> {
                 let text = Some(text);
                 match name {
                     "namespaceId/tenant" => Params { namespace: text, ..Params::default() },
@@ -288,31 +287,31 @@ mod tests {
                     _ => Params { ip: text, ..Params::default() },
                 }
             }
-            assert_eq!(reason(set(name, &at_limit)), None);
-            assert_eq!(reason(set(name, &over)), Some(too_long(name, *max)));
+            assert_eq!(error_text(params_with(name, &at_limit)), None);
+            assert_eq!(error_text(params_with(name, &over)), Some(too_long(name, *max)));
         }
         // Each emoji is two UTF-16 units.
         let emojis = "😀".repeat(257);
         let input = Params { service: Some(&emojis), ..Params::default() };
-        assert_eq!(reason(input), Some(too_long("serviceName", 512)));
+        assert_eq!(error_text(input), Some(too_long("serviceName", 512)));
     }
 
     #[test]
     fn out_of_range_port_and_oversized_metadata_are_rejected() {
         for (port, bad) in [(0, false), (65_535, false), (-1, true), (65_536, true)] {
             let input = Params { port: Some(port), ..Params::default() };
-            assert_eq!(reason(input), bad.then(|| BAD_PORT.to_owned()));
+            assert_eq!(error_text(input), bad.then(|| BAD_PORT.to_owned()));
         }
         let long = "v".repeat(1_022);
         let blank = " ".repeat(5_000);
         for (value, bad) in [(long.as_str(), false), (blank.as_str(), false)] {
             let metadata: Pairs = [("k1", value)].into_iter().collect();
             let input = Params { metadata: Some(&metadata), ..Params::default() };
-            assert_eq!(reason(input).is_some(), bad);
+            assert_eq!(error_text(input).is_some(), bad);
         }
         let metadata: Pairs = [("k12", long.as_str())].into_iter().collect();
         let input = Params { metadata: Some(&metadata), ..Params::default() };
-        assert_eq!(reason(input), Some(too_long("Metadata", 1_024)));
+        assert_eq!(error_text(input), Some(too_long("Metadata", 1_024)));
     }
 
     #[test]
@@ -324,8 +323,14 @@ mod tests {
             port: Some(-1),
             ..Params::default()
         };
-        assert_eq!(reason(input), illegal("namespaceId/tenant"));
-        assert_eq!(reason(Params { namespace: None, ..input }), illegal("serviceName"));
-        assert_eq!(reason(Params { namespace: None, service: None, ..input }), illegal("group"));
+        assert_eq!(error_text(input), illegal_chars_text("namespaceId/tenant"));
+        assert_eq!(
+            error_text(Params { namespace: None, ..input }),
+            illegal_chars_text("serviceName")
+        );
+        assert_eq!(
+            error_text(Params { namespace: None, service: None, ..input }),
+            illegal_chars_text("group")
+        );
     }
 }

@@ -9,7 +9,7 @@ pub struct CoreSet {
     high: Option<Box<[u64]>>,
 }
 
-// Two of these are in every service.
+// Every service stores two `CoreSet`s, so keep them small.
 const _: () = assert!(size_of::<CoreSet>() <= 24);
 
 impl CoreSet {

@@ -61,8 +61,7 @@ impl ServiceDetail {
         }
     }
 
-    /// Returns true if the protect threshold is reached, so that all instances are reported as
-    /// healthy (`naming.md` 5.2).
+    /// Whether the protect threshold is reached, so that all instances are reported as healthy.
     pub fn is_protected(&self) -> bool {
         let threshold = self.settings.as_ref().map(|settings| settings.protect_threshold.max(0.0));
         let is_low = |threshold| self.healthy as f32 / self.instances as f32 <= threshold;

@@ -1,5 +1,4 @@
-//! Patterns of fuzzy watches (`naming.md` 8.1). They match names of services and, by the same
-//! rules, names of configs.
+//! Patterns of fuzzy watches, which match the names of services and configs by the same rules.
 
 use crate::key::{ConfigKey, PUBLIC, ServiceKey};
 use std::hash::Hash;
@@ -32,8 +31,7 @@ pub struct Pattern {
     pub service: Part,
 }
 
-/// One part of a pattern. A star is a wildcard only at the ends; all stars are removed from the
-/// text that is compared.
+/// One part of a pattern. A star is a wildcard only at the ends; inner stars are then ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
     /// `*`

@@ -21,8 +21,7 @@ use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use std::hash::{Hash, Hasher};
 
-/// The instances that one client publishes for one service. Replaces the client's previous
-/// publication.
+/// The instances that one client publishes for one service; replaces its previous publication.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Publication {
     /// From `InstanceRequest`.
@@ -49,8 +48,7 @@ impl Publication {
 
     /// The publication's charge against the memory budget and the instance quota.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Size of the publication's record plus, in the worst case, that of a service with no
-        /// other publisher.
+        /// The publication's record plus, in the worst case, that of a service it alone publishes.
         const RECORD_BYTES: usize = 256;
         let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
         let hosts = self.hosts().iter().map(|host| host.footprint(service));
@@ -68,8 +66,7 @@ impl Publication {
     }
 }
 
-/// One instance. Equal hosts of one service have equal JSON, which is what Nacos calls
-/// the same instance.
+/// One instance. Equal hosts of a service have equal JSON, so Nacos treats them as the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     port: i32,
@@ -86,10 +83,10 @@ pub struct Host {
     /// False if the client sent no ip, which is then omitted from the JSON.
     has_ip: bool,
     /// No character in ip, cluster and id needs escaping.
-    plain: bool,
-    /// True if the host can be written with [`USUAL`]: weight 1, healthy, enabled, ephemeral, in
-    /// the default cluster, and with an ip.
-    usual: bool,
+    is_json_safe: bool,
+    /// True if [`COMMON_JSON`] describes the host: weight 1, healthy, enabled, ephemeral, in the
+    /// default cluster, and with an ip.
+    is_common: bool,
     /// False: a persistent instance, stored in the Raft log.
     ephemeral: bool,
     /// The instance's opt-in to gRPC health checks.
@@ -101,8 +98,7 @@ pub struct Host {
 const _: () = assert!(size_of::<Host>() <= 48);
 const _: () = assert!(size_of::<Publication>() <= 48);
 
-/// Omits fields with only a few possible values. All others are needed: otherwise a client could
-/// register many different instances with the same hash.
+/// Hashes all fields but those with few values, so that clients cannot craft colliding instances.
 impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let lengths = u64::from(self.ip_bytes) << 48
@@ -136,7 +132,8 @@ pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 
 /// Metadata keys under which Nacos stores its own values while an instance is published. They are
 /// never shown as metadata (`naming.md` 4.1).
-const RESERVED: [&str; 3] = ["customInstanceId", "publishInstanceWeight", "publishInstanceEnable"];
+const RESERVED_KEYS: [&str; 3] =
+    ["customInstanceId", "publishInstanceWeight", "publishInstanceEnable"];
 
 pub const HEART_BEAT_INTERVAL: &str = "preserved.heart.beat.interval";
 pub const HEART_BEAT_TIMEOUT: &str = "preserved.heart.beat.timeout";
@@ -146,19 +143,19 @@ const ID_GENERATOR: &str = "preserved.instance.id.generator";
 const SNOWFLAKE: &str = "snowflake";
 
 /// The JSON of most hosts between their port and their service's name.
-const USUAL: &str = concat!(
+const COMMON_JSON: &str = concat!(
     r#","weight":1.0,"healthy":true,"enabled":true,"ephemeral":true,"#,
     r#""clusterName":"DEFAULT","serviceName":""#
 );
-/// Position of the value of `healthy` in [`USUAL`].
-const USUAL_HEALTHY_AT: usize = r#","weight":1.0,"healthy":"#.len();
+/// Position of the value of `healthy` in [`COMMON_JSON`].
+const HEALTHY_OFFSET: usize = r#","weight":1.0,"healthy":"#.len();
 /// The JSON of most hosts after their metadata.
-const TIMES: &str = concat!(
+const TIMES_JSON: &str = concat!(
     r#","instanceHeartBeatInterval":5000,"instanceHeartBeatTimeOut":15000,"#,
     r#""ipDeleteTimeout":30000"#
 );
-/// Follows [`TIMES`] in hosts without metadata.
-const SIMPLE: &str = r#","instanceIdGenerator":"simple""#;
+/// The default id generator, which follows [`TIMES_JSON`] in hosts without metadata.
+const GENERATOR_JSON: &str = r#","instanceIdGenerator":"simple""#;
 /// Bytes of keys and punctuation around a host's own values, without the `#` of a derived id.
 const FIXED_BYTES: usize = r#"{"instanceId":"","ip":"","port":","metadata":}"#.len();
 
@@ -185,8 +182,7 @@ pub struct HeartbeatTimes {
 impl HeartbeatTimes {
     pub const DEFAULT: Self = Self { interval_ms: 5_000, timeout_ms: 15_000, delete_ms: 30_000 };
 
-    /// Reads the times from reserved metadata. A value that is not all digits counts as absent
-    /// (`naming.md` 4.2).
+    /// Reads the times from reserved metadata. A value that is not all digits counts as absent.
     pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
         let time =
             |key: &str, default: i64| metadata.get(key).and_then(parse_digits).unwrap_or(default);
@@ -230,7 +226,7 @@ impl Host {
         let before_metadata = text.len();
         write_metadata_json(&mut text, &instance.metadata);
         let metadata_bytes = text.len() - before_metadata;
-        write_special_tail(&mut text, &instance.metadata);
+        write_custom_tail(&mut text, &instance.metadata);
         let text = String::from_utf8(text).expect("joined from text");
         let to_u16 = |len: usize| u16::try_from(len).expect("checked: FIELD_BYTES_MAX");
         // A message is at most 10 MiB, so its parts fit 32 bits.
@@ -246,8 +242,8 @@ impl Host {
             healthy: instance.healthy,
             enabled: instance.enabled,
             has_ip: ip.is_some(),
-            plain,
-            usual: instance.weight == 1.0
+            is_json_safe: plain,
+            is_common: instance.weight == 1.0
                 && instance.healthy
                 && instance.enabled
                 && cluster.is_empty()
@@ -271,11 +267,10 @@ impl Host {
         self.text.len()
     }
 
-    /// The instance's charge against the memory budget and the instance quota. It counts the
-    /// instance in two service lists, because the previous list is still being sent while the next
-    /// is built.
+    /// The instance's charge against the memory budget and the instance quota. Counts two list
+    /// entries, because the previous list is still being sent while the next is built.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Member names and default values in a list's JSON.
+        /// Size of the field names and default values of one instance in a list's JSON.
         const LISTED_BYTES: usize = 320;
         let listed = LISTED_BYTES + self.text.len() + 2 * service.grouped().len();
         let instance_bytes = (size_of::<Self>() + self.text.len() + 2 * listed) as i64;
@@ -319,7 +314,7 @@ impl Host {
         &self.text[start..start + self.metadata_bytes as usize]
     }
 
-    fn special_tail(&self) -> &str {
+    fn custom_tail(&self) -> &str {
         &self.text[self.id_end() + self.metadata_bytes as usize..]
     }
 
@@ -327,8 +322,7 @@ impl Host {
         usize::from(self.ip_bytes) + usize::from(self.cluster_bytes) + self.id_bytes as usize
     }
 
-    /// How many bytes [`Self::write`] appends: exact for a usual host, otherwise an upper bound,
-    /// unless text must be escaped.
+    /// Bytes that [`Self::write`] appends, ignoring escapes: exact if `is_common`, else a maximum.
     pub fn json_bytes(&self, grouped: &GroupedName) -> usize {
         let cluster = self.cluster().len();
         let id = match self.id {
@@ -341,22 +335,21 @@ impl Host {
         let port = Digits::new(u64::from(self.port.unsigned_abs())).as_str().len();
         let port = if self.id == IdForm::Text { port } else { 2 * port + 3 };
         // A double takes at most 24 characters, an absent ip shows as null, a port may have a sign.
-        let unusual = if self.usual { 0 } else { 40 };
-        let tail = match (self.metadata_bytes, self.special_tail()) {
-            (0, _) => "{}".len() + TIMES.len() + SIMPLE.len(),
-            (_, "") => TIMES.len(),
+        let unusual = if self.is_common { 0 } else { 40 };
+        let tail = match (self.metadata_bytes, self.custom_tail()) {
+            (0, _) => "{}".len() + TIMES_JSON.len() + GENERATOR_JSON.len(),
+            (_, "") => TIMES_JSON.len(),
             (_, tail) => tail.len(),
         };
-        FIXED_BYTES + USUAL.len() + unusual + id + self.ip().len() + port + cluster
+        FIXED_BYTES + COMMON_JSON.len() + unusual + id + self.ip().len() + port + cluster
             - DEFAULT_CLUSTER.len()
             + grouped.0.len()
             + self.metadata().len()
             + tail
     }
 
-    /// Appends the `hosts[]` element. Returns the position of the value of `healthy` relative to
-    /// the element's start, so that a copy can show an unhealthy host as healthy. About 50 ns for a
-    /// usual host.
+    /// Appends the `hosts[]` element, typically in 50 ns. Returns the offset of the `healthy` value
+    /// within it, so that a copy can show an unhealthy host as healthy.
     pub fn write(&self, grouped: &GroupedName, out: &mut Vec<u8>) -> usize {
         let start = out.len();
         out.extend_from_slice(b"{\"instanceId\":\"");
@@ -367,11 +360,11 @@ impl Host {
         }
         out.extend_from_slice(b"\",\"port\":");
         json::write_i64(out, i64::from(self.port));
-        let healthy_at = if self.usual {
-            out.extend_from_slice(USUAL.as_bytes());
-            out.len() - start - USUAL.len() + USUAL_HEALTHY_AT
+        let healthy_at = if self.is_common {
+            out.extend_from_slice(COMMON_JSON.as_bytes());
+            out.len() - start - COMMON_JSON.len() + HEALTHY_OFFSET
         } else {
-            self.write_unusual(out) - start
+            self.write_uncommon(out) - start
         };
         out.extend_from_slice(&grouped.0);
         out.extend_from_slice(b"\",\"metadata\":");
@@ -380,9 +373,8 @@ impl Host {
         healthy_at
     }
 
-    /// Writes the members of [`USUAL`] with this host's values. Returns the position of the value
-    /// of `healthy` in `out`.
-    fn write_unusual(&self, out: &mut Vec<u8>) -> usize {
+    /// Writes the fields of [`COMMON_JSON`] with own values. Returns where `healthy`'s value is.
+    fn write_uncommon(&self, out: &mut Vec<u8>) -> usize {
         out.extend_from_slice(b",\"weight\":");
         json::write_f64(out, self.weight());
         out.extend_from_slice(b",\"healthy\":");
@@ -399,7 +391,7 @@ impl Host {
     }
 
     fn write_text(&self, out: &mut Vec<u8>, text: &str) {
-        match self.plain {
+        match self.is_json_safe {
             true => out.extend_from_slice(text.as_bytes()),
             false => json::write_escaped(out, text),
         }
@@ -423,17 +415,17 @@ impl Host {
         out.extend_from_slice(&grouped.0);
     }
 
-    /// Metadata and the members derived from it (`grpc-protocol.md` 2.4).
+    /// Writes the metadata and the JSON fields that are derived from it.
     fn write_metadata(&self, out: &mut Vec<u8>) {
         if self.metadata_bytes == 0 {
             out.extend_from_slice(b"{}");
-            out.extend_from_slice(TIMES.as_bytes());
-            out.extend_from_slice(SIMPLE.as_bytes());
+            out.extend_from_slice(TIMES_JSON.as_bytes());
+            out.extend_from_slice(GENERATOR_JSON.as_bytes());
             return;
         }
         out.extend_from_slice(self.metadata().as_bytes());
-        match self.special_tail() {
-            "" => out.extend_from_slice(TIMES.as_bytes()),
+        match self.custom_tail() {
+            "" => out.extend_from_slice(TIMES_JSON.as_bytes()),
             tail => out.extend_from_slice(tail.as_bytes()),
         }
     }
@@ -472,7 +464,7 @@ fn id_form(
 /// Appends metadata as a JSON object, or nothing when there is none.
 fn write_metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     let mut separator = b'{';
-    for (key, value) in metadata.iter().filter(|(key, _)| !RESERVED.contains(key)) {
+    for (key, value) in metadata.iter().filter(|(key, _)| !RESERVED_KEYS.contains(key)) {
         out.push(separator);
         separator = b',';
         json::write_string(out, key);
@@ -484,8 +476,8 @@ fn write_metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     }
 }
 
-/// Appends the members after `metadata` when reserved keys make them differ from the usual ones.
-fn write_special_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
+/// Appends the JSON fields after `metadata`, if reserved keys make them differ from the defaults.
+fn write_custom_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     let times = HeartbeatTimes::from_metadata(metadata);
     let generator = metadata.get(ID_GENERATOR);
     if times == HeartbeatTimes::DEFAULT && generator.is_none() {
@@ -506,8 +498,7 @@ fn write_special_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
 }
 
 /// Generates the snowflake instance ids of one home core: 41 bits of milliseconds, 10 of the core,
-/// 12 of a counter. The same calls at the same times give the same ids, so a simulation is
-/// repeatable.
+/// 12 of a counter. Deterministic, so that simulations are repeatable.
 #[derive(Debug, Clone)]
 pub struct IdGenerator {
     core: u64,
@@ -525,8 +516,7 @@ impl IdGenerator {
         Self { core: u64::from(core.0) % (1 << Self::CORE_BITS), last_ms: 0, sequence: 0 }
     }
 
-    /// The next id; unique within a process. After 4,096 ids in one millisecond it continues with
-    /// those of the next.
+    /// The next id, unique within a process. Beyond 4,096 per millisecond, it borrows later ones.
     pub fn next(&mut self, now: Now) -> u64 {
         let now_ms = now.unix_ms.saturating_sub(Self::EPOCH_MS);
         if now_ms > self.last_ms {

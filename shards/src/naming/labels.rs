@@ -44,7 +44,7 @@ impl Hash for LabelKey<'_> {
     }
 }
 
-fn parts(key: &ServiceKey) -> LabelKey<'_> {
+fn label_key(key: &ServiceKey) -> LabelKey<'_> {
     LabelKey([key.namespace(), key.group(), key.service()])
 }
 
@@ -64,11 +64,11 @@ impl LabelIndex {
     /// Adds a name, which must be new.
     pub fn insert(&mut self, key: ServiceKey) {
         let at = self.keys.insert(key);
-        self.by_label.insert(&parts(&self.keys[at]), at);
+        self.by_label.insert(&label_key(&self.keys[at]), at);
     }
 
     pub fn remove(&mut self, key: &ServiceKey) {
-        let labelled = parts(key);
+        let labelled = label_key(key);
         if let Some(at) = self.by_label.find(&labelled, |at| self.keys[at] == *key) {
             self.by_label.remove(&labelled, at);
             self.keys.remove(at);
@@ -98,7 +98,7 @@ impl LabelIndex {
 mod tests {
     use super::*;
 
-    fn labels(names: &[&str]) -> LabelIndex {
+    fn index_of(names: &[&str]) -> LabelIndex {
         let mut labels = LabelIndex::new(RandomState::with_seeds(1, 2, 3, 4));
         names
             .iter()
@@ -106,7 +106,7 @@ mod tests {
         labels
     }
 
-    fn found(labels: &LabelIndex, service: &str) -> Vec<String> {
+    fn lookup_sorted(labels: &LabelIndex, service: &str) -> Vec<String> {
         let found = labels.lookup("public", "a-group", service);
         let mut found: Vec<_> = found.iter().map(|key| key.service().to_owned()).collect();
         found.sort();
@@ -117,7 +117,7 @@ mod tests {
     fn names_are_found_by_their_labels() {
         let long = "x".repeat(80);
         let names = ["orders", "OrderService", "com.example.Api:1.0", "é", long.as_str()];
-        let mut labels = labels(&names);
+        let mut labels = index_of(&names);
         for (label, name) in [
             ("orders", "orders"),
             ("ORDERS", "orders"),
@@ -126,10 +126,10 @@ mod tests {
             ("--", "é"),
             (&long[..63], long.as_str()),
         ] {
-            assert_eq!(found(&labels, label), [name], "{label}");
+            assert_eq!(lookup_sorted(&labels, label), [name], "{label}");
         }
         for label in ["order", "orders-", "", "-", &long[..62]] {
-            assert_eq!(found(&labels, label), [""; 0], "{label}");
+            assert_eq!(lookup_sorted(&labels, label), [""; 0], "{label}");
         }
         assert!(labels.lookup("other", "a-group", "orders").is_empty());
         assert!(labels.lookup("public", "b-group", "orders").is_empty());
@@ -141,11 +141,11 @@ mod tests {
 
     #[test]
     fn lookup_returns_colliding_names_up_to_a_limit() {
-        let mut labels = labels(&["a.b", "A.B", "a-b"]);
-        assert_eq!(found(&labels, "a-b").len(), MATCHES_MAX);
+        let mut labels = index_of(&["a.b", "A.B", "a-b"]);
+        assert_eq!(lookup_sorted(&labels, "a-b").len(), MATCHES_MAX);
         labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "a.b"));
-        assert_eq!(found(&labels, "a-b"), ["A.B", "a-b"]);
+        assert_eq!(lookup_sorted(&labels, "a-b"), ["A.B", "a-b"]);
         labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "A.B"));
-        assert_eq!(found(&labels, "a-b"), ["a-b"]);
+        assert_eq!(lookup_sorted(&labels, "a-b"), ["a-b"]);
     }
 }

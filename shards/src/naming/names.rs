@@ -1,4 +1,4 @@
-//! The service names of one group in order, paged by position.
+//! The sorted service names of one group, with paging by position.
 //!
 //! Names are stored in blocks of at most 256. The k-th name is found by adding up the lengths of
 //! the blocks: about 375 of them for 64,000 names. So a page costs well under 2 µs, and less than
@@ -15,7 +15,7 @@ use memchr::memmem::Finder;
 const BLOCK_ITEMS_MAX: usize = 256;
 
 /// Two neighbouring blocks with at most this many names together are merged.
-const BLOCK_ITEMS_MERGE: usize = 128;
+const MERGE_ITEMS_MAX: usize = 128;
 
 /// The names of one group, ordered by service name. Lives on the directory core.
 #[derive(Debug, Default)]
@@ -29,17 +29,17 @@ pub struct ServiceNames {
 struct Block {
     keys: Vec<ServiceKey>,
     /// The cached search text of the block's names.
-    joined: Option<BlockText>,
+    search_text: Option<BlockText>,
 }
 
 impl Block {
     fn new(keys: Vec<ServiceKey>) -> Self {
-        Self { keys, joined: None }
+        Self { keys, search_text: None }
     }
 
     /// Returns the keys for modification, and drops the cached search text.
     fn keys_mut(&mut self) -> &mut Vec<ServiceKey> {
-        self.joined = None;
+        self.search_text = None;
         &mut self.keys
     }
 }
@@ -165,11 +165,10 @@ impl ServiceNames {
         true
     }
 
-    /// Merges a small block with a small neighbour, so that deletions do not leave many tiny
-    /// blocks.
+    /// Merges a small block with a small neighbour, so that deletions leave no tiny blocks.
     fn merge(&mut self, at: usize) {
         let fits =
-            |left: &Block, right: &Block| left.keys.len() + right.keys.len() <= BLOCK_ITEMS_MERGE;
+            |left: &Block, right: &Block| left.keys.len() + right.keys.len() <= MERGE_ITEMS_MAX;
         let left = match self.blocks.get(at + 1) {
             Some(right) if fits(&self.blocks[at], right) => at,
             _ if at > 0 && fits(&self.blocks[at - 1], &self.blocks[at]) => at - 1,
@@ -180,7 +179,7 @@ impl ServiceNames {
     }
 
     /// Iterates over the names from position `start` on.
-    pub fn skipping(&self, start: usize) -> impl Iterator<Item = &ServiceKey> {
+    pub fn iter_from(&self, start: usize) -> impl Iterator<Item = &ServiceKey> {
         let mut left = start;
         let mut at = 0;
         while self.blocks.get(at).is_some_and(|block| block.keys.len() <= left) {
@@ -216,7 +215,7 @@ impl ServiceNames {
         mut found: impl FnMut(&'a ServiceKey),
     ) {
         let mut folded = Vec::new();
-        for Block { keys, joined } in &mut self.blocks {
+        for Block { keys, search_text: joined } in &mut self.blocks {
             if joined.is_none() && *joins > 0 {
                 *joins -= 1;
                 *joined = Some(BlockText::new(keys));
@@ -253,13 +252,13 @@ mod tests {
     #[test]
     fn an_empty_list_has_empty_pages() {
         let names = ServiceNames::default();
-        assert_eq!(names.skipping(0).count(), 0);
-        assert_eq!(names.skipping(9).count(), 0);
+        assert_eq!(names.iter_from(0).count(), 0);
+        assert_eq!(names.iter_from(9).count(), 0);
         assert_eq!(names.starting_at("x").count(), 0);
     }
 
     #[test]
-    fn search_ignores_case_with_and_without_joined_names() {
+    fn search_ignores_case_with_and_without_cached_search_text() {
         let mut list = ServiceNames::default();
         for name in ["OrderQuery", "Pay", "orderquery"] {
             list.insert(key(name));
@@ -293,11 +292,11 @@ mod tests {
             prop_assert_eq!(list.len(), model.len());
             prop_assert_eq!(names(list.iter()), model.iter().collect::<Vec<_>>());
             let page: Vec<_> = model.iter().skip(start).take(10).collect();
-            prop_assert_eq!(names(list.skipping(start).take(10)), page);
+            prop_assert_eq!(names(list.iter_from(start).take(10)), page);
             let from = format!("s{start:04}");
             let after: Vec<_> = model.range(from.clone()..).collect();
             prop_assert_eq!(names(list.starting_at(&from)), after);
-            // With no, some or all blocks joined, and with blocks left joined by earlier searches.
+            // Search with no, some or all search texts cached, including those of earlier searches.
             for (text, joins) in [("7", 0), ("7", 1), ("s00", 9), ("07", 9), ("70s", 9), (&from, 0)] {
                 let (mut matches, mut joins) = (Vec::new(), joins);
                 list.search(&Finder::new(text), &mut joins, |key| matches.push(key.service()));
@@ -340,7 +339,7 @@ mod tests {
             for number in (0..10_000).filter(|number| number % (keep * 50) != 0) {
                 list.remove(&format!("s{number:05}"));
             }
-            prop_assert!(list.blocks.len() <= 1 + 2 * list.len() / BLOCK_ITEMS_MERGE + 1);
+            prop_assert!(list.blocks.len() <= 1 + 2 * list.len() / MERGE_ITEMS_MAX + 1);
         }
     }
 }

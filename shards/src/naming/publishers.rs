@@ -7,21 +7,21 @@ use ahash::RandomState;
 use std::collections::HashMap;
 
 /// Up to this many publishers, one is found by linear search.
-const LINEAR_MAX: usize = 16;
+const LINEAR_SEARCH_MAX: usize = 16;
 
 /// The publications of one service by client, in the order of first registration. A change
 /// costs the same with ten publishers and with ten thousand.
 #[derive(Debug, Default)]
 pub struct Publishers {
     entries: Vec<Entry>,
-    live: u32,
+    live_count: u32,
     /// The number of publications with [`Flags::RETAINED`].
     retained: u32,
-    /// The position of each client's entry. Kept only while there are many.
+    /// The position of each client's entry; only built beyond [`LINEAR_SEARCH_MAX`] publishers.
     index: Option<Box<Index>>,
 }
 
-/// Boxed in [`Publishers`], because nearly every service has few publishers.
+/// Maps clients to entry positions. Boxed in [`Publishers`], because most services need none.
 #[derive(Debug)]
 struct Index(HashMap<ClientKey, u32, RandomState>);
 
@@ -34,27 +34,26 @@ struct Entry {
     publication: Option<Box<Publication>>,
 }
 
-// There is one `Entry` per publication.
+// There is one `Entry` per publication, so keep it small.
 const _: () = assert!(size_of::<Entry>() <= 24);
 
 /// The effect of [`Publishers::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PutOutcome {
-    First,
+    Inserted,
     /// The publication replaced one with this many instances.
     Replaced(usize),
-    /// The publication is unchanged.
-    Same,
+    Unchanged,
 }
 
 impl Publishers {
     pub fn is_empty(&self) -> bool {
-        self.live == 0
+        self.live_count == 0
     }
 
     /// Number of clients that publish.
     pub fn len(&self) -> usize {
-        self.live as usize
+        self.live_count as usize
     }
 
     /// Number of publications with [`Flags::RETAINED`].
@@ -75,8 +74,7 @@ impl Publishers {
         publications.flat_map(Publication::visible)
     }
 
-    /// Publications from a position on, with their positions. These stay valid until one is
-    /// withdrawn.
+    /// Publications from position `at` on, with positions, which a withdrawal invalidates.
     pub fn iter_from(&self, at: u32) -> impl Iterator<Item = (u32, ClientKey, &Publication)> {
         let entries = (at..).zip(self.entries.get(at as usize..).unwrap_or_default());
         entries.filter_map(|(at, entry)| Some((at, entry.client, entry.publication.as_deref()?)))
@@ -91,7 +89,7 @@ impl Publishers {
         self.entries[at].publication.as_deref_mut()
     }
 
-    pub fn versioned(&self, client: ClientKey) -> Option<(u32, &Publication)> {
+    pub fn get_with_version(&self, client: ClientKey) -> Option<(u32, &Publication)> {
         let entry = &self.entries[self.find(client)?];
         Some((entry.version, entry.publication.as_deref()?))
     }
@@ -105,7 +103,7 @@ impl Publishers {
         before
     }
 
-    pub fn rename(&mut self, client: ClientKey, to: ClientKey) {
+    pub fn rekey(&mut self, client: ClientKey, to: ClientKey) {
         let Some(at) = self.find(client) else { return };
         self.entries[at].client = to;
         if let Some(index) = &mut self.index {
@@ -133,7 +131,7 @@ impl Publishers {
         if let Some(at) = self.find(client) {
             let stored = &mut self.entries[at].publication;
             if stored.as_ref() == Some(&publication) {
-                return PutOutcome::Same;
+                return PutOutcome::Unchanged;
             }
             let before = stored.replace(publication);
             return PutOutcome::Replaced(before.map_or(0, |before| before.hosts().len()));
@@ -145,42 +143,40 @@ impl Publishers {
             self.entries.reserve_exact((self.entries.len() / 4).max(2));
         }
         self.entries.push(Entry { client, version: 0, publication: Some(publication) });
-        self.live += 1;
+        self.live_count += 1;
         match &mut self.index {
             Some(index) => {
                 index.0.insert(client, at);
             }
-            None if self.live as usize > LINEAR_MAX => self.build_index(hasher),
+            None if self.live_count as usize > LINEAR_SEARCH_MAX => self.build_index(hasher),
             None => {}
         }
-        PutOutcome::First
+        PutOutcome::Inserted
     }
 
-    /// Removes a client's publication. Returns its number of instances, or `None` if there was
-    /// none.
+    /// Removes a client's publication. Returns its number of instances; `None` if it had none.
     pub fn withdraw(&mut self, client: ClientKey, hasher: &RandomState) -> Option<usize> {
         let at = self.find(client)?;
         let before = self.entries[at].publication.take();
-        self.live -= 1;
+        self.live_count -= 1;
         self.retained -= u32::from(Flags::RETAINED.are_set_in(self.entries[at].version));
         if let Some(index) = &mut self.index {
             index.0.remove(&client);
         }
-        if self.live == 0 {
+        if self.live_count == 0 {
             *self = Self::default();
-        } else if self.entries.len() > 2 * self.len() + LINEAR_MAX / 4 {
+        } else if self.entries.len() > 2 * self.len() + LINEAR_SEARCH_MAX / 4 {
             self.compact(hasher);
         }
         Some(before.map_or(0, |before| before.hosts().len()))
     }
 
-    /// Removes withdrawn entries. Called only once they outnumber the live ones, so the amortized
-    /// cost is low.
+    /// Removes withdrawn entries. Called once they outnumber the live ones, to amortize the cost.
     fn compact(&mut self, hasher: &RandomState) {
         self.entries.retain(|entry| entry.publication.is_some());
         self.entries.shrink_to_fit();
         self.index = None;
-        if self.len() > LINEAR_MAX {
+        if self.len() > LINEAR_SEARCH_MAX {
             self.build_index(hasher);
         }
     }
@@ -237,14 +233,14 @@ mod tests {
                     prop_assert_eq!(publishers.withdraw(client(slot), &hasher).is_some(), removed);
                 } else {
                     let expected = match at {
-                        Some(at) if model[at].1 == port => PutOutcome::Same,
+                        Some(at) if model[at].1 == port => PutOutcome::Unchanged,
                         Some(at) => {
                             model[at].1 = port;
                             PutOutcome::Replaced(1)
                         }
                         None => {
                             model.push((slot, port));
-                            PutOutcome::First
+                            PutOutcome::Inserted
                         }
                     };
                     let put = publishers.put(client(slot), publication(port), &hasher);

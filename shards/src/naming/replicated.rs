@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     pub key: ServiceKey,
-    /// Created or changed explicitly (`naming.md` 11). Protection applies only to such services.
+    /// Set if an operator created or configured the service. Only then can protection apply.
     pub explicit: Option<Arc<ExplicitSettings>>,
     /// Sorted by (ip, port).
     pub instances: Box<[Arc<PersistentInstance>]>,
@@ -54,8 +54,7 @@ pub struct Cluster {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct PersistentInstance {
-    /// Revision of the whole replicated state when it was registered. A health change does not
-    /// change it.
+    /// Revision of the whole replicated state at registration; health changes do not update it.
     pub revision: u64,
     pub host: Host,
     pub renewal: Renewal,
@@ -119,8 +118,7 @@ pub struct Override {
 }
 
 const DEFAULT_CHECK_PORT: i32 = 80;
-/// Default health checker of a cluster.
-pub const TCP: &str = r#"{"type":"TCP"}"#;
+pub const DEFAULT_CHECKER_JSON: &str = r#"{"type":"TCP"}"#;
 
 /// How the instances of a cluster are health-checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,8 +216,7 @@ impl Entry {
         Some(&clusters[at])
     }
 
-    /// Returns a cluster's checker, and its check port unless instances are checked on their own
-    /// ports.
+    /// A cluster's checker, and its check port unless instances are checked on their own ports.
     pub fn checker(&self, cluster: &str) -> (Checker, Option<i32>) {
         let Some(cluster) = self.cluster(cluster) else { return (Checker::Tcp, None) };
         let port = (!cluster.use_instance_port).then_some(cluster.check_port);
@@ -285,7 +282,7 @@ impl Cluster {
             name: name.into(),
             check_port: DEFAULT_CHECK_PORT,
             use_instance_port: true,
-            checker: TCP.into(),
+            checker: DEFAULT_CHECKER_JSON.into(),
             metadata: "{}".into(),
         }
     }
@@ -295,15 +292,15 @@ impl Override {
     /// The instance with this override applied (`naming.md` 11).
     pub fn apply(&self, host: &Host) -> Host {
         let metadata = (!self.metadata.is_empty()).then(|| {
-            let mut pairs = host.pairs().into_owned();
+            let mut pairs = host.metadata_pairs().into_owned();
             for (key, value) in &self.metadata.0 {
                 set_key(&mut pairs, key, value);
             }
             pairs
         });
-        // Nacos' API sets `enabled` with every edit. That must not list a pod that is not ready.
+        // Nacos' API sets `enabled` with every edit, which must not enable an unready pod.
         let enabled = self.enabled.filter(|_| host.enabled() || !host.is_from_kubernetes());
-        host.edited(&Edit { weight: self.weight, enabled, metadata })
+        host.with_edit(&Edit { weight: self.weight, enabled, metadata })
     }
 }
 
@@ -376,8 +373,8 @@ mod tests {
             let instance =
                 Instance { ip, port: 80, metadata, ephemeral: false, ..Instance::default() };
             let now = Now { tick_ms: 0, unix_ms: 0 };
-            let host =
-                Host::new(&instance, &entry.key, &mut IdGenerator::new(Core(0)), now).persistent();
+            let host = Host::new(&instance, &entry.key, &mut IdGenerator::new(Core(0)), now)
+                .into_persistent();
             assert_eq!(entry.check_target(&PersistentInstance::new(1, host)).checker, expected);
         }
     }

@@ -28,8 +28,7 @@ pub struct NamingSettings {
     /// `nacos.naming.expireInstance`: whether an instance without heartbeats is removed after its
     /// own timeout. If not, it is removed only with its client.
     pub expire_instance: bool,
-    /// `nacos.naming.client.expired.time`: a client without heartbeats for this time is removed,
-    /// ms.
+    /// `nacos.naming.client.expired.time`: time without heartbeats until a client is removed.
     pub client_expired_ms: u32,
     /// `nacre.naming.sudden-loss`: the share of a service's instances that the loss of a node may
     /// remove at once. If more would be removed, they are retained for another expiry period.
@@ -38,9 +37,9 @@ pub struct NamingSettings {
     /// after its connection has ended.
     pub redirect_grace_ms: u64,
     /// Enables the index of services by DNS label.
-    pub labels: bool,
+    pub index_dns_labels: bool,
     /// The addresses that health checks may connect to.
-    pub probes: Policy,
+    pub probe_policy: Policy,
 }
 
 impl Default for NamingSettings {
@@ -59,8 +58,8 @@ impl Default for NamingSettings {
             client_expired_ms: 180_000,
             sudden_loss: 0.5,
             redirect_grace_ms: 30_000,
-            labels: false,
-            probes: Policy::default(),
+            index_dns_labels: false,
+            probe_policy: Policy::default(),
         }
     }
 }

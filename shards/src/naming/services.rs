@@ -49,8 +49,7 @@ pub struct ReplicatedPart {
     /// While a persistent registration awaits its commit, ephemeral registrations are rejected
     /// until this tick time. 0 if none is pending.
     pub claimed_until_ms: u64,
-    /// Overrides whose instance is not registered, each with the tick time since which it is
-    /// absent.
+    /// Overrides whose instance is not registered, each with the tick time when it went missing.
     pub expired_overrides: Vec<(Arc<Override>, u64)>,
     /// True while the service is in the queue of services with overrides.
     pub sweep_queued: bool,
@@ -73,8 +72,7 @@ impl ReplicatedPart {
 pub struct Service {
     pub key: ServiceKey,
     pub publishers: Publishers,
-    /// Home cores with a subscriber.
-    pub interest: CoreSet,
+    pub subscribed_cores: CoreSet,
     /// Home cores that have not been sent the latest state. The service is in each one's queue.
     pub dirty: CoreSet,
     /// Revision of the latest change; `lastRefTime`.
@@ -125,7 +123,7 @@ impl Service {
         Self {
             key,
             publishers: Publishers::default(),
-            interest: CoreSet::default(),
+            subscribed_cores: CoreSet::default(),
             dirty: CoreSet::default(),
             revision,
             changed_ms: 0,
@@ -156,8 +154,7 @@ impl Service {
         !self.publishers.is_empty() || self.has_persistent()
     }
 
-    /// Returns true if ephemeral instances may be registered: the service is not persistent, and no
-    /// persistent registration is pending.
+    /// Whether the service is not persistent and has no persistent registration pending.
     pub fn accepts_ephemeral(&self, now_ms: u64) -> bool {
         let claimed = self.replicated.as_ref().is_some_and(|part| now_ms < part.claimed_until_ms);
         !self.persistent && !claimed
@@ -230,9 +227,8 @@ impl Service {
         view
     }
 
-    /// The current view for home cores. `None` if it must wait because the last one was built
-    /// shortly before: a list of 10,000 instances takes a millisecond, and they often all change at
-    /// once.
+    /// The current view for pushes, or `None` if the last one was built too recently: a list of
+    /// 10,000 instances takes a millisecond to build, and they often all change at once.
     pub fn view_to_push(&mut self, now_ms: u64, context: ViewContext<'_>) -> Option<Arc<View>> {
         if self.view.is_none() {
             if now_ms < self.paced_until_ms {
@@ -249,11 +245,9 @@ impl Service {
         self.bodies.get_or_insert_default()
     }
 
-    /// Call when publishers changed: sets a new revision and drops the cached view, bodies and
-    /// counts.
-    pub fn changed(&mut self, now_ms: u64, unix_ms: u64) {
-        // Reuse a revision for which no view was built, so that a burst of changes does not outrun
-        // the clock.
+    /// Call when publishers changed: sets a new revision and drops the caches.
+    pub fn mark_changed(&mut self, now_ms: u64, unix_ms: u64) {
+        // Reuse a revision that no view has, so that a burst of changes does not outrun the clock.
         self.revision = unix_ms.max(self.revision + u64::from(self.view.is_some()));
         self.changed_ms = now_ms;
         self.view = None;
@@ -261,13 +255,12 @@ impl Service {
         self.counts.set(None);
     }
 
-    /// Returns true if the service can be removed: it has no publishers, subscribers, retained
-    /// state or pending report.
+    /// Whether the service can be removed: no publishers, subscribers, state or pending report.
     pub fn is_idle(&self) -> bool {
         let has_replicated =
             self.replicated.as_ref().is_some_and(|has_replicated| !has_replicated.is_idle());
         let is_referenced = self.listed || self.name_queued || has_replicated;
-        let is_watched = !self.interest.is_empty() || self.pollers.is_some();
+        let is_watched = !self.subscribed_cores.is_empty() || self.pollers.is_some();
         self.publishers.is_empty() && !is_referenced && !is_watched
     }
 }
@@ -280,9 +273,9 @@ pub struct Services {
     slots: Vec<Slot>,
     free: Vec<u32>,
     /// The highest revision that was served for a service that is not, or no longer, in the table.
-    floor: u64,
+    revision_floor: u64,
     /// The highest revision with which a service was created.
-    created: u64,
+    created_revision: u64,
 }
 
 #[derive(Debug)]
@@ -294,21 +287,20 @@ struct Slot {
 impl Services {
     pub fn new(hasher: RandomState) -> Self {
         let by_key = Index::new(hasher);
-        Self { by_key, slots: Vec::new(), free: Vec::new(), floor: 0, created: 0 }
+        Self { by_key, slots: Vec::new(), free: Vec::new(), revision_floor: 0, created_revision: 0 }
     }
 
-    /// Raises the revision floor: new services start above it, and missing ones are served with at
-    /// least it.
+    /// Raises the revision floor: new services start above it; missing ones are served at it.
     pub fn raise_floor(&mut self, revision: u64) {
-        self.floor = self.floor.max(revision);
+        self.revision_floor = self.revision_floor.max(revision);
     }
 
-    pub fn floor(&self) -> u64 {
-        self.floor
+    pub fn revision_floor(&self) -> u64 {
+        self.revision_floor
     }
 
-    pub fn created(&self) -> u64 {
-        self.created
+    pub fn created_revision(&self) -> u64 {
+        self.created_revision
     }
 
     pub fn len(&self) -> usize {
@@ -367,8 +359,9 @@ impl Services {
             u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
-        let (entry, revision) = (&mut self.slots[slot as usize], unix_ms.max(self.floor + 1));
-        self.created = self.created.max(revision);
+        let (entry, revision) =
+            (&mut self.slots[slot as usize], unix_ms.max(self.revision_floor + 1));
+        self.created_revision = self.created_revision.max(revision);
         entry.service = Some(Box::new(Service::new(key, revision)));
         ServiceId { slot, generation: entry.generation }
     }
@@ -381,16 +374,15 @@ impl Services {
         let entry = &mut self.slots[id.slot as usize];
         let Some(service) = entry.service.take() else { return };
         entry.generation = entry.generation.wrapping_add(1);
-        self.floor = self.floor.max(service.revision);
+        self.revision_floor = self.revision_floor.max(service.revision);
         self.by_key.remove(&service.key, id.slot);
         self.free.push(id.slot);
     }
 
-    /// The revision to serve for a service that is not in the table. If it is created later, it
-    /// starts with a higher one.
+    /// The revision to serve for a missing service. If created later, it gets a higher one.
     pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
-        self.floor = self.floor.max(unix_ms);
-        self.floor
+        self.revision_floor = self.revision_floor.max(unix_ms);
+        self.revision_floor
     }
 }
 

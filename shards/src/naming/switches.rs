@@ -14,13 +14,13 @@ use std::sync::Arc;
 pub const SWITCH_VALUE_BYTES_MAX: usize = 16_384;
 
 /// Entries that are accepted but have no effect, as in Nacos.
-const WITHOUT_EFFECT: [&str; 2] = [BASELINES_ENTRY, "doubleWriteEnabled"];
+const NO_OP_ENTRIES: [&str; 2] = [BASELINES_ENTRY, "doubleWriteEnabled"];
 
 /// Holds the server's credential baselines (`auth.md` 4.1). Every release replicates and stores the
 /// value of this entry without interpreting it, so the baselines need no new cluster version.
 pub const BASELINES_ENTRY: &str = "batch";
 
-/// Clients that have a `pushVersion`, by their names in entries.
+/// The client names that the `pushVersion` entry accepts.
 pub const PUSH_CLIENTS: [&str; 5] = ["go", "java", "python", "c", "csharp"];
 
 /// Values of an overridden server status.
@@ -134,11 +134,11 @@ impl Switches {
                 Ok(())
             }
             "limitedUrlMap" => {
-                self.limited_urls = limited_urls(value)?;
+                self.limited_urls = parse_limited_urls(value)?;
                 Ok(())
             }
             "overriddenServerStatus" => {
-                self.overridden_status = status(value)?;
+                self.overridden_status = parse_status(value)?;
                 Ok(())
             }
             "distroThreshold" => {
@@ -159,7 +159,7 @@ impl Switches {
             "httpHealthParams" | "tcpHealthParams" | "mysqlHealthParams" => {
                 self.set_interval(entry, value)
             }
-            _ if WITHOUT_EFFECT.contains(&entry) => Ok(()),
+            _ if NO_OP_ENTRIES.contains(&entry) => Ok(()),
             _ => match self.flag_mut(entry) {
                 Some(flag) => {
                     *flag = value.eq_ignore_ascii_case("true");
@@ -270,7 +270,7 @@ fn parse_integer(value: &str, min: i64, too_small: &str) -> Result<i64, SwitchEr
     if number < min { Err(invalid(too_small)) } else { Ok(number) }
 }
 
-fn limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
+fn parse_limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
     let mut urls = Vec::new();
     for item in value.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         let (url, code) =
@@ -288,7 +288,7 @@ fn limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
 }
 
 /// Parses an overridden server status. Blank and `null` clear it.
-fn status(value: &str) -> Result<Option<&'static str>, SwitchError> {
+fn parse_status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     let value = value.trim();
     if value.is_empty() || value == "null" {
         return Ok(None);
@@ -320,13 +320,13 @@ impl SwitchValues {
     pub fn effective(&self) -> Switches {
         let mut switches = Switches::default();
         for (entry, value) in self.iter() {
-            // An entry of a later version that this version does not know has no effect.
+            // Ignore entries that only a later version knows.
             let _ = switches.set(entry, value);
         }
         switches
     }
 
-    /// Adds a stored entry, known or not.
+    /// Adds an entry read from storage, without validating it.
     pub(crate) fn load(&mut self, entry: &str, value: &str) {
         self.0.push((entry.into(), value.into()));
     }
@@ -381,7 +381,7 @@ impl SwitchSnapshot {
 pub struct SharedSwitches(ArcSwap<SwitchSnapshot>);
 
 impl SharedSwitches {
-    /// The current switches. The guard must be dropped within the turn.
+    /// The current switches. Drop the guard before the event loop iteration ends.
     pub fn load(&self) -> Guard<Arc<SwitchSnapshot>> {
         self.0.load()
     }

@@ -5,30 +5,34 @@
 
 use std::ops::BitOr;
 
-/// The top six bits of a version with flags. A version without flags is lower.
-const PREFIX: u32 = 0xfc00_0000;
-const COUNTER: u32 = 0x00ff_ffff;
+/// The top six bits are set in every version that has flags; all other versions are lower.
+const FLAGS_MARKER: u32 = 0xfc00_0000;
+const COUNTER_MASK: u32 = 0x00ff_ffff;
 
 /// Replicated flags that describe the client of a publication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flags(u32);
 
 impl Flags {
-    /// The client was redirected. The publication stays listed until the client has registered
-    /// again or a grace period ends.
+    /// The client was redirected; its publication stays until it re-registers or a grace period
+    /// ends.
     pub const RETAINED: Self = Self(1 << 24);
 
     /// The client's SDK registers again only long after it has reconnected.
     pub const SLOW_REDO: Self = Self(1 << 25);
 
-    /// An HTTP client has sent all its requests to the node that checks its heartbeats. The bit is
-    /// that of [`Self::SLOW_REDO`], which applies only to clients with a connection.
+    /// An HTTP client sent all its requests directly to the node that checks its heartbeats.
+    /// Shares the bit of [`Self::SLOW_REDO`], which applies only to clients with a connection.
     pub const DIRECT: Self = Self::SLOW_REDO;
 
     pub const NONE: Self = Self(0);
 
     pub fn from_version(version: u32) -> Self {
-        if version >= PREFIX { Self(version & !PREFIX & !COUNTER) } else { Self::NONE }
+        if version >= FLAGS_MARKER {
+            Self(version & !FLAGS_MARKER & !COUNTER_MASK)
+        } else {
+            Self::NONE
+        }
     }
 
     /// Returns true if `version` has all of these flags.
@@ -41,7 +45,7 @@ impl Flags {
     }
 
     pub fn to_version(self, counter: u32) -> u32 {
-        if self == Self::NONE { counter } else { PREFIX | self.0 | counter & COUNTER }
+        if self == Self::NONE { counter } else { FLAGS_MARKER | self.0 | counter & COUNTER_MASK }
     }
 }
 
@@ -55,7 +59,7 @@ impl BitOr for Flags {
 
 /// The counter that follows this one. It is never 0 and has no flags.
 pub fn next(counter: u32) -> u32 {
-    if counter < PREFIX - 1 { counter + 1 } else { 1 }
+    if counter < FLAGS_MARKER - 1 { counter + 1 } else { 1 }
 }
 
 #[cfg(test)]
@@ -64,7 +68,7 @@ mod tests {
 
     #[test]
     fn counters_have_no_flags_and_flags_survive_any_counter() {
-        for counter in [0, 1, COUNTER, 1 << 24, 1 << 31, PREFIX - 1] {
+        for counter in [0, 1, COUNTER_MASK, 1 << 24, 1 << 31, FLAGS_MARKER - 1] {
             assert_eq!(Flags::from_version(counter), Flags::NONE);
             assert_eq!(Flags::from_version(next(counter)), Flags::NONE);
             assert_ne!(next(counter), 0);

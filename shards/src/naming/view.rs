@@ -35,10 +35,10 @@ impl Filter {
     }
 
     /// The clusters to select, or `None` for all (`naming.md` 5.2, step 1).
-    fn selected(&self) -> Option<impl Iterator<Item = &str>> {
+    fn selected_clusters(&self) -> Option<impl Iterator<Item = &str>> {
         let clusters = self.clusters.as_deref().filter(|clusters| !is_blank(clusters))?;
         let mut parts = clusters.split(',').filter(|part| !part.is_empty()).peekable();
-        // Java's split of commas alone yields nothing, which selects all.
+        // Java splits a string of only commas into no parts, which selects all clusters.
         parts.peek()?;
         Some(parts)
     }
@@ -47,7 +47,7 @@ impl Filter {
 /// A service's explicit settings, set through the console or the API; a registration creates none.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ServiceMetadata {
-    /// Share of healthy instances at or below which all are shown healthy; negative counts as 0.
+    /// At or below this healthy fraction, all instances are reported healthy. Negative means 0.
     pub protect_threshold: f32,
 }
 
@@ -74,29 +74,28 @@ struct HostSpan {
     bytes: u32,
     /// Position of the value of `healthy`, relative to `start`.
     healthy_at: u32,
-    /// Index into the view's clusters, and two flags.
+    /// Index into `View::clusters`, combined with `HEALTHY_BIT` and `ENABLED_BIT`.
     cluster: u32,
 }
 
-const HEALTHY: u32 = 1 << 31;
-const ENABLED: u32 = 1 << 30;
+const HEALTHY_BIT: u32 = 1 << 31;
+const ENABLED_BIT: u32 = 1 << 30;
 
-// Sixteen bytes an instance, besides its text.
 const _: () = assert!(size_of::<HostSpan>() == 16);
 // Positions fit 32 bits: the last instance starts below the limit, and is smaller than a message.
 const _: () = assert!(VIEW_BYTES_MAX < u32::MAX as usize / 2);
 
 impl HostSpan {
     fn healthy(self) -> bool {
-        self.cluster & HEALTHY != 0
+        self.cluster & HEALTHY_BIT != 0
     }
 
     fn enabled(self) -> bool {
-        self.cluster & ENABLED != 0
+        self.cluster & ENABLED_BIT != 0
     }
 
     fn cluster(self) -> usize {
-        (self.cluster & !(HEALTHY | ENABLED)) as usize
+        (self.cluster & !(HEALTHY_BIT | ENABLED_BIT)) as usize
     }
 }
 
@@ -105,7 +104,7 @@ impl HostSpan {
 pub struct Frame<'a> {
     pub service: &'a ServiceKey,
     pub revision: u64,
-    /// `cacheMillis`.
+    /// The `cacheMillis` field of the response.
     pub cache_ms: u64,
     pub metadata: Option<ServiceMetadata>,
     /// For hash tables whose keys are chosen by clients.
@@ -116,7 +115,7 @@ pub struct Frame<'a> {
 const LINEAR_SEARCH_MAX: usize = 8;
 
 impl View {
-    /// Builds the view. Equal instances are shown once (`naming.md` 5.1). About 0.1 µs an instance.
+    /// Builds the view, listing equal instances once (`naming.md` 5.1). About 0.1 µs per instance.
     pub fn build<'h>(frame: &Frame<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
         let hosts = distinct(hosts.collect(), frame.hasher);
         let mut writer = Writer::new(frame, &hosts);
@@ -164,22 +163,20 @@ impl View {
         self.text.len()
     }
 
-    /// The `ServiceInfo` JSON for a filter. Shared if it is the same as for [`Filter::all`],
-    /// otherwise built.
+    /// The `ServiceInfo` JSON for a filter. Reuses the body of [`Filter::all`] if it is identical.
     pub fn body(&self, filter: &Filter) -> Bytes {
-        self.shared(filter).unwrap_or_else(|| self.build_body(filter, true))
+        self.shared_body(filter).unwrap_or_else(|| self.build_body(filter, true))
     }
 
-    /// The default body, if this filter gives the same.
-    fn shared(&self, filter: &Filter) -> Option<Bytes> {
+    /// The default body, if this filter would produce the same one.
+    fn shared_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
         let unhealthy = |span: &HostSpan| span.enabled() && !span.healthy();
         let same = is_unfiltered && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
         same.then(|| self.body.clone())
     }
 
-    /// Builds the body for a filter (`naming.md` 5.2). Administrators' lists set `enabled_only` to
-    /// false.
+    /// Builds the body for a filter (`naming.md` 5.2). The admin API clears `enabled_only`.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
         let protected = self.is_protected(&selected, filter.healthy_only);
@@ -192,7 +189,7 @@ impl View {
             if at > 0 {
                 out.push(b',');
             }
-            self.copy(&mut out, *span, protected);
+            self.write_host(&mut out, *span, protected);
         }
         out.extend_from_slice(TAIL_START.as_bytes());
         write_tail(&mut out, self.revision, protected);
@@ -200,7 +197,7 @@ impl View {
     }
 
     fn select(&self, filter: &Filter, enabled_only: bool) -> Vec<HostSpan> {
-        let clusters: Option<Vec<bool>> = filter.selected().map(|parts| {
+        let clusters: Option<Vec<bool>> = filter.selected_clusters().map(|parts| {
             let parts: HashSet<&str> = parts.collect();
             self.clusters.iter().map(|name| parts.contains(&**name)).collect()
         });
@@ -223,7 +220,7 @@ impl View {
         healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
     }
 
-    fn copy(&self, out: &mut Vec<u8>, span: HostSpan, protected: bool) {
+    fn write_host(&self, out: &mut Vec<u8>, span: HostSpan, protected: bool) {
         let text = &self.text[span.start as usize..][..span.bytes as usize];
         if span.healthy() || !protected {
             return out.extend_from_slice(text);
@@ -248,7 +245,7 @@ struct Writer<'a> {
 impl<'a> Writer<'a> {
     fn new(frame: &Frame<'a>, hosts: &[&Host]) -> Self {
         let grouped = GroupedName::new(frame.service);
-        // One comma less than there are instances.
+        // n instances need n - 1 commas.
         let bytes = hosts.iter().map(|host| host.json_bytes(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
             + frame_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
@@ -273,9 +270,9 @@ impl<'a> Writer<'a> {
         }
         let start = self.text.len();
         let healthy_at = host.write(&self.grouped, &mut self.text);
-        let cluster = self.cluster(host.cluster());
-        let healthy = if host.healthy() { HEALTHY } else { 0 };
-        let enabled = if host.enabled() { ENABLED } else { 0 };
+        let cluster = self.cluster_index(host.cluster());
+        let healthy = if host.healthy() { HEALTHY_BIT } else { 0 };
+        let enabled = if host.enabled() { ENABLED_BIT } else { 0 };
         self.spans.push(HostSpan {
             start: start as u32,
             bytes: (self.text.len() - start) as u32,
@@ -284,7 +281,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    fn cluster(&mut self, name: &'a str) -> u32 {
+    fn cluster_index(&mut self, name: &'a str) -> u32 {
         let listed = &self.clusters[..self.clusters.len().min(LINEAR_SEARCH_MAX)];
         if let Some(at) = listed.iter().position(|listed| **listed == *name) {
             return at as u32;
@@ -302,8 +299,8 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Splits a body before the member `allIps`. Returns the length of the part before it, and the rest
-/// with the member renamed to `allIPs`. No user data follows the member, so the last match is it.
+/// Returns the offset of the JSON key `allIps`, and the rest of the body with it spelled `allIPs`.
+/// No user data follows that key, so the last match is the right one.
 pub(crate) fn legacy_tail(body: &[u8]) -> Option<(usize, Vec<u8>)> {
     const NAME: &[u8] = b"\"allIps\"";
     let at = body.windows(NAME.len()).rposition(|window| window == NAME)?;
@@ -378,7 +375,7 @@ pub struct BodyCache {
 impl BodyCache {
     /// `view.body(filter)`, built once per revision and filter.
     pub fn get(&mut self, view: &View, filter: &Filter) -> Bytes {
-        if let Some(body) = view.shared(filter) {
+        if let Some(body) = view.shared_body(filter) {
             return body;
         }
         if self.revision != view.revision {

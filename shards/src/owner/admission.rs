@@ -5,15 +5,12 @@ use crate::key::{ClientKey, ServiceKey};
 use crate::naming::host::Publication;
 use crate::owner::context::Context;
 
-/// Publications of a service that are searched for the address of a rejected registration.
-const SEARCHED_MAX: usize = 32_768;
+/// Maximum publications to search for one that an over-limit registration replaces.
+const REPLACEMENT_SEARCH_MAX: usize = 32_768;
 
 /// Checks a local client's publication against the budget and quotas. `publisher` is `None` for a
-/// new HTTP client.
-///
-/// A reconnecting client is still listed under its old connection. So a publication whose addresses
-/// match exactly one existing publication counts as its replacement, and is admitted even at the
-/// limit.
+/// new HTTP client. A reconnecting client is still listed under its old connection, so a
+/// publication that matches the addresses of exactly one other is admitted as its replacement.
 pub(super) fn admit(
     cx: &Context<'_>,
     key: &ServiceKey,
@@ -30,7 +27,7 @@ pub(super) fn admit(
     let own = publisher.and_then(|publisher| service.publishers.get(publisher));
     let replaced = own.or_else(|| {
         let hosts = publication.hosts();
-        let others = service.publishers.versions().take(SEARCHED_MAX).map(|(.., it)| it);
+        let others = service.publishers.versions().take(REPLACEMENT_SEARCH_MAX).map(|(.., it)| it);
         let mut same = others.filter(|other| {
             let mut pairs = other.hosts().iter().zip(hosts);
             other.hosts().len() >= hosts.len()

@@ -23,7 +23,7 @@ impl OwnerState {
         self.execute_via(now, call, Route::DIRECT)
     }
 
-    /// Executes a call that its client has sent to the node `via`.
+    /// Executes a call that reached this node by the route `via`.
     pub(super) fn execute_via(&mut self, now: Now, call: CheckedCall, via: Route) -> CallResult {
         let cx = &mut context!(self, now);
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
@@ -54,7 +54,9 @@ impl OwnerState {
             CheckedCall::Approve { service, check, approved } => {
                 settings::api_approve(cx, &mut self.log, &service, check, approved)
             }
-            CheckedCall::Detail { service, address } => api_detail(cx.services, &service, &address),
+            CheckedCall::GetInstance { service, address } => {
+                api_detail(cx.services, &service, &address)
+            }
             CheckedCall::Heartbeat { service, address, register } => {
                 heartbeats.api_heartbeat(cx, retention, &service, &address, register, via)
             }
@@ -155,7 +157,7 @@ fn api_names(
     page: Page,
     hidden: Option<HiddenItems>,
 ) -> Outcome {
-    let Some(hidden) = hidden.filter(|it| it.affects(group)) else {
+    let Some(hidden) = hidden.filter(|it| it.may_hide_in(group)) else {
         let (count, names) = directory.page(namespace, group, page);
         return names_page(count, names);
     };

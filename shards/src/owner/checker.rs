@@ -1,5 +1,4 @@
-//! Health checks of persistent instances (`naming.md` 10): one record for each instance, on the
-//! owner core of its service.
+//! Health checks of persistent instances (`naming.md` 10), run on the service's owner core.
 //!
 //! A timer entry marks when an instance is due. Due instances wait in a queue until a probe is
 //! free. Probes are sent outside of this crate ([`Check`]) and return a [`ProbeOutcome`]. A
@@ -8,11 +7,10 @@
 //! proposal is lost, the next result leads to another one. No instance is removed for being
 //! unhealthy.
 //!
-//! Clients' instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
+//! Ephemeral instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
 //! apply immediately ([`ClientCheckResult`]), with different thresholds.
 //!
-//! All times are running time of the process. A probe that timed out during a process stall is
-//! ignored.
+//! Times exclude process stalls, and a probe that timed out during a stall is ignored.
 
 use crate::containers::index::Index;
 use crate::containers::intern::Interner;
@@ -36,9 +34,8 @@ use std::net::{IpAddr, SocketAddr};
 /// Minimum delay of the first check, as in Nacos.
 const FIRST_CHECK_MS: u32 = 2_000;
 
-/// Delay before a check is retried if its host already has [`CHECKS_PER_HOST_MAX`] probes in
-/// flight. A jitter of up to the same length is added.
-const POSTPONED_MS: u64 = 128;
+/// Retry delay, plus up to as much jitter, when a host has [`CHECKS_PER_HOST_MAX`] probes running.
+const POSTPONE_DELAY_MS: u64 = 128;
 
 /// The [`CheckedInstance::revision`] of ephemeral instances.
 pub const CLIENT_REVISION: u64 = u64::MAX;
@@ -49,8 +46,7 @@ const CLIENT_INTERVAL_MS: u32 = 20_000;
 /// Consecutive failures after which an ephemeral instance is hidden.
 const FAILURES_TO_HIDE: u16 = 3;
 
-/// The properties of an instance that its checks depend on. A service has one instance at an
-/// address.
+/// The properties of an instance that its checks depend on. Its address is unique in its service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckedInstance<'a> {
     pub service: &'a ServiceKey,
@@ -63,8 +59,7 @@ pub struct CheckedInstance<'a> {
     pub probe: Option<Probe>,
     /// The replicated health.
     pub healthy: bool,
-    /// Revision of the state that `healthy` is from; sent with every proposal. [`CLIENT_REVISION`]
-    /// if there is none.
+    /// Revision that `healthy` is from, sent with proposals; [`CLIENT_REVISION`] if ephemeral.
     pub revision: u64,
 }
 
@@ -109,8 +104,7 @@ struct Record {
     check_port: u16,
     /// Number of consecutive results that contradict `healthy`.
     streak: u16,
-    /// Running time in seconds at which the instance became unhealthy; 0 if that was before this
-    /// record was created.
+    /// Process run time in seconds when the instance became unhealthy; 0 if before this record.
     unhealthy_s: u32,
     state: State,
     /// The outcome of the last check.
@@ -129,8 +123,7 @@ pub struct CheckedState {
     pub unchecked: Option<SkipReason>,
     /// The last result, and when that check began.
     pub last: Option<(ProbeOutcome, u64)>,
-    /// The time at which the instance became unhealthy; `None` if it is healthy, or was already
-    /// unhealthy when this node started.
+    /// When the instance became unhealthy; `None` if healthy, or if that was before startup.
     pub unhealthy_ms: Option<u64>,
 }
 
@@ -177,8 +170,7 @@ pub struct Checks {
     queue: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
     grpc_in_flight: usize,
-    /// The number of ephemeral instances.
-    ephemeral: usize,
+    ephemeral_count: usize,
     /// Number of probes in flight by host.
     hosts: HashMap<IpAddr, usize, RandomState>,
     /// Records whose health must be changed, with their generations.
@@ -199,7 +191,7 @@ impl Checks {
             queue: VecDeque::new(),
             in_flight: Slab::default(),
             grpc_in_flight: 0,
-            ephemeral: 0,
+            ephemeral_count: 0,
             hosts: HashMap::with_hasher(hasher.clone()),
             probes: Interner::new(hasher),
             updates: VecDeque::new(),
@@ -220,8 +212,8 @@ impl Checks {
         }
     }
 
-    pub fn has_clients(&self) -> bool {
-        self.ephemeral > 0
+    pub fn has_ephemeral(&self) -> bool {
+        self.ephemeral_count > 0
     }
 
     fn find(&self, key: (&ServiceKey, &str, i32)) -> Option<u32> {
@@ -261,7 +253,7 @@ impl Checks {
             is_changing: false,
         });
         self.index.insert(&(service, ip, port), at);
-        self.ephemeral += usize::from(instance.revision == CLIENT_REVISION);
+        self.ephemeral_count += usize::from(instance.revision == CLIENT_REVISION);
         self.update_checkable(at, context.policy);
         self.arm(at, context.now_ms + u64::from(interval_ms), context.wheel);
         true
@@ -274,8 +266,7 @@ impl Checks {
         (self.probes.intern(probe), port.unwrap_or(0))
     }
 
-    /// A random delay of 2 to 7 s, shorter ones more likely, as Nacos spreads checks that start
-    /// together.
+    /// A random first delay of 2 to 7 s, skewed low, to spread out checks as Nacos does.
     fn first_interval(&mut self, switches: &Switches) -> u32 {
         let bound = self.random_below(switches.tcp.max_ms);
         FIRST_CHECK_MS + self.random_below(bound)
@@ -294,9 +285,9 @@ impl Checks {
     fn update(&mut self, at: u32, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) {
         let (probe, check_port) = self.intern_probe(instance);
         let record = &mut self.records[at];
-        self.ephemeral -= usize::from(record.is_ephemeral());
+        self.ephemeral_count -= usize::from(record.is_ephemeral());
         record.revision = instance.revision;
-        self.ephemeral += usize::from(record.is_ephemeral());
+        self.ephemeral_count += usize::from(record.is_ephemeral());
         if record.is_ephemeral() {
             // A new registration resets the failure count.
             record.streak = 0;
@@ -328,8 +319,8 @@ impl Checks {
     fn update_checkable(&mut self, at: u32, policy: &Policy) {
         let record = &mut self.records[at];
         let reason = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {
-            (None, _) => Some(SkipReason::Checker),
-            (_, Err(_)) => Some(SkipReason::Name),
+            (None, _) => Some(SkipReason::InvalidChecker),
+            (_, Err(_)) => Some(SkipReason::HostName),
             (_, Ok(ip)) if !policy.allows(ip) => Some(SkipReason::Forbidden),
             _ => None,
         };
@@ -367,7 +358,7 @@ impl Checks {
         let Some(at) = self.find((service, ip, port)) else { return };
         let Some(record) = self.records.remove(at) else { return };
         self.probes.release(record.probe);
-        self.ephemeral -= usize::from(record.is_ephemeral());
+        self.ephemeral_count -= usize::from(record.is_ephemeral());
         if let State::Unchecked(reason) = record.state {
             self.counters.unchecked[reason as usize] -= 1;
         }
@@ -464,13 +455,13 @@ impl Checks {
 
     fn postpone(&mut self, at: u32, context: &mut CheckContext<'_>) {
         self.counters.postponed += 1;
-        let jitter_ms = u64::from(self.random_below(POSTPONED_MS as u32));
+        let jitter_ms = u64::from(self.random_below(POSTPONE_DELAY_MS as u32));
         self.records[at].state = State::Idle;
-        self.arm(at, context.now_ms + POSTPONED_MS + jitter_ms, context.wheel);
+        self.arm(at, context.now_ms + POSTPONE_DELAY_MS + jitter_ms, context.wheel);
     }
 
     /// Handles the result of a probe. Returns the new status of an ephemeral instance.
-    pub fn done(
+    pub fn on_probe_done(
         &mut self,
         id: ProbeId,
         outcome: ProbeOutcome,
@@ -507,7 +498,7 @@ impl Checks {
             let spread = CLIENT_INTERVAL_MS / 5;
             let interval_ms = CLIENT_INTERVAL_MS - spread / 2 + self.random_below(spread);
             self.arm(at, probe.started_ms + u64::from(interval_ms), context.wheel);
-            return self.evaluate_client(at, outcome, context.switches);
+            return self.evaluate_ephemeral(at, outcome, context.switches);
         }
         let interval = match self.probes.get(record.probe) {
             Some(Probe::Get(_)) => context.switches.http,
@@ -518,13 +509,13 @@ impl Checks {
         record.interval_ms = next_interval(interval, record.interval_ms, outcome, elapsed_ms);
         let due_ms = (probe.started_ms + u64::from(record.interval_ms)).max(context.now_ms + 1);
         self.arm(at, due_ms, context.wheel);
-        self.evaluate(at, outcome, context.switches);
+        self.evaluate_persistent(at, outcome, context.switches);
         None
     }
 
     /// An ephemeral instance is unhealthy after one failure and hidden after three, until a check
     /// passes. One without a health service stays healthy.
-    fn evaluate_client(
+    fn evaluate_ephemeral(
         &mut self,
         at: u32,
         outcome: ProbeOutcome,
@@ -555,7 +546,7 @@ impl Checks {
 
     /// Applies Nacos' thresholds: health changes after a number of consecutive results that
     /// contradict the replicated state, or after a single unambiguous one.
-    fn evaluate(&mut self, at: u32, outcome: ProbeOutcome, switches: &Switches) {
+    fn evaluate_persistent(&mut self, at: u32, outcome: ProbeOutcome, switches: &Switches) {
         let is_inconclusive =
             matches!(outcome, ProbeOutcome::NotSent | ProbeOutcome::Unimplemented);
         if is_inconclusive || !switches.health_check_enabled || self.stopped {
@@ -619,8 +610,7 @@ impl Checks {
     }
 }
 
-/// The next interval, as in Nacos: it follows the duration of the probe, and failures move it
-/// towards the maximum.
+/// Nacos' adaptive interval: tracks the probe's duration; failures move it towards the maximum.
 fn next_interval(
     bounds: CheckInterval,
     interval_ms: u32,

@@ -1,5 +1,4 @@
-//! The state that heartbeats, retention, Distro and the request handlers share: the time, the
-//! environment, the timers and the service table.
+//! The state shared by heartbeats, retention, Distro and the request handlers.
 //!
 //! Publications are added and removed through the context, so that the health checks of their
 //! instances start and end with them. It gives no access to any other component.
@@ -56,10 +55,9 @@ impl<'a> Context<'a> {
         Ok(id)
     }
 
-    /// Removes what a client publishes.
-    pub fn take(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
+    pub fn remove_publication(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
         let checked = self.health.checked_addresses(publisher, || self.services.peek(id));
-        self.services.take(self.now, self.env, id, publisher, cause);
+        self.services.remove_publication(self.now, self.env, id, publisher, cause);
         if !checked.is_empty() {
             self.update_checks(id, publisher, &checked);
         }

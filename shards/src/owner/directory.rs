@@ -1,5 +1,4 @@
-//! The service names of whole namespaces, on their directory core: for service lists and fuzzy
-//! watches.
+//! Service names for lists and fuzzy watches. Each namespace is assigned to one "directory core".
 //!
 //! Owner cores report each name that appears or vanishes (`CoreRequest::UpdateName`), so a list
 //! needs no other core. A changed name is kept with the set of home cores that must still be
@@ -26,8 +25,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 /// How long a pattern without watchers is kept for clients that reconnect, ms; as in Nacos.
 const PATTERN_IDLE_MS: u64 = 30_000;
 
-/// Maximum blocks of names whose search text one search may build. Keeps a search within a few
-/// milliseconds, however many blocks have changed.
+/// Maximum blocks of names whose search text one search rebuilds; bounds it to a few milliseconds.
 const BLOCKS_JOINED_MAX: usize = 128;
 
 /// Names and patterns of the namespaces whose directory core this is.
@@ -39,7 +37,7 @@ pub struct Directory {
     labels: Option<LabelIndex>,
     patterns: Vec<PatternState>,
     /// Names whose latest change has not been sent to every home core.
-    changes: HashMap<ServiceKey, Pending, RandomState>,
+    changes: HashMap<ServiceKey, PendingChange, RandomState>,
     /// Per home core, the names in `changes` that must be sent to it. Each at most once.
     queues: Vec<VecDeque<ServiceKey>>,
     patterns_max: usize,
@@ -47,7 +45,7 @@ pub struct Directory {
 }
 
 #[derive(Debug)]
-struct Pending {
+struct PendingChange {
     change: NameChange,
     homes: CoreSet,
 }
@@ -71,7 +69,7 @@ impl Directory {
         Self {
             namespaces: HashMap::with_hasher(hasher.clone()),
             names: 0,
-            labels: rules.labels.then(|| LabelIndex::new(hasher.clone())),
+            labels: rules.index_dns_labels.then(|| LabelIndex::new(hasher.clone())),
             patterns: Vec::new(),
             changes: HashMap::with_hasher(hasher),
             queues: vec![VecDeque::new(); cores],
@@ -80,11 +78,11 @@ impl Directory {
         }
     }
 
-    pub fn names(&self) -> usize {
+    pub fn name_count(&self) -> usize {
         self.names
     }
 
-    pub fn patterns(&self) -> usize {
+    pub fn pattern_count(&self) -> usize {
         self.patterns.len()
     }
 
@@ -97,14 +95,12 @@ impl Directory {
     ) -> (usize, impl Iterator<Item = &ServiceKey>) {
         let names = self.namespaces.get(namespace).and_then(|groups| groups.get(group));
         let (start, items) = page.range();
-        let page = names.map(|names| names.skipping(start).take(items));
+        let page = names.map(|names| names.iter_from(start).take(items));
         (names.map_or(0, ServiceNames::len), page.into_iter().flatten())
     }
 
-    /// The services of a namespace whose group and name contain these strings: the total, and one
-    /// page of them. Without a string for the name, the cost depends on the groups and the page
-    /// only. With one, every name is searched (`ServiceNames::search`), and a case-sensitive search
-    /// compares each match again. Only administrators search.
+    /// Returns the total and one page of the services whose group and name contain these strings.
+    /// A non-empty `service` scans every name, which is acceptable for this admin-only call.
     pub fn search(
         &mut self,
         namespace: &str,
@@ -122,7 +118,7 @@ impl Directory {
                 let skipped = start.saturating_sub(count);
                 let remaining = items - found.len();
                 if skipped < names.len() && remaining > 0 {
-                    found.extend(names.skipping(skipped).take(remaining).cloned());
+                    found.extend(names.iter_from(skipped).take(remaining).cloned());
                 }
                 count += names.len();
             }
@@ -244,7 +240,7 @@ impl Directory {
                 let removed = watched.matched.remove(service);
                 if removed && full {
                     let mut matched = std::mem::take(&mut self.patterns[at].matched);
-                    self.fill(&self.patterns[at].pattern, &mut matched, Some(service));
+                    self.fill_matches(&self.patterns[at].pattern, &mut matched, Some(service));
                     self.patterns[at].matched = matched;
                 }
                 removed
@@ -255,7 +251,7 @@ impl Directory {
     /// Adds matching names, in order, until the set is full. Names without instances count too,
     /// since Nacos scans all services it knows. A prefix pattern visits only the names it finds, a
     /// suffix pattern every name.
-    fn fill(
+    fn fill_matches(
         &self,
         pattern: &Pattern,
         matched: &mut BTreeSet<ServiceKey>,
@@ -289,7 +285,7 @@ impl Directory {
                 continue;
             }
             let pending = self.changes.entry(service.clone());
-            let pending = pending.or_insert(Pending { change, homes: CoreSet::default() });
+            let pending = pending.or_insert(PendingChange { change, homes: CoreSet::default() });
             if pending.homes.insert(Core(home as u16)) {
                 self.queues[home].push_back(service.clone());
             }
@@ -300,8 +296,7 @@ impl Directory {
         }
     }
 
-    /// Adds a fuzzy watcher. Returns the response, with the differences from the names that the
-    /// client already knows.
+    /// Adds a fuzzy watcher. The reply has the differences from the names that the client knows.
     pub fn watch(&mut self, now: Now, from: Core, waiter: Waiter, watch: Box<Watch>) -> CoreReply {
         let at = self.patterns.iter().position(|watched| watched.text == watch.pattern);
         let Some(at) = at.or_else(|| self.add_pattern(now, &watch.pattern)) else {
@@ -312,8 +307,11 @@ impl Directory {
             watched.homes[usize::from(from.0)] += 1;
         }
         let full = watched.matched.len() >= self.matches_max;
-        let body =
-            if full { response::naming::fuzzy_match_limit() } else { response::naming::fuzzy() };
+        let body = if full {
+            response::naming::fuzzy_match_limit()
+        } else {
+            response::naming::fuzzy_watch_ok()
+        };
         let differences = differences(&watched.matched, &watch.known, full);
         CoreReply::Watched { waiter, watch, body, differences }
     }
@@ -328,15 +326,14 @@ impl Directory {
             self.patterns.iter().filter(|it| is_in_namespace(it)).count() >= self.patterns_max;
         if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
         {
-            // Nacos rejects until its cleaner has run; we evict a pattern without watchers
-            // immediately.
+            // Nacos rejects until its cleaner has run; we evict an unwatched pattern immediately.
             let is_idle =
                 |it: &PatternState| it.watchers.is_empty() && (!is_at_limit || is_in_namespace(it));
             let idle = self.patterns.iter().position(is_idle)?;
             self.patterns.remove(idle);
         }
         let mut matched = BTreeSet::new();
-        self.fill(&pattern, &mut matched, None);
+        self.fill_matches(&pattern, &mut matched, None);
         self.patterns.push(PatternState {
             text: text.into(),
             pattern,
@@ -348,8 +345,7 @@ impl Directory {
         Some(self.patterns.len() - 1)
     }
 
-    /// Removes a fuzzy watcher that cancelled or disconnected. The pattern is kept for
-    /// [`PATTERN_IDLE_MS`].
+    /// Removes a fuzzy watcher. Its pattern is kept for [`PATTERN_IDLE_MS`].
     pub fn unwatch(&mut self, now: Now, conn: ConnKey, pattern: &str) {
         let watched = self.patterns.iter_mut().find(|watched| *watched.text == *pattern);
         let Some(watched) = watched else { return };
@@ -394,8 +390,7 @@ impl Directory {
     }
 }
 
-/// The names that a part of a pattern can match. An exact part or a prefix does not visit all
-/// names.
+/// The names that may match `part`. Exact and prefix patterns avoid a full scan.
 fn candidates<'a>(
     names: &'a ServiceNames,
     part: &'a Part,

@@ -1,8 +1,7 @@
 //! How the owner core exchanges publications with other nodes ([`crate::distro`]).
 //!
-//! [`Distro`] exists only in a cluster. It holds the links and the calls that wait for another
-//! node, each of which gets one response. The functions that encode and apply publications have no
-//! state; a standalone node uses them for its `instances` file.
+//! [`Distro`] exists only in a cluster, and holds the links and the forwarded calls. A standalone
+//! node uses only the stateless functions, to write and load its `instances` file.
 
 mod links;
 
@@ -61,8 +60,7 @@ impl Distro {
         }
     }
 
-    /// Forwards a call to the node that is responsible for its client. Returns false if that is
-    /// this node, or too many calls are pending.
+    /// Forwards a call to its client's owner node. False if that is this node or at the call limit.
     pub fn forward(
         &mut self,
         env: &Environment,
@@ -117,17 +115,16 @@ impl Distro {
         out.push(Effect::CoreReply { to: Home(from), core_reply });
     }
 
-    /// Stores a request for changes, which [`Self::drain_distro`] replies to. Returns the earlier,
-    /// abandoned one.
+    /// Stores a long poll for [`Self::drain_distro`] to complete. Returns the one it replaces.
     pub fn set_poll(&mut self, from: Core, waiter: Waiter) -> Option<(Core, Waiter)> {
         self.poll.replace((from, waiter))
     }
 
     /// Returns true if there is something to send to the links or to the Raft core.
-    pub fn pending(&self, exchange: &Exchange) -> bool {
+    pub fn has_output(&self, exchange: &Exchange) -> bool {
         self.has_poll_reply(exchange)
             || self.has_changes_for_links(exchange)
-            || self.links.is_ready()
+            || self.links.has_work()
     }
 
     fn has_changes_for_links(&self, exchange: &Exchange) -> bool {
@@ -169,10 +166,15 @@ impl Distro {
 }
 
 /// Encodes a page of all local publications in these slots.
-pub(super) fn full_slots(core: Core, services: &ServiceTable, slots: &[u16], after: u32) -> Reply {
+pub(super) fn full_slots_page(
+    core: Core,
+    services: &ServiceTable,
+    slots: &[u16],
+    after: u32,
+) -> Reply {
     let mut items: BTreeMap<u16, Items> = BTreeMap::new();
     let requested: HashSet<u16> = slots.iter().copied().collect();
-    // A slot is sent in full, so a large reply ends with a slot, not with a service.
+    // Pages end at slot boundaries, because a slot must be sent in full.
     let (mut bytes, mut next) = (0, None);
     let mut sorted: Vec<u16> = slots.to_vec();
     sorted.sort_unstable();
@@ -192,7 +194,7 @@ pub(super) fn full_slots(core: Core, services: &ServiceTable, slots: &[u16], aft
         let mut slot_items: Items = Vec::new();
         for id in by_slot.get(slot).into_iter().flatten() {
             if let Some(service) = services.peek(*id) {
-                put_all(core, service, &mut slot_items, &mut bytes);
+                put_local(core, service, &mut slot_items, &mut bytes);
             }
         }
         let revision = item::served_revision(services.highest_revision());
@@ -236,11 +238,11 @@ fn page_from(
 }
 
 /// Appends the local publications of a service.
-fn put_all(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
+fn put_local(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
     let slot = service.key.slot() as u16;
     for (_, client, _) in service.publishers.iter_from(0) {
         let Some(origin) = Origin::from_client(client, core) else { continue };
-        let Some((version, publication)) = service.publishers.versioned(client) else {
+        let Some((version, publication)) = service.publishers.get_with_version(client) else {
             continue;
         };
         let item = item::put(&service.key, origin, version, publication);
@@ -256,8 +258,7 @@ pub(super) fn apply_items(
     peer: Peer,
     items: &Items,
 ) {
-    // Collects the publications of slots that are sent in full. Any other publication of the peer
-    // in these slots was removed.
+    // Publications in fully sent slots. The peer has removed any others in these slots.
     let mut full: BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>> = BTreeMap::new();
     let mut left: BTreeMap<u16, u32> = BTreeMap::new();
     for (slot, bytes) in items {
@@ -267,8 +268,7 @@ pub(super) fn apply_items(
             ReplicatedChange::ServedRevision { revision } => {
                 cx.services.adopt_revision(cx.now, cx.env, revision)
             }
-            // Registrations made here from now on are ordered after all of the peer's, even those
-            // that have not arrived yet.
+            // Orders later local registrations after all of the peer's, even those in flight.
             ReplicatedChange::Clock { unix_ms } => {
                 if let Some(distro) = cx.services.exchange_mut() {
                     distro.observe_clock(cx.now, unix_ms);
@@ -280,7 +280,7 @@ pub(super) fn apply_items(
             }
             ReplicatedChange::Removed { service, client } => {
                 if let Some(id) = cx.services.find(&service) {
-                    heartbeats.on_peer_removal(cx, id, remote(peer, client));
+                    heartbeats.on_peer_removal(cx, id, remote_key(peer, client));
                 }
             }
             ReplicatedChange::Ended { service, ip, port, end } => {
@@ -290,7 +290,7 @@ pub(super) fn apply_items(
                 retention.release(cx, &service, &ip, port);
             }
             ReplicatedChange::Put { service, client, version, publication } => {
-                let client = remote(peer, client);
+                let client = remote_key(peer, client);
                 if let Some(left) = left.get_mut(slot).filter(|left| **left > 0) {
                     *left -= 1;
                     full.entry(*slot).or_default().insert((service.clone(), client));
@@ -333,7 +333,7 @@ fn drop_missing(
         }
     }
     for (id, client) in missing {
-        if !retention.orphan(cx, id, client) {
+        if !retention.retain_as_orphan(cx, id, client) {
             heartbeats.on_peer_removal(cx, id, client);
         }
     }
@@ -341,14 +341,13 @@ fn drop_missing(
 
 /// Appends a peer's publications of a service, with the ids that the peer assigned.
 fn put_remote(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
-    // The receiver may have lost its data, and must not serve these instances with a lower
-    // revision.
+    // The receiver may have lost its data, and must not serve a lower revision.
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
         items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));
     }
     for (_, client, _) in service.publishers.iter_from(0) {
         let ClientKey::Remote { peer: source, core, slot, generation } = client else { continue };
-        let publication = service.publishers.versioned(client).filter(|_| source == peer);
+        let publication = service.publishers.get_with_version(client).filter(|_| source == peer);
         let Some((version, publication)) = publication else { continue };
         let origin = Origin { core, slot, generation };
         let item = item::put(&service.key, origin, version, publication);
@@ -357,7 +356,7 @@ fn put_remote(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usiz
     }
 }
 
-fn remote(peer: Peer, Origin { core, slot, generation }: Origin) -> ClientKey {
+fn remote_key(peer: Peer, Origin { core, slot, generation }: Origin) -> ClientKey {
     ClientKey::Remote { peer, core, slot, generation }
 }
 

@@ -1,5 +1,4 @@
-//! Administrators' changes of instances (`naming.md` 3.4, 11): finds the instances, and makes the
-//! command for the Raft log.
+//! Builds the Raft commands for administrators' edits of instances (`naming.md` 3.4, 11).
 
 use crate::durable::naming::{
     EditDraft, EditMode, HealthChange, HealthChanges, InstanceRef, InstanceRefs, NamingChange,
@@ -111,9 +110,9 @@ pub(super) fn api_set_health(
         ip: &address.ip,
         port: address.port,
         healthy,
-        seen: instance.revision,
+        revision: instance.revision,
     };
-    let list = HealthChange::list(std::iter::once(change));
+    let list = HealthChange::encode_list(std::iter::once(change));
     Ok(approved(NamingChange::SetHealth { changes: HealthChanges::new(&list) }))
 }
 
@@ -130,11 +129,11 @@ fn edit_command(
         enabled: edit.enabled,
         metadata: metadata.as_deref(),
     };
-    let addresses = InstanceRef::list(addresses.iter().map(|addr| InstanceRef {
+    let addresses = InstanceRef::encode_list(addresses.iter().map(|addr| InstanceRef {
         ip: &addr.ip,
         port: addr.port,
         cluster: &addr.cluster,
-        seen: 0,
+        revision: 0,
     }));
     let addresses = InstanceRefs::new(&addresses);
     approved(NamingChange::Edit {

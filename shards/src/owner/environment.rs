@@ -1,5 +1,4 @@
-//! The read-only inputs of the owner side's components: settings, shared tables, and the state of
-//! the node and the cluster. Only `OwnerState` changes them.
+//! Settings, shared tables and cluster state, read-only to all but `OwnerState`.
 
 use crate::config::table::Tables;
 use crate::distro::{Members, Reachability};
@@ -58,8 +57,7 @@ impl Environment {
         if self.rules.expire_instance { times } else { times.without_expiry(expired_ms) }
     }
 
-    /// Returns the `pushEnabled` switch. While it is off, the latest state of each changed service
-    /// waits.
+    /// The `pushEnabled` switch. While it is off, pushes are deferred and coalesced per service.
     pub fn is_push_enabled(&self) -> bool {
         self.tables.switches().load().push_enabled
     }

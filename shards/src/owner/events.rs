@@ -3,7 +3,7 @@
 use crate::config::table::Tables;
 use crate::durable::state::{Author, ConfigChange, Removal};
 use crate::key::{ClientKey, Core, Home};
-use crate::limits::REPLACED_SEARCHED_MAX;
+use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
 use crate::message::event::{Cause, Event, EventPage, Kind, Subject};
@@ -19,7 +19,7 @@ use ahash::RandomState;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-fn published(service: &Service, publisher: ClientKey) -> Vec<Host> {
+fn published_hosts(service: &Service, publisher: ClientKey) -> Vec<Host> {
     let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::visible);
     hosts.map(|host| service.with_override(host).into_owned()).collect()
 }
@@ -56,7 +56,7 @@ fn change_kind(before: &Host, after: &Host) -> Kind {
     if adjusted == *after { Kind::HealthChanged } else { Kind::Updated }
 }
 
-/// The journal of one core, and the counters that outlive it.
+/// Records one core's events in its journal, and keeps reader statistics.
 #[derive(Debug)]
 pub struct EventRecorder {
     core: Core,
@@ -75,7 +75,7 @@ impl EventRecorder {
 
     /// Copies a client's instances before a change. Returns `None` while there is no reader.
     pub fn snapshot(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
-        self.journal.as_ref().map(|_| published(service, publisher))
+        self.journal.as_ref().map(|_| published_hosts(service, publisher))
     }
 
     /// All instances of a service before a change of its replicated state.
@@ -104,7 +104,8 @@ impl EventRecorder {
         earlier: &[Host],
         cause: Cause,
     ) {
-        for (kind, host) in differences(earlier, &published(service, publisher), &self.hasher) {
+        for (kind, host) in differences(earlier, &published_hosts(service, publisher), &self.hasher)
+        {
             // Another client may publish the same instance, such as its new connection.
             let kind = match (kind, find_duplicate(service, publisher, &host)) {
                 (Kind::Removed, Some(_)) => continue,
@@ -159,8 +160,7 @@ impl EventRecorder {
             let entry = tables.get(key.name());
             let Some(entry) = entry else {
                 if removed_ms.is_none() {
-                    // The config has no removal record, so another server removed it from a shared
-                    // database.
+                    // No removal record: another server removed the config from a shared database.
                     let (key, gray, author) = (key.clone(), "".into(), Author::default());
                     let subject = Subject::Config { key, gray, md5: None, author };
                     write(Kind::ConfigRemoved, subject);
@@ -183,8 +183,7 @@ impl EventRecorder {
         }
     }
 
-    /// Replies to a journal reader; `None` if [`Self::drain`] replies later. The first reader
-    /// creates the journal.
+    /// Handles a read, creating the journal if needed. `None` if [`Self::drain`] replies later.
     pub(crate) fn read(
         &mut self,
         now: Now,
@@ -238,7 +237,7 @@ fn find_duplicate<'a>(
     publisher: ClientKey,
     host: &Host,
 ) -> Option<Cow<'a, Host>> {
-    if service.publishers.len() > REPLACED_SEARCHED_MAX {
+    if service.publishers.len() > REPLACEMENT_SCAN_MAX {
         return None;
     }
     let others = service.publishers.iter_from(0).filter(|(_, client, _)| *client != publisher);

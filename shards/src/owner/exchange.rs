@@ -18,8 +18,8 @@ pub struct Exchange {
     core: Core,
     map: CoreMap,
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
-    waiting: VecDeque<(ServiceKey, ClientKey)>,
-    /// Items that a later change must not replace. They are sent before those in `waiting`.
+    dirty: VecDeque<(ServiceKey, ClientKey)>,
+    /// Items that a later change must not replace. They are sent before those in `dirty`.
     encoded: VecDeque<Item>,
     /// The last version given to a publication.
     version: u32,
@@ -29,7 +29,7 @@ pub struct Exchange {
 
     /// Tick time of the next digest comparison.
     compare_at_ms: u64,
-    is_due: bool,
+    is_comparison_due: bool,
 
     /// The largest lead of any node's observed Unix time over this node's tick time.
     lead_ms: u64,
@@ -40,14 +40,14 @@ impl Exchange {
         Self {
             core,
             map,
-            waiting: VecDeque::new(),
+            dirty: VecDeque::new(),
             encoded: VecDeque::new(),
             version: 0,
             local: SlotDigests::new(map, core),
             peers: HashMap::new(),
 
             compare_at_ms: 0,
-            is_due: true,
+            is_comparison_due: true,
 
             lead_ms: 0,
         }
@@ -60,20 +60,25 @@ impl Exchange {
     }
 
     /// Records a new version of a publication, or its removal. Version 0 means absent.
-    pub fn changed(&mut self, service: &ServiceKey, client: ClientKey, before: u32, after: u32) {
+    pub fn record_change(
+        &mut self,
+        service: &ServiceKey,
+        client: ClientKey,
+        before: u32,
+        after: u32,
+    ) {
         if !matches!(client, ClientKey::Remote { .. }) {
-            if self.waiting.len() < DISTRO_CHANGES_MAX {
-                self.waiting.push_back((service.clone(), client));
+            if self.dirty.len() < DISTRO_CHANGES_MAX {
+                self.dirty.push_back((service.clone(), client));
             } else {
                 // The digest comparison will reveal what the peers lack.
-                self.is_due = true;
+                self.is_comparison_due = true;
             }
         }
         self.update_digests(service, client, before, after);
     }
 
-    /// Like [`Self::changed`], but only updates the digests. Peers that miss the change detect it
-    /// when digests are compared.
+    /// Like [`Self::record_change`], but sends nothing; digest comparison repairs the peers.
     pub fn update_digests(
         &mut self,
         service: &ServiceKey,
@@ -114,7 +119,7 @@ impl Exchange {
     }
 
     /// The slots whose digests differ from the peer's.
-    pub fn differ(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
+    pub fn mismatched_slots(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
         self.peers.entry(peer).or_insert_with(fresh).diff(digests)
     }
@@ -136,20 +141,20 @@ impl Exchange {
 
     /// Includes the digests in the next reply.
     pub fn request_comparison(&mut self) {
-        self.is_due = true;
+        self.is_comparison_due = true;
     }
 
     /// Checks whether it is time to compare digests.
     pub fn tick(&mut self, now_ms: u64) {
-        self.is_due |= now_ms >= self.compare_at_ms;
+        self.is_comparison_due |= now_ms >= self.compare_at_ms;
     }
 
     pub fn has_changes(&self) -> bool {
-        self.is_due || !self.waiting.is_empty() || !self.encoded.is_empty()
+        self.is_comparison_due || !self.dirty.is_empty() || !self.encoded.is_empty()
     }
 
     pub fn is_backlogged(&self) -> bool {
-        self.waiting.len() + self.encoded.len() > LINK_COALESCED_MAX
+        self.dirty.len() + self.encoded.len() > LINK_COALESCED_MAX
     }
 
     /// Encodes changes, and adds the digests if they are due and no changes are left.
@@ -167,11 +172,11 @@ impl Exchange {
             items.push(item);
         }
         while bytes < REPLY_BYTES
-            && let Some((key, client)) = self.waiting.pop_front()
+            && let Some((key, client)) = self.dirty.pop_front()
         {
             let origin = Origin::from_client(client, self.core).expect("a client of this node");
             let service = services.find(&key).and_then(|id| services.peek(id));
-            let current = service.and_then(|service| service.publishers.versioned(client));
+            let current = service.and_then(|service| service.publishers.get_with_version(client));
             let item = match current {
                 Some((version, publication)) => item::put(&key, origin, version, publication),
                 None => item::removed(&key, origin),
@@ -179,9 +184,9 @@ impl Exchange {
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));
         }
-        let is_drained = self.waiting.is_empty() && self.encoded.is_empty();
-        let digests = (self.is_due && is_drained).then(|| {
-            self.is_due = false;
+        let is_drained = self.dirty.is_empty() && self.encoded.is_empty();
+        let digests = (self.is_comparison_due && is_drained).then(|| {
+            self.is_comparison_due = false;
             self.compare_at_ms = now.tick_ms + DISTRO_COMPARE_MS;
             self.local.all()
         });

@@ -129,7 +129,7 @@ pub fn encode_result(result: &CallResult) -> Vec<u8> {
             writer.u8(4);
             writer.u64(u64::from(rejection.reason.number()));
             writer.u64(rejection.code.number() as u64);
-            writer.u8(u8::from(rejection.plain));
+            writer.u8(u8::from(rejection.is_plain_text));
             writer.text(&rejection.text);
         }
         other => unreachable!("{other:?} answers no call that is handed over"),
@@ -150,7 +150,7 @@ pub fn decode_result(bytes: &[u8]) -> Result<CallResult, DecodeError> {
             let plain = reader.u8()? != 0;
             let text = reader.text()?.to_owned();
             CallResult::Rejected(CallError {
-                plain,
+                is_plain_text: plain,
                 ..CallError::new(ErrorKind::from_number(reason), code, text)
             })
         }

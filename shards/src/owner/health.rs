@@ -29,16 +29,15 @@ const HEALTH_BATCH_MS: u64 = 50;
 #[derive(Debug)]
 pub struct HealthChecks {
     checks: Checks,
-    /// Services with changes for health checks. Each at most once; `None` while there is no
-    /// checker.
+    /// Services whose check targets changed, without duplicates; `None` until `watch_checks`.
     changed: Option<VecDeque<ServiceId>>,
     /// Running time before which no health changes are proposed, so that they are batched.
-    health_batch_ms: u64,
+    next_batch_ms: u64,
 }
 
 impl HealthChecks {
     pub fn new(env: &Environment, seed: u64) -> Self {
-        Self { checks: Checks::new(env.hasher.clone(), seed), changed: None, health_batch_ms: 0 }
+        Self { checks: Checks::new(env.hasher.clone(), seed), changed: None, next_batch_ms: 0 }
     }
 
     pub fn checks(&self) -> &Checks {
@@ -62,7 +61,7 @@ impl HealthChecks {
             now_ms,
             stalled_ms: env.stalled_ms,
             switches: &switches,
-            policy: &env.rules.probes,
+            policy: &env.rules.probe_policy,
             wheel,
             members: env.members.as_ref(),
             is_paused: !env.tables.modules().is_active(Module::Naming),
@@ -130,10 +129,10 @@ impl HealthChecks {
     }
 
     fn propose_updates(&mut self, run_time_ms: u64, proposals: &mut Proposals) -> bool {
-        if !self.checks.has_updates() || run_time_ms < self.health_batch_ms {
+        if !self.checks.has_updates() || run_time_ms < self.next_batch_ms {
             return false;
         }
-        self.health_batch_ms = run_time_ms + HEALTH_BATCH_MS;
+        self.next_batch_ms = run_time_ms + HEALTH_BATCH_MS;
         let updates = self.checks.take_updates(HEALTH_CHANGES_MAX);
         // If the queue is full they are dropped; the next probe results produce them again.
         !updates.is_empty() && proposals.propose_health(&updates)
@@ -144,7 +143,7 @@ impl HealthChecks {
         if self.checks.can_start() || self.changed.as_ref().is_some_and(|all| !all.is_empty()) {
             return Some(0);
         }
-        self.checks.has_updates().then_some(self.health_batch_ms + env.stalled_ms)
+        self.checks.has_updates().then_some(self.next_batch_ms + env.stalled_ms)
     }
 
     /// Handles a finished probe. Returns the new status if the instance is ephemeral.
@@ -156,7 +155,9 @@ impl HealthChecks {
         id: ProbeId,
         outcome: ProbeOutcome,
     ) -> Option<ClientCheckResult> {
-        self.with_checks(now, env, wheel, |checks, context| checks.done(id, outcome, context))
+        self.with_checks(now, env, wheel, |checks, context| {
+            checks.on_probe_done(id, outcome, context)
+        })
     }
 }
 

@@ -20,8 +20,7 @@ use ahash::RandomState;
 /// for heartbeats. Nacos checks every 5 s.
 const ROUND_MS: u64 = 256;
 
-/// Maximum delay before an overdue instance is rechecked while expiry is suspended. Equals Nacos'
-/// check period.
+/// Maximum recheck delay while expiry is suspended. Equals Nacos' check period.
 const RECHECK_MS: u64 = 5_000;
 
 /// The time limits of one instance, ms.
@@ -47,8 +46,7 @@ impl Timeouts {
         }
     }
 
-    /// Returns the timeouts for a node with `expire_instance` off, where only `client_expired_ms`
-    /// removes an instance.
+    /// The timeouts with `expire_instance` off: only `client_expired_ms` removes an instance.
     pub fn without_expiry(self, client_expired_ms: u32) -> Self {
         Self { delete: client_expired_ms, ..self }
     }
@@ -137,8 +135,7 @@ impl HeartbeatTable {
         self.index.find(&key, |at| self.records[at].key() == key)
     }
 
-    /// Adds an instance that [`HeartbeatTable::find`] did not find, as if it had just sent a
-    /// heartbeat. `None`: the limit [`HEARTBEATS_PER_CORE_MAX`] is reached.
+    /// Adds a new instance with a heartbeat at `now_ms`. `None` at [`HEARTBEATS_PER_CORE_MAX`].
     pub fn insert(
         &mut self,
         (service, ip, port): (ServiceId, &str, i32),
@@ -190,7 +187,7 @@ impl HeartbeatTable {
     }
 
     /// Rekeys the instance by its latest registration. Returns the new key.
-    pub fn rename(&mut self, at: u32) -> ClientKey {
+    pub fn rekey(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];
         record.name = record.registered;
         record.name.client()
@@ -254,7 +251,7 @@ impl HeartbeatTable {
         let cause = match unreachable.contains(&record.route) {
             true => Cause::Departure,
             // The timer of the record enforces its timeout.
-            false => Cause::Heartbeats { timeout_ms: 0 },
+            false => Cause::HeartbeatTimeout { timeout_ms: 0 },
         };
         Some(Retained::new(cause, now_ms.saturating_sub(record.last_ms)))
     }
@@ -264,8 +261,7 @@ impl HeartbeatTable {
         self.index.remove(&record.key(), at);
     }
 
-    /// The time at which the instance becomes unhealthy or is removed. The timeout must be strictly
-    /// exceeded, as in Nacos.
+    /// When the instance becomes unhealthy or is removed: strictly after the timeout, as in Nacos.
     fn deadline(record: &Record) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
@@ -280,8 +276,7 @@ impl HeartbeatTable {
         }
     }
 
-    /// Returns the service and key of a timer's instance, if the instance has missed its
-    /// heartbeats.
+    /// Returns the service and key of a timer's instance, if its heartbeats are overdue.
     pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
         (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
@@ -303,9 +298,8 @@ impl HeartbeatTable {
         }
     }
 
-    /// Handles an instance's timer. Returns the action to take if the instance has missed its
-    /// heartbeats.
-    pub fn due(
+    /// Handles an instance's timer. Returns the action to take if heartbeats were missed.
+    pub fn on_timer(
         &mut self,
         at: u32,
         tick: Tick,

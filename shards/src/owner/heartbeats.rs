@@ -50,7 +50,7 @@ impl Heartbeats {
     }
 
     /// How many instances became unhealthy, and how many were removed, for missing heartbeats.
-    pub fn timeouts(&self) -> (u64, u64) {
+    pub fn timeout_counts(&self) -> (u64, u64) {
         (self.timed_out, self.expired)
     }
 
@@ -103,7 +103,7 @@ impl Heartbeats {
                 let before = service.publishers.get(self.table.publisher(at));
                 // An unchanged registration is not replicated again.
                 if before.map(Publication::hosts) != Some(publication.hosts()) {
-                    self.rename(cx, id, at);
+                    self.rekey(cx, id, at);
                 }
                 at
             }
@@ -155,10 +155,9 @@ impl Heartbeats {
             let interval_ms = cx.env.heartbeat_interval(self.table.interval_ms(at));
             return Ok(CallResult::Heartbeat { interval_ms });
         }
-        // Old clients always resend their first registration in heartbeats, so any other
-        // registration takes precedence.
+        // Old clients resend their first registration in heartbeats, so any other one wins.
         let repeated = register.map(|(host, timeouts)| {
-            (host, timeouts, self.first_registration(cx, key, &address.ip, address.port))
+            (host, timeouts, self.earliest_registration(cx, key, &address.ip, address.port))
         });
         let mut taken_over = self.find_remote_instance(cx, key, address);
         if let Some((host, ..)) = &mut taken_over {
@@ -183,7 +182,7 @@ impl Heartbeats {
         if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
             let publisher = self.table.publisher(at);
             self.table.remove(at);
-            cx.take(id, publisher, Cause::Request);
+            cx.remove_publication(id, publisher, Cause::Request);
         }
         // Another node may have taken the client over, and its update may not have arrived yet.
         if let Some(distro) = cx.services.exchange_mut() {
@@ -206,7 +205,7 @@ impl Heartbeats {
             let publisher = self.table.publisher(at);
             self.table.remove(at);
             self.send_tombstone(cx, id, publisher);
-            cx.take(id, publisher, Cause::Request);
+            cx.remove_publication(id, publisher, Cause::Request);
         }
     }
 
@@ -235,7 +234,7 @@ impl Heartbeats {
 
     /// Handles a process stall of `gap_ms`: replaces the instances that other nodes have removed
     /// meanwhile by local-only copies.
-    pub fn stalled(&mut self, cx: &mut Context<'_>, retention: &mut Retention, gap_ms: u64) {
+    pub fn on_stall(&mut self, cx: &mut Context<'_>, retention: &mut Retention, gap_ms: u64) {
         if gap_ms <= MEMBER_TIMEOUT_MS || !cx.env.is_health_check_enabled() {
             return;
         }
@@ -267,7 +266,9 @@ impl Heartbeats {
             self.table.postpone(at, tick, run_time_ms, cx.wheel);
             return false;
         }
-        let Some(missed) = self.table.due(at, tick, run_time_ms, cx.wheel) else { return false };
+        let Some(missed) = self.table.on_timer(at, tick, run_time_ms, cx.wheel) else {
+            return false;
+        };
         self.on_missed(cx, missed);
         true
     }
@@ -290,8 +291,7 @@ impl Heartbeats {
     fn is_expiry_suspended(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
         let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
         let retained = self.table.retained(at, unreachable, run_time_ms);
-        // An excluded node never suspends expiry, or the other nodes would keep listing its dead
-        // clients.
+        // An excluded node never suspends expiry, or peers would keep listing its dead clients.
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 
@@ -301,7 +301,7 @@ impl Heartbeats {
             TimeoutAction::Remove => {
                 self.expired += 1;
                 self.send_tombstone(cx, id, publisher);
-                cx.take(id, publisher, Cause::Heartbeat);
+                cx.remove_publication(id, publisher, Cause::Heartbeat);
             }
             TimeoutAction::Unhealthy => {
                 self.timed_out += 1;

@@ -23,15 +23,15 @@ pub struct Journal {
     first: u64,
     bytes: usize,
     /// Readers that wait for an event.
-    held: Vec<HeldRead>,
-    /// True if a held read may be ready to complete.
+    pending_reads: Vec<PendingRead>,
+    /// True if a pending read may be ready to complete.
     is_due: bool,
     /// Tick time of the last read.
-    read_ms: u64,
+    last_read_ms: u64,
 }
 
 #[derive(Debug)]
-struct HeldRead {
+struct PendingRead {
     from: Core,
     waiter: Waiter,
     read: EventRead,
@@ -51,9 +51,9 @@ impl Journal {
             events: VecDeque::new(),
             first: 0,
             bytes: 0,
-            held: Vec::new(),
+            pending_reads: Vec::new(),
             is_due: false,
-            read_ms: 0,
+            last_read_ms: 0,
         }
     }
 
@@ -69,7 +69,7 @@ impl Journal {
             self.bytes -= oldest.bytes();
             self.first += 1;
         }
-        self.is_due = !self.held.is_empty();
+        self.is_due = !self.pending_reads.is_empty();
     }
 
     /// Returns a page, or holds the request until there is an event (`None`).
@@ -79,17 +79,22 @@ impl Journal {
         (from, waiter): (Core, Waiter),
         mut read: EventRead,
     ) -> Result<Option<EventPage>, ReaderLimitError> {
-        self.read_ms = now_ms;
+        self.last_read_ms = now_ms;
         let page = self.page(&read);
         let is_at_end = read.after.is_some() && page.next == self.end();
         if !page.events.is_empty() || page.is_lost || !is_at_end {
             return Ok(Some(page));
         }
-        if self.held.len() >= JOURNAL_READERS_MAX {
+        if self.pending_reads.len() >= JOURNAL_READERS_MAX {
             return Err(ReaderLimitError);
         }
         read.after = Some(page.next);
-        self.held.push(HeldRead { from, waiter, read, until_ms: now_ms + JOURNAL_HOLD_MS });
+        self.pending_reads.push(PendingRead {
+            from,
+            waiter,
+            read,
+            until_ms: now_ms + JOURNAL_HOLD_MS,
+        });
         Ok(None)
     }
 
@@ -115,9 +120,9 @@ impl Journal {
         EventPage { events, next, is_lost: false }
     }
 
-    /// Cancels a read. It completes at once, since every request needs a reply.
+    /// Cancels a read. It completes immediately, since every request needs a reply.
     pub fn cancel(&mut self, waiter: Waiter) {
-        for held in self.held.iter_mut().filter(|held| held.waiter == waiter) {
+        for held in self.pending_reads.iter_mut().filter(|held| held.waiter == waiter) {
             (held.until_ms, self.is_due) = (0, true);
         }
     }
@@ -130,17 +135,17 @@ impl Journal {
         self.is_due
     }
 
-    /// The replies to held reads that have events or have timed out.
+    /// The replies to pending reads that have events or have timed out.
     pub fn take_replies(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
         self.is_due = false;
         let mut replies = Vec::new();
-        for mut held in std::mem::take(&mut self.held) {
+        for mut held in std::mem::take(&mut self.pending_reads) {
             let page = self.page(&held.read);
             if page.events.is_empty() && !page.is_lost && now_ms < held.until_ms {
                 // Events that the filter excluded are not scanned again.
                 self.is_due |= page.next != self.end();
                 held.read.after = Some(page.next);
-                self.held.push(held);
+                self.pending_reads.push(held);
             } else {
                 replies.push((held.from, held.waiter, page));
             }
@@ -150,8 +155,8 @@ impl Journal {
 
     /// Called once a second. False if the journal has had no reader for long enough to be dropped.
     pub fn tick(&mut self, now_ms: u64) -> bool {
-        self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
-        !self.held.is_empty() || now_ms < self.read_ms + JOURNAL_RETENTION_MS
+        self.is_due |= self.pending_reads.iter().any(|held| held.until_ms <= now_ms);
+        !self.pending_reads.is_empty() || now_ms < self.last_read_ms + JOURNAL_RETENTION_MS
     }
 }
 

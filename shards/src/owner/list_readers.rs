@@ -15,13 +15,13 @@ use crate::time::Now;
 pub struct ListReaders {
     /// Number of the latest change.
     latest: u64,
-    held: Vec<HeldRead>,
-    /// True if a held read may be ready to complete.
+    pending_reads: Vec<PendingRead>,
+    /// True if a pending read may be ready to complete.
     is_due: bool,
 }
 
 #[derive(Debug)]
-struct HeldRead {
+struct PendingRead {
     from: Core,
     waiter: Waiter,
     /// Tick time at which the read completes without a change.
@@ -29,8 +29,7 @@ struct HeldRead {
 }
 
 impl ListReaders {
-    /// Records that a name was added or removed, or that a service gained its first instance or
-    /// lost its last.
+    /// Records that a name was added or removed, or that a service became empty or non-empty.
     pub fn changed(&mut self) {
         self.latest += 1;
         self.complete(|_| true);
@@ -47,17 +46,17 @@ impl ListReaders {
             return Some(self.latest);
         }
         self.complete(|held| held.from == from);
-        self.held.push(HeldRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
+        self.pending_reads.push(PendingRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
         None
     }
 
-    /// Cancels a read. It completes at once, since every request needs a reply.
+    /// Cancels a read. It completes immediately, since every request needs a reply.
     fn cancel(&mut self, waiter: Waiter) {
         self.complete(|held| held.waiter == waiter);
     }
 
-    fn complete(&mut self, matches: impl Fn(&HeldRead) -> bool) {
-        for held in self.held.iter_mut().filter(|held| matches(held)) {
+    fn complete(&mut self, matches: impl Fn(&PendingRead) -> bool) {
+        for held in self.pending_reads.iter_mut().filter(|held| matches(held)) {
             (held.until_ms, self.is_due) = (0, true);
         }
     }
@@ -70,17 +69,16 @@ impl ListReaders {
     fn take_replies(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
-        let due = self.held.extract_if(.., move |held| held.until_ms <= now_ms);
+        let due = self.pending_reads.extract_if(.., move |held| held.until_ms <= now_ms);
         due.map(move |held| (held.from, held.waiter, latest))
     }
 
     /// Checks for timed-out reads. Called once a second.
     pub fn tick(&mut self, now_ms: u64) {
-        self.is_due |= self.held.iter().any(|held| held.until_ms <= now_ms);
+        self.is_due |= self.pending_reads.iter().any(|held| held.until_ms <= now_ms);
     }
 
-    /// Replies to a core that watches the names listed here; `None` if [`Self::drain`] replies
-    /// later.
+    /// Handles a core's long poll or its cancellation. `None` if [`Self::drain`] replies later.
     pub fn handle(
         &mut self,
         now: Now,
@@ -145,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn held_read_completes_when_replaced_cancelled_or_timed_out() {
+    fn pending_read_completes_when_replaced_cancelled_or_timed_out() {
         let [first, second] = [1, 2].map(|ticket| (CORES[0], waiter(CORES[0], ticket)));
         let mut readers = ListReaders::default();
         assert_eq!(readers.read(5, first, Some(0)), None);

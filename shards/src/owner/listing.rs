@@ -10,19 +10,17 @@ use crate::naming::services::{Service, ServiceId, Services};
 use crate::time::Now;
 use std::collections::VecDeque;
 
-/// Time of the cleaner's first scan after the start, as in Nacos; earlier if the interval between
-/// scans is shorter.
+/// Delay before the cleaner's first scan, as in Nacos; capped at the scan interval.
 const FIRST_SCAN_MS: u64 = 30_000;
 
 #[derive(Debug)]
 pub struct Listing {
     map: CoreMap,
-    /// Per directory core, the services whose name change must be reported. Each is queued at most
-    /// once.
+    /// Per directory core, the services whose listing state must be reported. No duplicates.
     names: Vec<VecDeque<ServiceId>>,
     /// The number of services in `names`.
     queued_names: usize,
-    /// Services without publishers, for the cleaner. Each at most once.
+    /// Services without publishers, queued for the cleaner. No duplicates.
     empty_services: VecDeque<ServiceId>,
     next_scan_ms: u64,
     /// How many of `empty_services` the current scan still has to visit.
@@ -41,8 +39,7 @@ impl Listing {
         }
     }
 
-    /// Queues a report to the directory core: whether the name is listed, and whether it has
-    /// instances.
+    /// Queues a report to the directory core of whether the service is listed and has instances.
     pub fn queue_name(&mut self, id: ServiceId, service: &mut Service) {
         if !std::mem::replace(&mut service.name_queued, true) {
             let Owner(core) = self.map.directory(service.key.namespace());
@@ -58,7 +55,7 @@ impl Listing {
         }
     }
 
-    pub fn pending(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         self.queued_names > 0
     }
 

@@ -25,7 +25,7 @@ enum Step {
     Subscribe(u16, usize),
     Uninterested(u16, usize),
     Query(usize),
-    /// Time passes, ms.
+    /// Advances the clock by this many milliseconds.
     Wait(u64),
     /// Send credit per core, in messages.
     Drain([usize; 3]),
@@ -90,7 +90,7 @@ impl Harness {
         }
     }
 
-    fn number(&self, key: &ServiceKey) -> usize {
+    fn service_index(&self, key: &ServiceKey) -> usize {
         self.keys.iter().position(|other| other == key).unwrap()
     }
 
@@ -106,7 +106,7 @@ impl Harness {
     }
 
     /// The ports that the service should list. Duplicate instances are listed once.
-    fn expected(&self, service: usize) -> Vec<i64> {
+    fn expected_ports(&self, service: usize) -> Vec<i64> {
         let mut listed = vec![];
         for port in self.published[service].iter().flat_map(|(_, ports)| ports) {
             if !listed.contains(port) {
@@ -163,7 +163,7 @@ impl Harness {
         let filter = Box::new(Filter::all());
         match self.request(home, CoreRequest::Subscribe { waiter, service: key, filter }) {
             CoreReply::Subscribed { view, .. } => {
-                assert_eq!(view_ports(&view), self.expected(service), "read your writes");
+                assert_eq!(view_ports(&view), self.expected_ports(service), "read your writes");
                 self.record_view(home, service, &view);
             }
             other => panic!("{other:?}"),
@@ -185,7 +185,7 @@ impl Harness {
         };
         let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
         let info = &json["serviceInfo"];
-        assert_eq!(ports(info), self.expected(service));
+        assert_eq!(ports(info), self.expected_ports(service));
         self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
     }
 
@@ -219,14 +219,14 @@ impl Harness {
         for effect in out {
             match effect {
                 Effect::CoreReply { to, core_reply: CoreReply::Changed { service, view } } => {
-                    let service = self.number(&service);
+                    let service = self.service_index(&service);
                     self.record_view(to.0.0, service, &view);
                 }
                 Effect::CoreRequest {
                     core_request: CoreRequest::UpdateName { service, listed, published },
                     ..
                 } => {
-                    let service = self.number(&service);
+                    let service = self.service_index(&service);
                     self.directory.insert(service, (listed, published));
                 }
                 other => panic!("{other:?}"),
@@ -234,13 +234,13 @@ impl Harness {
         }
     }
 
-    /// With enough credit, every home core has been sent the latest state.
-    fn settle(&mut self) {
+    /// Drains all pending messages, then checks that every home core has the latest state.
+    fn drain_and_verify(&mut self) {
         while self.state.pending() {
             self.drain([1, 2, 3]);
         }
         for ((home, service), (_, ports)) in &self.sent {
-            assert_eq!(*ports, self.expected(*service), "core {home}, service {service}");
+            assert_eq!(*ports, self.expected_ports(*service), "core {home}, service {service}");
         }
         for service in 0..self.keys.len() {
             let published = !self.published[service].is_empty();
@@ -264,7 +264,7 @@ impl Harness {
         }
         self.step(Step::Wait(100_000));
         self.step(Step::Wait(100_000));
-        self.settle();
+        self.drain_and_verify();
         assert!(self.directory.values().all(|named| *named == (false, false)));
         assert_eq!(self.state.counts(), ServiceCounts::default());
     }
@@ -277,7 +277,7 @@ proptest! {
         for step in steps {
             world.step(step);
         }
-        world.settle();
+        world.drain_and_verify();
         world.remove_all();
     }
 }

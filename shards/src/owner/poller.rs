@@ -2,11 +2,10 @@
 //! by UDP datagram in between (`naming.md` 14). Kept on the owner core of the service, since a
 //! client's polls arrive on any core.
 //!
-//! Datagrams can be lost, and the address may belong to someone else. So everything is bounded: the
-//! latest state waits for the acknowledgement of the previous datagram, but not longer than half a
-//! second; a datagram without one is repeated after ten seconds; and after
-//! [`DATAGRAMS_UNACKNOWLEDGED_MAX`] without one the subscription is removed until the client polls
-//! again. A client that gets no datagrams learns of changes with its next poll.
+//! Datagrams can be lost, and the address may be spoofed, so sending is bounded. A newer state
+//! waits up to 500 ms for the previous datagram's ack; an unacknowledged datagram is resent after
+//! 10 s; and after [`DATAGRAMS_UNACKNOWLEDGED_MAX`] unacknowledged ones the subscription is removed
+//! until the client polls again. A client that gets no datagrams sees changes at its next poll.
 
 mod delivery;
 
@@ -25,15 +24,15 @@ use std::net::SocketAddr;
 /// Maximum time that a newer state waits for an acknowledgement; the same as over gRPC.
 const COALESCE_MS: u64 = 500;
 
-/// Time from an unacknowledged datagram to its repetition, ms: as in Nacos.
+/// Delay before an unacknowledged datagram is resent, as in Nacos.
 const RETRANSMIT_MS: u64 = 10_000;
 
-/// Time from the last poll to the end of the subscription, ms: three missed polls.
+/// A subscription ends this long after its last poll: three missed polls.
 const IDLE_TIMEOUT_MS: u64 = 30_000;
 
 /// One client's subscription to one service.
 #[derive(Debug)]
-struct Record {
+struct Subscription {
     service: ServiceId,
     to: SocketAddr,
     filter: Filter,
@@ -41,24 +40,23 @@ struct Record {
     user: Option<Box<Subject>>,
     /// Name and version of the client's software.
     agent: Box<str>,
-    /// Running time of the last poll.
+    /// Time of the last poll, on the run-time clock.
     seen_ms: u64,
     /// The time to send the datagram that repeats a poll's response; 0 for none.
     repeat_ms: u64,
-    /// The time at which the last datagram was sent.
     sent_ms: u64,
     /// Number of the datagram whose acknowledgement is awaited; 0 for none.
     number: u64,
     tick: Tick,
     unacknowledged: u8,
-    /// A newer state waits for the acknowledgement.
-    held: bool,
+    /// True if a newer state is deferred until the acknowledgement arrives.
+    is_deferred: bool,
     /// True while the subscription is queued in [`Pollers::ready`].
     ready: bool,
 }
 
 #[derive(Debug)]
-struct Address {
+struct ClientAddress {
     to: SocketAddr,
     /// Indexes of this address's subscriptions; never empty.
     pollers: Vec<u32>,
@@ -67,8 +65,8 @@ struct Address {
 /// All subscriptions of polling clients to the services of one owner core.
 #[derive(Debug)]
 pub struct Pollers {
-    records: Slab<Record>,
-    addresses: Slab<Address>,
+    records: Slab<Subscription>,
+    addresses: Slab<ClientAddress>,
     by_address: Index,
     /// Subscriptions to notify now. Removed ones are skipped.
     ready: VecDeque<u32>,
@@ -78,9 +76,8 @@ pub struct Pollers {
     pub dropped: u64,
 }
 
-/// A subscription to notify.
 #[derive(Debug)]
-pub struct Ready<'a> {
+pub struct ReadyPoller<'a> {
     pub at: u32,
     pub service: ServiceId,
     pub to: SocketAddr,
@@ -95,7 +92,7 @@ pub struct PollerInfo<'a> {
     pub to: SocketAddr,
     pub clusters: &'a str,
     pub agent: &'a str,
-    /// Running time of the last poll.
+    /// Time of the last poll, on the run-time clock.
     pub seen_ms: u64,
 }
 
@@ -139,9 +136,9 @@ impl Pollers {
         self.records.end()
     }
 
-    pub fn at(&self, at: u32) -> Option<PollerInfo<'_>> {
+    pub fn info(&self, at: u32) -> Option<PollerInfo<'_>> {
         let record = self.records.get(at)?;
-        let Record { service, to, seen_ms, ref filter, ref agent, .. } = *record;
+        let Subscription { service, to, seen_ms, ref filter, ref agent, .. } = *record;
         let clusters = filter.clusters.as_deref().unwrap_or("");
         Some(PollerInfo { service, to, clusters, agent, seen_ms })
     }
@@ -157,8 +154,8 @@ impl Pollers {
         now_ms: u64,
         wheel: &mut Wheel,
     ) -> AddOutcome {
-        let address = self.address(to);
-        let existing = self.at_address(address).find(|at| self.records[*at].service == service);
+        let address = self.find_address(to);
+        let existing = self.pollers_at(address).find(|at| self.records[*at].service == service);
         if let Some(at) = existing {
             let record = &mut self.records[at];
             record.seen_ms = now_ms;
@@ -166,14 +163,14 @@ impl Pollers {
             if record.filter.clusters != filter.clusters {
                 record.filter.clusters.clone_from(&filter.clusters);
                 record.repeat_ms = now_ms + u64::from(FIRST_PUSH_DELAY_MS);
-                self.arm(at, wheel);
+                self.arm_timer(at, wheel);
             }
             return AddOutcome::Existing;
         }
         if self.records.len() >= POLLERS_PER_CORE_MAX {
             return AddOutcome::Full;
         }
-        let at = self.records.insert(Record {
+        let at = self.records.insert(Subscription {
             service,
             to,
             filter: Filter { clusters: filter.clusters.clone(), healthy_only: false },
@@ -185,28 +182,27 @@ impl Pollers {
             number: 0,
             tick: NO_TICK,
             unacknowledged: 0,
-            held: false,
+            is_deferred: false,
             ready: false,
         });
         match address {
             Some(address) => self.addresses[address].pollers.push(at),
             None => {
-                let address = self.addresses.insert(Address { to, pollers: vec![at] });
+                let address = self.addresses.insert(ClientAddress { to, pollers: vec![at] });
                 self.by_address.insert(&to, address);
             }
         }
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
         AddOutcome::New(at)
     }
 
-    /// Notifies a subscription of a newer state, now or after the acknowledgement of the last
-    /// datagram.
+    /// Queues a datagram for a subscription, or defers it until the previous one is acknowledged.
     pub fn notify(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         let last = record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
         if record.number != 0 && (last || now_ms < record.sent_ms + COALESCE_MS) {
-            record.held = true;
-            return self.arm(at, wheel);
+            record.is_deferred = true;
+            return self.arm_timer(at, wheel);
         }
         if !std::mem::replace(&mut record.ready, true) {
             self.ready.push_back(at);
@@ -214,14 +210,14 @@ impl Pollers {
     }
 
     /// The next subscription to notify.
-    pub fn next_ready(&mut self) -> Option<Ready<'_>> {
+    pub fn next_ready(&mut self) -> Option<ReadyPoller<'_>> {
         loop {
             let at = self.ready.pop_front()?;
-            let is_ready = |record: &mut Record| std::mem::replace(&mut record.ready, false);
+            let is_ready = |record: &mut Subscription| std::mem::replace(&mut record.ready, false);
             if self.records.get_mut(at).is_some_and(is_ready) {
                 let record = &self.records[at];
-                let Record { service, to, ref filter, ref user, .. } = *record;
-                return Some(Ready { at, service, to, filter, user: user.as_deref() });
+                let Subscription { service, to, ref filter, ref user, .. } = *record;
+                return Some(ReadyPoller { at, service, to, filter, user: user.as_deref() });
             }
         }
     }
@@ -239,27 +235,26 @@ impl Pollers {
         self.last_number
     }
 
-    pub fn sent(&mut self, at: u32, number: u64, now_ms: u64, wheel: &mut Wheel) {
+    pub fn record_sent(&mut self, at: u32, number: u64, now_ms: u64, wheel: &mut Wheel) {
         self.sent += 1;
         let record = &mut self.records[at];
         record.number = number;
         record.repeat_ms = 0;
         record.sent_ms = now_ms;
-        record.held = false;
+        record.is_deferred = false;
         record.unacknowledged += 1;
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
     }
 
-    /// Records an acknowledgement from a client address.
-    pub fn acknowledged(&mut self, from: SocketAddr, number: u64, now_ms: u64, wheel: &mut Wheel) {
-        let matching = self.at_address(self.address(from));
+    pub fn record_ack(&mut self, from: SocketAddr, number: u64, now_ms: u64, wheel: &mut Wheel) {
+        let matching = self.pollers_at(self.find_address(from));
         let matching: Vec<u32> = matching.filter(|at| self.records[*at].number == number).collect();
         for at in matching {
             self.acknowledged += 1;
             let record = &mut self.records[at];
             record.number = 0;
             record.unacknowledged = 0;
-            if std::mem::take(&mut record.held) {
+            if std::mem::take(&mut record.is_deferred) {
                 self.notify(at, now_ms, wheel);
             }
         }
@@ -278,7 +273,7 @@ impl Pollers {
         record.tick = NO_TICK;
         let waits = record.number != 0;
         let late = waits && now_ms >= record.sent_ms + RETRANSMIT_MS;
-        let newer = waits && record.held && now_ms >= record.sent_ms + COALESCE_MS;
+        let newer = waits && record.is_deferred && now_ms >= record.sent_ms + COALESCE_MS;
         let is_dropped = (late || newer) && record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
         if is_dropped || now_ms >= record.seen_ms + IDLE_TIMEOUT_MS {
             self.dropped += u64::from(is_dropped);
@@ -294,13 +289,13 @@ impl Pollers {
         if late || newer || repeats {
             self.notify(at, now_ms, wheel);
         }
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
         None
     }
 
     fn remove(&mut self, at: u32) -> Option<ServiceId> {
         let record = self.records.remove(at)?;
-        let address = self.address(record.to).expect("it lists this subscription");
+        let address = self.find_address(record.to).expect("it lists this subscription");
         let pollers = &mut self.addresses[address].pollers;
         pollers.retain(|other| *other != at);
         if pollers.is_empty() {
@@ -310,20 +305,20 @@ impl Pollers {
         Some(record.service)
     }
 
-    fn address(&self, to: SocketAddr) -> Option<u32> {
+    fn find_address(&self, to: SocketAddr) -> Option<u32> {
         self.by_address.find(&to, |at| self.addresses[at].to == to)
     }
 
-    fn at_address(&self, address: Option<u32>) -> impl Iterator<Item = u32> {
+    fn pollers_at(&self, address: Option<u32>) -> impl Iterator<Item = u32> {
         let address = address.and_then(|at| self.addresses.get(at));
         address.into_iter().flat_map(|address| address.pollers.iter().copied())
     }
 
-    fn arm(&mut self, at: u32, wheel: &mut Wheel) {
+    fn arm_timer(&mut self, at: u32, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         let mut deadline = record.seen_ms + IDLE_TIMEOUT_MS;
         if record.number != 0 {
-            let wait = if record.held { COALESCE_MS } else { RETRANSMIT_MS };
+            let wait = if record.is_deferred { COALESCE_MS } else { RETRANSMIT_MS };
             deadline = deadline.min(record.sent_ms + wait);
         }
         if record.repeat_ms != 0 {

@@ -39,19 +39,19 @@ impl Proposals {
             return false;
         }
         for chunk in updates.chunks(HEALTH_CHANGES_MAX) {
-            let list = HealthChange::list(chunk.iter().map(|update| HealthChange {
+            let list = HealthChange::encode_list(chunk.iter().map(|update| HealthChange {
                 service: ServiceRef::from_key(&update.service),
                 ip: &update.ip,
                 port: update.port,
                 healthy: update.healthy,
-                seen: update.revision,
+                revision: update.revision,
             }));
             self.propose(NamingChange::SetHealth { changes: HealthChanges::new(&list) });
         }
         true
     }
 
-    /// Sends queued commands while there is credit. True if some have to wait for more.
+    /// Sends queued commands while there is send credit. Returns true if the credit ran out first.
     pub fn drain_proposals(
         &mut self,
         env: &Environment,

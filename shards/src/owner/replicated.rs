@@ -1,5 +1,4 @@
-//! The replicated state of this core's services: applied when it changes, and cleaned up when
-//! unused.
+//! Applies changes to the replicated state of this core's services, and cleans up unused state.
 //!
 //! The shared tables are authoritative. The owner core keeps what it last saw of each slot and
 //! compares. To remove settings and overrides that are no longer used, it proposes a command with
@@ -21,8 +20,8 @@ use std::cmp::Ordering;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
-/// How long clients' registrations are rejected after a persistent one was approved: longer than a
-/// healthy log takes to commit it. If the log takes longer, a service may hold both kinds once.
+/// How long ephemeral registrations are rejected after a persistent one was approved. Exceeds the
+/// normal commit latency; if a commit is slower, a service may end up with both kinds.
 const CLAIM_MS: u64 = 5_000;
 
 /// The owner core's view of the replicated state.
@@ -31,17 +30,16 @@ pub struct ReplicatedView {
     /// The version of the tables that was last applied.
     applied_version: u64,
     /// This core's first slot, and its slots as they were last applied.
-    first: u32,
+    first_slot: u32,
     slots: Vec<Arc<Slot>>,
 
-    /// Services with a pending persistent registration. Each at most once.
+    /// Services with a pending persistent registration. No duplicates.
     claims: VecDeque<ServiceId>,
-    /// Services with overrides. Each at most once.
+    /// Services with instance overrides, queued for the sweep. No duplicates.
     sweeps: VecDeque<ServiceId>,
     sweep_left: usize,
     next_sweep_ms: u64,
-    /// Unlisted services whose explicit settings are to be removed, each with the tick time at
-    /// which it was queued.
+    /// Unlisted services whose explicit settings are to be removed, with the tick time of queuing.
     expired: VecDeque<(u64, ServiceId)>,
     /// Tick time since which this node may propose removals. Earlier absence of an instance proves
     /// nothing: it may have been on a node that this one could not see.
@@ -55,7 +53,7 @@ impl ReplicatedView {
         let count = (first..SLOTS).take_while(is_local).count();
         Self {
             applied_version: 0,
-            first,
+            first_slot: first,
             slots: vec![Arc::default(); count],
 
             claims: VecDeque::new(),
@@ -80,14 +78,13 @@ impl ReplicatedView {
         self.cleanup_since_ms
     }
 
-    /// Restarts the period before a cleanup: this node's view was incomplete until now, regardless
-    /// of its reachability.
+    /// Restarts the waiting period before cleanup, because this node's view was incomplete.
     pub(super) fn restart_cleanup(&mut self, now: Now) {
         self.cleanup_since_ms = self.cleanup_since_ms.and(Some(now.tick_ms));
     }
 
     /// Schedules the removal of an unlisted service's explicit settings, if it stays unused.
-    pub fn expire(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+    pub fn schedule_expiry(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         let has_settings = service.entry().is_some_and(|entry| entry.explicit.is_some());
         let Some(part) = service.replicated.as_mut().filter(|_| has_settings) else { return };
         if !std::mem::replace(&mut part.expiry_queued, true) {
@@ -113,17 +110,17 @@ impl ReplicatedView {
         let seen = std::mem::replace(&mut self.applied_version, version);
         let tables = &cx.env.tables;
         for at in 0..self.slots.len() {
-            let slot = self.first + at as u32;
+            let slot = self.first_slot + at as u32;
             if tables.services().is_newer(slot, seen) {
                 let new = tables.services().slot(slot);
                 let old = std::mem::replace(&mut self.slots[at], new.clone());
-                self.compare(cx, heartbeats, &old.entries, &new.entries);
+                self.apply_diff(cx, heartbeats, &old.entries, &new.entries);
             }
         }
     }
 
     /// Applies the differences between two sorted lists of entries.
-    fn compare(
+    fn apply_diff(
         &mut self,
         cx: &mut Context<'_>,
         heartbeats: &mut Heartbeats,
@@ -175,7 +172,7 @@ impl ReplicatedView {
     }
 
     /// Approves a persistent registration, unless clients publish the service.
-    pub(super) fn may_persist(
+    pub(super) fn approve_persistent(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -250,7 +247,7 @@ impl ReplicatedView {
         }
     }
 
-    /// Finds overrides of instances that are no longer registered.
+    /// Proposes the removal of overrides whose instances are no longer registered.
     fn sweep(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals, may_delete: bool) {
         if self.sweep_left == 0 && cx.now.tick_ms >= self.next_sweep_ms {
             self.next_sweep_ms = cx.now.tick_ms + cx.env.rules.metadata_scan_ms;
@@ -273,9 +270,9 @@ impl ReplicatedView {
                     ip: &over.ip,
                     port: over.port,
                     cluster: &over.cluster,
-                    seen: over.revision,
+                    revision: over.revision,
                 });
-                let instances = InstanceRef::list(instances);
+                let instances = InstanceRef::encode_list(instances);
                 let instances = InstanceRefs::new(&instances);
                 proposals.propose(NamingChange::RemoveOverrides {
                     service: ServiceRef::from_key(&key),
@@ -286,8 +283,7 @@ impl ReplicatedView {
     }
 }
 
-/// Updates the list of overrides whose instance is not registered. Returns those that have been so
-/// for too long, a bounded number.
+/// Tracks overrides without a registered instance. Returns a bounded batch of the expired ones.
 fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
     let Some(entry) = service.entry().cloned() else { return Vec::new() };
     let registered: HashSet<(&str, i32, &str)> = {

@@ -24,7 +24,7 @@ pub fn publish(
 ) -> CoreReply {
     let (kind, response): (_, fn() -> _) = match *publication {
         Publication::One(_) => (Kind::Instance, response::naming::registered),
-        Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch),
+        Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch_registered),
     };
     let publisher = waiter.conn.into();
     if let Err(rejection) = admit(cx, key, Some(publisher), &publication) {
@@ -34,7 +34,7 @@ pub fn publish(
         return CoreReply::Rejected { waiter, kind, rejection, unpublished };
     }
     match retention.put(cx, key, publisher, publication) {
-        Ok(_) => done(waiter, response),
+        Ok(_) => success_reply(waiter, response),
         Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,
             body: response::naming::exception(Code::InvalidParam.number(), &text),
@@ -54,10 +54,10 @@ pub fn withdraw(
         if cause == Cause::Disconnect && retention.is_still_moving(id, waiter.conn.into()) {
             retention.retain(cx, key, waiter.conn.into(), RetainReason::Disconnected);
         } else {
-            cx.take(id, waiter.conn.into(), cause);
+            cx.remove_publication(id, waiter.conn.into(), cause);
         }
     }
-    done(waiter, response::naming::deregistered)
+    success_reply(waiter, response::naming::deregistered)
 }
 
 pub fn query(
@@ -73,7 +73,7 @@ pub fn query(
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let view = service.view(context);
-            watched = service.interest.contains(from).then_some(view.revision);
+            watched = service.subscribed_cores.contains(from).then_some(view.revision);
             if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
                 view.body(filter)
             } else if purpose == QueryPurpose::Query
@@ -114,7 +114,7 @@ pub fn empty_view(key: &ServiceKey, revision: u64, context: ViewContext<'_>) -> 
     Arc::new(View::build(&frame, std::iter::empty()))
 }
 
-pub fn done(waiter: Waiter, body: fn() -> crate::message::body::Body) -> CoreReply {
+pub fn success_reply(waiter: Waiter, body: fn() -> crate::message::body::Body) -> CoreReply {
     match waiter.response_stream() {
         None => CoreReply::Confirmed,
         Some(_) => CoreReply::Response { waiter, body: body() },

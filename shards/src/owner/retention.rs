@@ -6,12 +6,12 @@
 //! list: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
-use crate::distro::limits::{HANDOVER_MS, RETURN_MS, RETURN_WAIT_MS_MAX};
+use crate::distro::limits::{HANDOVER_MS, RETURN_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
-    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACED_SEARCHED_MAX, SLOW_RECONNECT_MS,
+    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACEMENT_SCAN_MAX, SLOW_RECONNECT_MS,
 };
 use crate::message::RetainReason;
 use crate::message::event::Cause;
@@ -28,7 +28,7 @@ pub struct Retention {
     /// Departed nodes whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// Retained publications, keyed by their deadline in running time and a sequence number.
-    deadlines: BTreeMap<(u64, u32), Moving>,
+    deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
     /// Publications of slow SDKs that superseded a retained one, each with the time until which a
     /// disconnect counts as part of the same move.
@@ -37,7 +37,7 @@ pub struct Retention {
 
 /// A publication whose client is expected on another node.
 #[derive(Debug, Clone, Copy)]
-struct Moving {
+struct MovingPublication {
     id: ServiceId,
     client: ClientKey,
     /// The running time at which the publication was retained.
@@ -51,7 +51,7 @@ impl Retention {
         self.sequence
     }
 
-    fn expire_at(&mut self, run_time_ms: u64, moving: Moving) {
+    fn expire_at(&mut self, run_time_ms: u64, moving: MovingPublication) {
         let sequence = self.next_sequence();
         self.deadlines.insert((run_time_ms, sequence), moving);
     }
@@ -61,8 +61,7 @@ impl Retention {
         self.departed.extend(is_departed.then_some(peer));
     }
 
-    /// Returns true if a disconnecting client has only just moved here, and may be reconnecting
-    /// again. Clears that mark.
+    /// Returns true, once, if a client has only just moved here and may be reconnecting again.
     pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
         self.resumed.remove(&(id, client)).is_some()
     }
@@ -71,15 +70,15 @@ impl Retention {
         !self.departed.is_empty() || service.publishers.retained() > 0
     }
 
-    /// The clients and flags of the retained publications all of whose instances match.
-    fn retained_at(
+    /// Returns the clients and flags of retained publications whose instances all match.
+    fn find_retained(
         &self,
         service: &Service,
         matches: impl Fn(&Host) -> bool,
     ) -> Vec<(ClientKey, Flags)> {
         let publishers = &service.publishers;
-        let is_small = publishers.len() <= REPLACED_SEARCHED_MAX;
-        if !is_small && !(1..=REPLACED_SEARCHED_MAX).contains(&publishers.retained()) {
+        let is_small = publishers.len() <= REPLACEMENT_SCAN_MAX;
+        if !is_small && !(1..=REPLACEMENT_SCAN_MAX).contains(&publishers.retained()) {
             return Vec::new();
         }
         let retained = publishers.versions().filter(|(client, version, _)| {
@@ -101,7 +100,7 @@ impl Retention {
                     && has_address(other_publication, host)
             })
         };
-        service.publishers.len() <= REPLACED_SEARCHED_MAX
+        service.publishers.len() <= REPLACEMENT_SCAN_MAX
             && publication.hosts().iter().all(is_published)
     }
 
@@ -114,8 +113,7 @@ impl Retention {
         matches!(client, ClientKey::Remote { peer, .. } if has_departed(peer))
     }
 
-    /// Stores a local client's publication. Fails with Nacos' error text if the service is
-    /// persistent.
+    /// Stores a local client's publication. Fails with Nacos' message if the service is persistent.
     pub fn put(
         &mut self,
         cx: &mut Context<'_>,
@@ -139,19 +137,22 @@ impl Retention {
     ) {
         let Some(id) = cx.services.find(key) else { return };
         let Some(service) = cx.services.get(id) else { return };
-        let Some((before, _)) = service.publishers.versioned(client) else { return };
+        let Some((before, _)) = service.publishers.get_with_version(client) else { return };
         let added =
             if reason == RetainReason::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
         cx.services.set_flags(id, client, Flags::from_version(before) | added);
         if reason == RetainReason::Disconnected {
             let (since_ms, grace_ms) = (cx.run_time_ms(), cx.env.rules.redirect_grace_ms);
-            self.expire_at(since_ms + grace_ms, Moving { id, client, since_ms, grace_ms });
+            self.expire_at(
+                since_ms + grace_ms,
+                MovingPublication { id, client, since_ms, grace_ms },
+            );
         }
     }
 
-    /// Replaces an HTTP client whose heartbeats may go to other nodes by a copy that only this node
-    /// lists. The client is dead or belongs to another node, and replicating it would override
-    /// either fact. Returns whether it was replaced.
+    /// Replaces an HTTP client's publication by an unreplicated copy if its heartbeats may go to
+    /// other nodes. The client is either dead or owned by another node, and replicating would
+    /// override that. Returns true if the publication was replaced.
     pub(super) fn disown(
         &mut self,
         cx: &mut Context<'_>,
@@ -160,13 +161,13 @@ impl Retention {
         let Some(service) = cx.services.peek(id) else { return false };
         // In a larger service, the client's next registration would not find the copy.
         let publication = service.publishers.get(client).cloned();
-        let is_small = service.publishers.len() < REPLACED_SEARCHED_MAX;
+        let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
         let (key, orphan) = (service.key.clone(), self.add_orphan(cx, id, HANDOVER_MS));
         let version = Flags::RETAINED.to_version(1);
         let is_copied = cx.put_version(&key, orphan, Box::new(publication), version).is_ok();
         if is_copied {
-            cx.take(id, client, Cause::Node);
+            cx.remove_publication(id, client, Cause::Node);
         }
         is_copied
     }
@@ -175,7 +176,7 @@ impl Retention {
     fn add_orphan(&mut self, cx: &mut Context<'_>, id: ServiceId, grace_ms: u64) -> ClientKey {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
-        let moving = Moving { id, client, since_ms, grace_ms };
+        let moving = MovingPublication { id, client, since_ms, grace_ms };
         self.expire_at(since_ms + grace_ms, moving);
         client
     }
@@ -187,17 +188,17 @@ impl Retention {
         let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
         let returning_ms = match cx.env.reachability.awaits_clients {
             true => RETURN_WAIT_MS_MAX,
-            false => (moving * RETURN_MS).min(RETURN_WAIT_MS_MAX),
+            false => (moving * RETURN_MS_PER_CLIENT).min(RETURN_WAIT_MS_MAX),
         };
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
             && let Some(first) = self.deadlines.first_entry()
             && first.key().0 <= run_time_ms
         {
-            let moving @ Moving { id, client, since_ms, grace_ms } = first.remove();
+            let moving @ MovingPublication { id, client, since_ms, grace_ms } = first.remove();
             let service = cx.services.peek(id);
-            let Some((version, _)) =
-                service.and_then(|service_record| service_record.publishers.versioned(client))
+            let Some((version, _)) = service
+                .and_then(|service_record| service_record.publishers.get_with_version(client))
             else {
                 continue;
             };
@@ -216,9 +217,9 @@ impl Retention {
                     self.expire_at(at_ms, moving);
                 }
                 Decision::Expire if matches!(client, ClientKey::Remote { .. }) => {
-                    cx.take(id, client, Cause::Node);
+                    cx.remove_publication(id, client, Cause::Node);
                 }
-                Decision::Expire => cx.take(id, client, Cause::Disconnect),
+                Decision::Expire => cx.remove_publication(id, client, Cause::Disconnect),
             }
         }
     }
@@ -232,10 +233,10 @@ impl Retention {
         let Some((distro, service)) = cx.services.exchange_with(id) else {
             return;
         };
-        // Other nodes must see this registration even if it ends before changes are sent next.
+        // Peers must see this registration even if it ends before the next batch of changes.
         let origin = Origin::from_client(client, cx.env.core).filter(|_| !client.uses_heartbeats());
         if let Some((origin, (version, publication))) =
-            origin.zip(service.publishers.versioned(client))
+            origin.zip(service.publishers.get_with_version(client))
         {
             distro.send_first(&service.key, item::put(&service.key, origin, version, publication));
         }
@@ -251,12 +252,12 @@ impl Retention {
     ) -> Option<Flags> {
         let service =
             cx.services.peek(id).filter(|service_record| self.may_have_retained(service_record))?;
-        let (version, new) = service.publishers.versioned(client)?;
+        let (version, new) = service.publishers.get_with_version(client)?;
         if self.is_retained(client, version) {
             return None;
         }
-        let superseded = self.retained_at(service, |host| has_address(new, host));
-        superseded.iter().for_each(|(client, _)| cx.take(id, *client, Cause::Node));
+        let superseded = self.find_retained(service, |host| has_address(new, host));
+        superseded.iter().for_each(|(client, _)| cx.remove_publication(id, *client, Cause::Node));
         superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
     }
 
@@ -286,8 +287,8 @@ impl Retention {
     ) -> bool {
         let Some(id) = cx.services.find(key) else { return false };
         let Some(service) = cx.services.peek(id) else { return false };
-        let released = self.retained_at(service, |host| host.is_at(ip, port));
-        released.iter().for_each(|(client, _)| cx.take(id, *client, Cause::Node));
+        let released = self.find_retained(service, |host| host.is_at(ip, port));
+        released.iter().for_each(|(client, _)| cx.remove_publication(id, *client, Cause::Node));
         !released.is_empty()
     }
 
@@ -309,22 +310,21 @@ impl Retention {
         let is_listed = || service.publishers.hosts().any(|host| has_address(publication, host));
         let rejects = self.has_moved(service, client, publication) || has_started && !is_listed();
         if rejects {
-            cx.take(id, client, Cause::Node);
+            cx.remove_publication(id, client, Cause::Node);
         }
         rejects
     }
 
-    /// Retains a publication that a peer dropped without sending a removal, since its client may
-    /// have registered on a node whose changes have not arrived yet. Returns true if it is
-    /// retained.
-    pub(super) fn orphan(
+    /// Retains a publication that a peer dropped without sending a removal: its client may have
+    /// moved to a node whose changes have not arrived yet. Returns true if retained.
+    pub(super) fn retain_as_orphan(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
         client: ClientKey,
     ) -> bool {
         let Some(service) = cx.services.peek(id) else { return false };
-        let Some((version, publication)) = service.publishers.versioned(client) else {
+        let Some((version, publication)) = service.publishers.get_with_version(client) else {
             return false;
         };
         let may_move = Flags::RETAINED.are_set_in(version)
@@ -382,7 +382,7 @@ impl Retention {
             for client in
                 purged.into_iter().filter(|_| !is_sudden || scope != PurgeScope::WithinLossLimit)
             {
-                cx.take(id, client, Cause::Node);
+                cx.remove_publication(id, client, Cause::Node);
             }
         }
         let next = (end < cx.services.slots()).then_some(end);
@@ -407,7 +407,7 @@ impl Retention {
         let is_late = |host: &Host| {
             let times = env.timeouts(host.heartbeat_times());
             let timeout = if env.rules.expire_instance { times.timeout } else { times.delete };
-            let cause = retention::Cause::Heartbeats { timeout_ms: timeout.into() };
+            let cause = retention::Cause::HeartbeatTimeout { timeout_ms: timeout.into() };
             Retained::new(cause, idle_ms).has_expired(env.reachability.conditions)
         };
         self.is_departed(client)

@@ -1,5 +1,4 @@
-//! Creates, updates, deletes and reads services for the API (`naming.md` 11, `http-api.md` 3.2, 5,
-//! 7.3).
+//! Service CRUD for the API (`naming.md` 11, `http-api.md` 3.2, 5, 7.3).
 //!
 //! The owner core checks what clients publish; then the change goes through the Raft log.
 
@@ -36,7 +35,7 @@ pub(super) fn api_approve(
 ) -> Outcome {
     match check {
         Precondition::Nothing => {}
-        Precondition::Persistent => log.may_persist(cx, key).map_err(|text| {
+        Precondition::Persistent => log.approve_persistent(cx, key).map_err(|text| {
             CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
         })?,
         Precondition::Exists if cx.services.exists(key) => {}

@@ -1,4 +1,4 @@
-//! The service table of one core, with everything that must be notified of a change.
+//! The service table of one core, and the propagation of its changes.
 //!
 //! Publications and replicated entries change only here. Each change updates the counters, the
 //! quota ledger, the Distro digests, the unsaved changes and the journal in the same step, and
@@ -36,12 +36,11 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct ServiceTable {
     services: Services,
-    changes: Changes,
+    changes: ChangeQueues,
     listing: Listing,
     publications: usize,
     instances: usize,
-    /// The number of persistent instances.
-    persistent: usize,
+    persistent_instances: usize,
     /// Each namespace's usage for ephemeral instances on this core.
     ledger: Ledger,
     /// The changes to replicate to other nodes. `None` on a standalone node.
@@ -61,29 +60,27 @@ impl Deref for ServiceTable {
 
 /// Home cores and polling clients that have not been sent the latest state.
 #[derive(Debug)]
-struct Changes {
-    /// Per home core, the services whose latest state it has not been sent. Each is queued at most
-    /// once.
+struct ChangeQueues {
+    /// Per home core, the services whose latest state is still to be sent. No duplicates.
     dirty: Vec<VecDeque<ServiceId>>,
     /// The number of entries in `dirty`.
     dirty_count: usize,
-    /// Services whose polling clients have not been sent the latest state. Each at most once.
+    /// Services whose polling clients have not been sent the latest state. No duplicates.
     polled: VecDeque<ServiceId>,
     /// The highest revision given to a change.
     revision: u64,
-    /// New revisions are higher than this one.
+    /// Exclusive lower bound for new revisions.
     floor: u64,
     namespaces: Arc<NamespaceRevisions>,
 }
 
-impl Changes {
-    /// Gives a service a new revision, and queues it for its interested home cores and polling
-    /// clients.
-    fn change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        service.changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
+impl ChangeQueues {
+    /// Bumps a service's revision and queues it for interested home cores and polling clients.
+    fn record(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        service.mark_changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.advance(service.key.namespace());
-        for home in service.interest.iter() {
+        for home in service.subscribed_cores.iter() {
             if service.dirty.insert(home) {
                 self.dirty[usize::from(home.0)].push_back(id);
                 self.dirty_count += 1;
@@ -99,7 +96,7 @@ impl ServiceTable {
     pub fn new(env: &Environment) -> Self {
         Self {
             services: Services::new(env.hasher.clone()),
-            changes: Changes {
+            changes: ChangeQueues {
                 dirty: vec![VecDeque::new(); usize::from(env.map.cores)],
                 dirty_count: 0,
                 polled: VecDeque::new(),
@@ -110,7 +107,7 @@ impl ServiceTable {
             listing: Listing::new(env.map, &env.rules),
             publications: 0,
             instances: 0,
-            persistent: 0,
+            persistent_instances: 0,
             ledger: Ledger::default(),
             distro: None,
             unsaved: Unsaved::default(),
@@ -118,12 +115,12 @@ impl ServiceTable {
         }
     }
 
-    pub fn read_from(&mut self, tables: &Tables) {
+    pub fn attach_tables(&mut self, tables: &Tables) {
         self.ledger = Ledger::new(tables.budget().usage().clone());
         self.changes.namespaces = Arc::clone(tables.namespace_revisions());
     }
 
-    pub fn replicate(&mut self, env: &Environment) {
+    pub fn enable_replication(&mut self, env: &Environment) {
         self.distro = Some(Exchange::new(env.map, env.core));
     }
 
@@ -174,22 +171,24 @@ impl ServiceTable {
         self.services.at(self.services.find(key)?.slot())
     }
 
-    /// Returns true if the service exists in Nacos' sense: it is published, was created, or has not
-    /// been cleaned up yet.
+    /// Returns true if the service exists in Nacos' sense: published, created or awaiting cleanup.
     pub fn exists(&self, key: &ServiceKey) -> bool {
         self.service(key).is_some_and(|service| service.listed)
     }
 
     /// Makes all further revisions higher than `revision`, which clients may have seen before a
     /// restart or on another node.
-    pub fn begin_above(&mut self, revision: u64) {
+    pub fn set_revision_floor(&mut self, revision: u64) {
         self.changes.floor = self.changes.floor.max(revision);
         self.services.raise_floor(revision);
     }
 
     /// The highest revision that was served.
     pub fn highest_revision(&self) -> u64 {
-        self.changes.revision.max(self.services.created()).max(self.services.floor() + 1)
+        self.changes
+            .revision
+            .max(self.services.created_revision())
+            .max(self.services.revision_floor() + 1)
     }
 
     /// Makes all further revisions higher than a peer's. If that is far ahead of the clock, a
@@ -197,11 +196,11 @@ impl ServiceTable {
     /// would raise otherwise.
     pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
-        self.begin_above(revision);
+        self.set_revision_floor(revision);
         if is_leap && !env.reachability.has_started {
             for id in self.services.ids() {
                 if let Some(service) = self.services.get(id) {
-                    self.changes.change(now, id, service);
+                    self.changes.record(now, id, service);
                 }
             }
         }
@@ -237,21 +236,21 @@ impl ServiceTable {
         self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &env.hasher);
         if let Some(distro) = &mut self.distro
-            && (put != PutOutcome::Same || version != 0)
+            && (put != PutOutcome::Unchanged || version != 0)
         {
             let version = if version == 0 { distro.next_version() } else { version };
             let before = service.publishers.set_version(publisher, version);
-            distro.changed(key, publisher, before, version);
+            distro.record_change(key, publisher, before, version);
         } else if version != 0 {
             // Keeps the flags of an instance from the previous run.
             service.publishers.set_version(publisher, version);
         }
-        if put != PutOutcome::Same || version != 0 {
+        if put != PutOutcome::Unchanged || version != 0 {
             self.unsaved.record(key, publisher);
         }
         match put {
-            PutOutcome::Same => return Ok((id, false)),
-            PutOutcome::First => self.publications += 1,
+            PutOutcome::Unchanged => return Ok((id, false)),
+            PutOutcome::Inserted => self.publications += 1,
             PutOutcome::Replaced(before) => self.instances -= before,
         }
         self.instances += instances;
@@ -259,7 +258,7 @@ impl ServiceTable {
             service.listed = true;
             self.listing.queue_name(id, service);
         }
-        self.changes.change(now, id, service);
+        self.changes.record(now, id, service);
         if let Some(earlier) = earlier {
             let is_remote = matches!(publisher, ClientKey::Remote { .. });
             let cause = if is_remote { Cause::Node } else { Cause::Request };
@@ -268,7 +267,7 @@ impl ServiceTable {
         Ok((id, true))
     }
 
-    pub fn take(
+    pub fn remove_publication(
         &mut self,
         now: Now,
         env: &Environment,
@@ -277,7 +276,9 @@ impl ServiceTable {
         cause: Cause,
     ) {
         let Some(service) = self.services.get(id) else { return };
-        let Some((version, publication)) = service.publishers.versioned(publisher) else { return };
+        let Some((version, publication)) = service.publishers.get_with_version(publisher) else {
+            return;
+        };
         self.ledger.add(account(&service.key), -publication.footprint(&service.key));
         let earlier = self.events.snapshot(service, publisher);
 
@@ -287,13 +288,13 @@ impl ServiceTable {
                 // The other nodes detect the move themselves. If this node reported the removal, it
                 // might arrive before the new registration.
                 Cause::Node => distro.update_digests(&service.key, publisher, version, 0),
-                _ => distro.changed(&service.key, publisher, version, 0),
+                _ => distro.record_change(&service.key, publisher, version, 0),
             }
         }
         self.unsaved.record(&service.key, publisher);
         self.publications -= 1;
         self.instances -= instances;
-        self.changes.change(now, id, service);
+        self.changes.record(now, id, service);
         if !service.is_published() {
             self.listing.queue_name(id, service);
             self.listing.queue_cleaning(id, service);
@@ -316,13 +317,14 @@ impl ServiceTable {
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
-                let before = service.publishers.versioned(publisher).map_or(0, |entry| entry.0);
+                let before =
+                    service.publishers.get_with_version(publisher).map_or(0, |entry| entry.0);
                 let version = Flags::from_version(before).to_version(distro.next_version());
                 service.publishers.set_version(publisher, version);
-                distro.changed(&service.key, publisher, before, version);
+                distro.record_change(&service.key, publisher, before, version);
             }
             self.unsaved.record(&service.key, publisher);
-            self.changes.change(now, id, service);
+            self.changes.record(now, id, service);
             if let Some(earlier) = earlier {
                 self.events.record_publication(now, (service, publisher), &earlier, cause);
             }
@@ -332,7 +334,7 @@ impl ServiceTable {
     /// Replaces the flags of a local publication, and replicates them if they have changed.
     pub fn set_flags(&mut self, id: ServiceId, client: ClientKey, flags: Flags) {
         let Some(service) = self.services.get(id) else { return };
-        let Some((before, _)) = service.publishers.versioned(client) else { return };
+        let Some((before, _)) = service.publishers.get_with_version(client) else { return };
         if Flags::from_version(before) == flags {
             return;
         }
@@ -341,29 +343,29 @@ impl ServiceTable {
         service.publishers.set_version(client, version);
         self.unsaved.record(&service.key, client);
         if let Some(distro) = &mut self.distro {
-            distro.changed(&service.key, client, before, version);
+            distro.record_change(&service.key, client, before, version);
         }
     }
 
-    /// Gives a local client another key, and replicates that.
+    /// Changes a local client's key, and replicates the change.
     pub fn rename(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
         let Some(service) = self.services.get(id).filter(|_| client != before) else { return };
-        service.publishers.rename(before, client);
+        service.publishers.rekey(before, client);
         self.unsaved.record(&service.key, client);
         self.unsaved.record(&service.key, before);
-        let version = service.publishers.versioned(client).map_or(0, |(version, _)| version);
+        let version = service.publishers.get_with_version(client).map_or(0, |(version, _)| version);
         if let Some(distro) = &mut self.distro {
-            distro.changed(&service.key, client, 0, version);
-            distro.changed(&service.key, before, version, 0);
+            distro.record_change(&service.key, client, 0, version);
+            distro.record_change(&service.key, before, version, 0);
         }
     }
 
-    /// Gives a remote client another key and version. Other nodes are not notified.
+    /// Changes a remote client's key and version. Other nodes are not notified.
     pub fn rename_remote(&mut self, id: ServiceId, client: ClientKey, to: ClientKey, version: u32) {
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
             return;
         };
-        service.publishers.rename(client, to);
+        service.publishers.rekey(client, to);
         let before = service.publishers.set_version(to, version);
         self.unsaved.record(&service.key, to);
         self.unsaved.record(&service.key, client);
@@ -385,7 +387,7 @@ impl ServiceTable {
         let old = std::mem::replace(&mut part.entry, entry.clone());
         let count =
             |entry: &Option<Arc<Entry>>| entry.as_ref().map_or(0, |entry| entry.instances.len());
-        self.persistent = self.persistent + count(&entry) - count(&old);
+        self.persistent_instances = self.persistent_instances + count(&entry) - count(&old);
         let explicit_of = |entry: &Option<Arc<Entry>>| entry.as_ref()?.explicit.clone();
         let (old_settings, new_settings) = (explicit_of(&old), explicit_of(&entry));
         let revision = |explicit: &Option<Arc<_>>| {
@@ -417,7 +419,7 @@ impl ServiceTable {
             self.listing.queue_cleaning(id, service);
         }
 
-        self.changes.change(now, id, service);
+        self.changes.record(now, id, service);
         if let Some(earlier) = earlier {
             self.events.record_replicated(now, service, &earlier);
         }
@@ -429,7 +431,7 @@ impl ServiceTable {
         let service = self.services.get(id).expect("indexed services exist");
         service.listed = false;
         service.persistent = false;
-        self.changes.change(now, id, service);
+        self.changes.record(now, id, service);
         self.listing.queue_name(id, service);
     }
 
@@ -456,7 +458,7 @@ impl ServiceTable {
         self.unsaved.restart(self.publications);
     }
 
-    /// Notifies home cores and directory cores. True if something has to wait.
+    /// Notifies home cores and directory cores. Returns true if blocked by credit or throttling.
     pub fn drain(
         &mut self,
         now: Now,
@@ -478,8 +480,7 @@ impl ServiceTable {
         blocked
     }
 
-    /// Sends changes to one home core. Returns true if a service must wait before its list is built
-    /// again.
+    /// Sends changes to one home core. Returns true if rebuilding a large list was throttled.
     fn drain_changes(
         &mut self,
         now: Now,
@@ -497,7 +498,7 @@ impl ServiceTable {
             let Some(id) = self.changes.dirty[core].pop_front() else { break };
             self.changes.dirty_count -= 1;
             let Some(service) = self.services.get(id) else { continue };
-            if !service.interest.contains(home) {
+            if !service.subscribed_cores.contains(home) {
                 service.dirty.remove(home);
                 continue;
             }
@@ -519,7 +520,7 @@ impl ServiceTable {
     /// Returns true if [`Self::drain`] or the journal has work.
     pub fn pending(&self, env: &Environment) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
-            || self.listing.pending()
+            || self.listing.has_pending()
             || self.events.is_due()
     }
 
@@ -546,7 +547,7 @@ impl ServiceTable {
             services: self.services.len(),
             publications: self.publications,
             instances: self.instances,
-            persistent: self.persistent,
+            persistent: self.persistent_instances,
             events: self.events.event_count(),
             readers_rejected: self.events.readers_rejected,
             readers_behind: self.events.readers_behind,

@@ -21,8 +21,7 @@ fn at(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_795_264_929_000 + tick_ms }
 }
 
-/// A name that core 0 owns.
-fn service(number: usize) -> ServiceKey {
+fn core0_service(number: usize) -> ServiceKey {
     let names =
         (0..).map(|salt| ServiceKey::from_valid("public", "G", &format!("s{number:05}-{salt}")));
     names.into_iter().find(|key| MAP.owner(key).0 == Core(0)).unwrap()
@@ -36,7 +35,7 @@ fn waiter(home: u16, slot: u32) -> Waiter {
     Waiter { conn: conn(home, slot), stream: 5 }
 }
 
-fn one(key: &ServiceKey, ip: &str) -> Box<Publication> {
+fn single_instance(key: &ServiceKey, ip: &str) -> Box<Publication> {
     let instance = Instance { ip: Some(ip.into()), port: 80, ..Instance::default() };
     Box::new(Publication::One(Host::new(&instance, key, &mut IdGenerator::new(Core(0)), at(0))))
 }
@@ -77,8 +76,8 @@ fn view_ips(view: &View) -> Vec<String> {
     ips(&json).into_iter().map(str::to_owned).collect()
 }
 
-/// The result of a query: IPs and `lastRefTime`.
-fn queried(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>, u64) {
+/// Queries a service. Returns its IPs and `lastRefTime`.
+fn query(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>, u64) {
     let core_request = CoreRequest::Query {
         waiter: waiter(1, 9),
         service: service.clone(),
@@ -93,7 +92,7 @@ fn queried(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<Strin
     (listed, info["lastRefTime"].as_u64().unwrap())
 }
 
-fn subscribed(core_reply: CoreReply) -> Arc<View> {
+fn subscribed_view(core_reply: CoreReply) -> Arc<View> {
     match core_reply {
         CoreReply::Subscribed { view, .. } => view,
         other => panic!("a subscription was expected, not {other:?}"),
@@ -103,8 +102,8 @@ fn subscribed(core_reply: CoreReply) -> Arc<View> {
 /// (core, service, view)
 type Change = (u16, String, Arc<View>);
 
-/// All messages that are due: changes, and reports of names.
-fn drained(
+/// Returns all messages that are due: service changes and directory updates.
+fn drain(
     state: &mut OwnerState,
     now: Now,
     credit: &mut SendCredit,
@@ -127,31 +126,40 @@ fn drained(
     (changes, requests)
 }
 
-fn unlimited() -> SendCredit {
+fn full_credit() -> SendCredit {
     SendCredit::unbounded(usize::from(CORES))
 }
 
 /// After a restart the clock is an hour behind, and clients remember the last revision.
 #[test]
 fn revisions_increase_after_restart_with_earlier_clock() {
-    let (key, later) = (service(0), at(3_600_000));
-    let revision = |owner: &mut OwnerState, now| queried(owner, now, &key).1;
+    let (key, later) = (core0_service(0), at(3_600_000));
+    let revision = |owner: &mut OwnerState, now| query(owner, now, &key).1;
     let mut before = state();
-    before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.1")));
+    before.handle(later, Core(1), publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.1")));
     for _ in 0..5 {
         // More than one change in a millisecond.
-        before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.2")));
-        before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.1")));
+        before.handle(
+            later,
+            Core(1),
+            publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.2")),
+        );
+        before.handle(
+            later,
+            Core(1),
+            publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.1")),
+        );
     }
     assert!(revision(&mut before, later) <= later.unix_ms + 1, "no client saw the others");
-    before.handle(later, Core(1), publish(waiter(1, 0), &key, one(&key, "10.0.0.2")));
+    before.handle(later, Core(1), publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.2")));
     let mut served = revision(&mut before, later);
     assert!(served > later.unix_ms && served <= before.highest_revision());
     let mut after = state();
-    after.begin_above(before.highest_revision());
+    after.set_revision_floor(before.highest_revision());
     for tick_ms in 0..3 {
         let ips = ["10.0.0.1", "10.0.0.2"];
-        let core_request = publish(waiter(1, 0), &key, one(&key, ips[tick_ms as usize % 2]));
+        let core_request =
+            publish(waiter(1, 0), &key, single_instance(&key, ips[tick_ms as usize % 2]));
         assert!(revision(&mut after, at(tick_ms)) >= served, "also before it is published");
         after.handle(at(tick_ms), Core(1), core_request);
         let next = revision(&mut after, at(tick_ms));
@@ -163,7 +171,7 @@ fn revisions_increase_after_restart_with_earlier_clock() {
 #[test]
 fn response_type_matches_request() {
     let mut state = state();
-    let key = service(1);
+    let key = core0_service(1);
     let mut kind_and_type = |core_request| {
         let body = body_of(state.handle(at(1), Core(1), core_request));
         let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
@@ -171,18 +179,22 @@ fn response_type_matches_request() {
     };
     let me = waiter(1, 1);
     let expected = ("InstanceResponse", Some("registerInstance".to_owned()));
-    assert_eq!(kind_and_type(publish(me, &key, one(&key, "1"))), expected);
-    assert_eq!(kind_and_type(publish(me, &key, one(&key, "1"))), expected, "again, unchanged");
+    assert_eq!(kind_and_type(publish(me, &key, single_instance(&key, "1"))), expected);
+    assert_eq!(
+        kind_and_type(publish(me, &key, single_instance(&key, "1"))),
+        expected,
+        "again, unchanged"
+    );
     let expected = ("BatchInstanceResponse", Some("batchRegisterInstance".to_owned()));
     assert_eq!(kind_and_type(publish(me, &key, batch(&key, &["1", "2"]))), expected);
     let expected = ("InstanceResponse", Some("deregisterInstance".to_owned()));
     assert_eq!(kind_and_type(withdraw(me, &key)), expected);
     assert_eq!(kind_and_type(withdraw(me, &key)), expected, "nothing to withdraw");
-    assert_eq!(kind_and_type(withdraw(me, &service(2))), expected, "no such service");
+    assert_eq!(kind_and_type(withdraw(me, &core0_service(2))), expected, "no such service");
 
     let no_reply = Waiter::without_response(me.conn);
     assert_eq!(state.handle(at(2), Core(1), withdraw(no_reply, &key)), CoreReply::Confirmed);
-    let core_request = publish(no_reply, &key, one(&key, "1"));
+    let core_request = publish(no_reply, &key, single_instance(&key, "1"));
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
     let core_request = CoreRequest::Uninterested { service: key };
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
@@ -192,71 +204,72 @@ fn response_type_matches_request() {
 #[test]
 fn publication_replaces_the_connections_previous_one() {
     let mut state = state();
-    let key = service(1);
+    let key = core0_service(1);
     let (a, b) = (waiter(1, 1), waiter(2, 1));
-    state.handle(at(1), Core(1), publish(a, &key, one(&key, "a1")));
-    state.handle(at(2), Core(2), publish(b, &key, one(&key, "b1")));
-    assert_eq!(queried(&mut state, at(3), &key).0, ["a1", "b1"]);
-    state.handle(at(3), Core(1), publish(a, &key, one(&key, "a2")));
-    assert_eq!(queried(&mut state, at(3), &key).0, ["a2", "b1"]);
+    state.handle(at(1), Core(1), publish(a, &key, single_instance(&key, "a1")));
+    state.handle(at(2), Core(2), publish(b, &key, single_instance(&key, "b1")));
+    assert_eq!(query(&mut state, at(3), &key).0, ["a1", "b1"]);
+    state.handle(at(3), Core(1), publish(a, &key, single_instance(&key, "a2")));
+    assert_eq!(query(&mut state, at(3), &key).0, ["a2", "b1"]);
     state.handle(at(4), Core(1), publish(a, &key, batch(&key, &["x", "y", "z"])));
-    assert_eq!(queried(&mut state, at(4), &key).0, ["x", "y", "z", "b1"]);
+    assert_eq!(query(&mut state, at(4), &key).0, ["x", "y", "z", "b1"]);
     state.handle(at(5), Core(1), publish(a, &key, batch(&key, &["x", "z"])));
-    assert_eq!(queried(&mut state, at(5), &key).0, ["x", "z", "b1"]);
+    assert_eq!(query(&mut state, at(5), &key).0, ["x", "z", "b1"]);
     state.handle(at(6), Core(1), withdraw(a, &key));
-    assert_eq!(queried(&mut state, at(6), &key).0, ["b1"]);
+    assert_eq!(query(&mut state, at(6), &key).0, ["b1"]);
     assert_eq!(state.counts().publications, 1);
 }
 
 #[test]
 fn revisions_increase_regardless_of_clock() {
     let mut state = state();
-    let key = service(1);
-    let (_, absent) = queried(&mut state, at(100), &key);
+    let key = core0_service(1);
+    let (_, absent) = query(&mut state, at(100), &key);
     assert_eq!(absent, at(100).unix_ms);
-    let view = subscribed(state.handle(at(100), Core(1), subscribe(waiter(1, 1), &key)));
+    let view = subscribed_view(state.handle(at(100), Core(1), subscribe(waiter(1, 1), &key)));
     assert!(view.revision > absent);
     let mut last = view.revision;
     for round in 0..10 {
-        let core_request = publish(waiter(1, 2), &key, one(&key, &round.to_string()));
+        let core_request = publish(waiter(1, 2), &key, single_instance(&key, &round.to_string()));
         state.handle(at(100), Core(1), core_request);
-        let (_, revision) = queried(&mut state, at(100), &key);
+        let (_, revision) = query(&mut state, at(100), &key);
         assert!(revision > last, "same millisecond, another revision");
         last = revision;
     }
-    state.handle(at(5_000), Core(1), publish(waiter(1, 2), &key, one(&key, "late")));
-    assert_eq!(queried(&mut state, at(6_000), &key).1, at(5_000).unix_ms);
+    state.handle(at(5_000), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "late")));
+    assert_eq!(query(&mut state, at(6_000), &key).1, at(5_000).unix_ms);
 }
 
 #[test]
 fn a_change_goes_once_to_each_interested_core() {
     let mut state = state();
-    let (key, other) = (service(1), service(2));
+    let (key, other) = (core0_service(1), core0_service(2));
     for home in [1, 2] {
-        let view = subscribed(state.handle(at(1), Core(home), subscribe(waiter(home, 1), &key)));
+        let view =
+            subscribed_view(state.handle(at(1), Core(home), subscribe(waiter(home, 1), &key)));
         assert!(view.is_empty());
     }
-    state.handle(at(1), Core(1), publish(waiter(1, 2), &other, one(&other, "o")));
+    state.handle(at(1), Core(1), publish(waiter(1, 2), &other, single_instance(&other, "o")));
     assert!(
-        drained(&mut state, at(1), &mut unlimited()).0.is_empty(),
+        drain(&mut state, at(1), &mut full_credit()).0.is_empty(),
         "no core is interested in it"
     );
     for round in 0..3 {
-        let core_request = publish(waiter(1, 2), &key, one(&key, &round.to_string()));
+        let core_request = publish(waiter(1, 2), &key, single_instance(&key, &round.to_string()));
         state.handle(at(2), Core(1), core_request);
     }
-    let (changes, _) = drained(&mut state, at(2), &mut unlimited());
+    let (changes, _) = drain(&mut state, at(2), &mut full_credit());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [1, 2]);
     assert!(Arc::ptr_eq(&changes[0].2, &changes[1].2), "encoded once");
     assert_eq!(view_ips(&changes[0].2), ["2"]);
     assert!(!state.pending());
 
-    state.handle(at(3), Core(1), publish(waiter(1, 2), &key, one(&key, "2")));
+    state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "2")));
     assert!(!state.pending(), "no change, no bytes");
 
     state.handle(at(4), Core(1), CoreRequest::Uninterested { service: key.clone() });
     state.handle(at(4), Core(1), withdraw(waiter(1, 2), &key));
-    let (changes, _) = drained(&mut state, at(4), &mut unlimited());
+    let (changes, _) = drain(&mut state, at(4), &mut full_credit());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [2]);
     assert!(changes[0].2.is_empty(), "an empty list is sent too");
 }
@@ -264,7 +277,7 @@ fn a_change_goes_once_to_each_interested_core() {
 #[test]
 fn changes_coalesce_while_waiting_for_send_credit() {
     let mut state = state();
-    let keys: Vec<ServiceKey> = (0..5).map(service).collect();
+    let keys: Vec<ServiceKey> = (0..5).map(core0_service).collect();
     for key in &keys {
         for home in [1, 2] {
             state.handle(at(1), Core(home), subscribe(waiter(home, 1), key));
@@ -272,7 +285,7 @@ fn changes_coalesce_while_waiting_for_send_credit() {
     }
     let change = |state: &mut OwnerState, ip: &str| {
         for key in &keys {
-            state.handle(at(2), Core(1), publish(waiter(1, 2), key, one(key, ip)));
+            state.handle(at(2), Core(1), publish(waiter(1, 2), key, single_instance(key, ip)));
         }
     };
     change(&mut state, "a");
@@ -281,7 +294,7 @@ fn changes_coalesce_while_waiting_for_send_credit() {
     assert!(state.drain(at(2), &mut credit, &mut out), "blocked");
     assert_eq!((out.len(), &credit.replies), (2, &vec![9, 0, 0]));
     change(&mut state, "b");
-    let (changes, names) = drained(&mut state, at(3), &mut unlimited());
+    let (changes, names) = drain(&mut state, at(3), &mut full_credit());
     assert_eq!(names.len(), 5);
     let to = |home| changes.iter().filter(|change| change.0 == home).collect::<Vec<_>>();
     assert_eq!((to(1).len(), to(2).len()), (5, 5), "one each, even if changed twice");
@@ -294,16 +307,16 @@ fn changes_per_turn_are_limited_despite_unlimited_credit() {
     let mut state = state();
     let mut keys = vec![];
     for number in 0..CHANGES_PER_TURN_MAX + 10 {
-        let key = service(number);
+        let key = core0_service(number);
         state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
-        state.handle(at(1), Core(1), publish(waiter(1, 2), &key, one(&key, "1")));
+        state.handle(at(1), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "1")));
         keys.push(key);
     }
     let mut out = vec![];
-    assert!(!state.drain(at(1), &mut unlimited(), &mut out), "there was room");
+    assert!(!state.drain(at(1), &mut full_credit(), &mut out), "there was room");
     assert_eq!(out.len(), 2 * CHANGES_PER_TURN_MAX);
     assert!(state.pending());
-    state.drain(at(1), &mut unlimited(), &mut out);
+    state.drain(at(1), &mut full_credit(), &mut out);
     assert_eq!(out.len(), 2 * keys.len());
     assert!(!state.pending());
 }
@@ -311,7 +324,7 @@ fn changes_per_turn_are_limited_despite_unlimited_credit() {
 #[test]
 fn large_list_is_not_rebuilt_for_every_change() {
     let mut state = state();
-    let (large, small) = (service(1), service(2));
+    let (large, small) = (core0_service(1), core0_service(2));
     for key in [&large, &small] {
         for home in [1, 2] {
             state.handle(at(1), Core(home), subscribe(waiter(home, 1), key));
@@ -321,37 +334,38 @@ fn large_list_is_not_rebuilt_for_every_change() {
         (0..3 * crate::limits::CHANGE_PACE_INSTANCES).map(|n| n.to_string()).collect();
     let ips: Vec<&str> = ips.iter().map(String::as_str).collect();
     state.handle(at(1), Core(1), publish(waiter(1, 2), &large, batch(&large, &ips)));
-    assert_eq!(drained(&mut state, at(1), &mut unlimited()).0.len(), 2, "the first leaves at once");
+    assert_eq!(drain(&mut state, at(1), &mut full_credit()).0.len(), 2, "the first leaves at once");
     for tick in [1, 3] {
         for (key, slot) in [(&large, 3), (&small, 3)] {
-            let core_request = publish(waiter(1, slot), key, one(key, &format!("new-{tick}")));
+            let core_request =
+                publish(waiter(1, slot), key, single_instance(key, &format!("new-{tick}")));
             state.handle(at(tick), Core(1), core_request);
         }
-        let (changes, _) = drained(&mut state, at(tick), &mut unlimited());
+        let (changes, _) = drain(&mut state, at(tick), &mut full_credit());
         let names: Vec<&str> = changes.iter().map(|change| &*change.1).collect();
         assert_eq!(names, [small.service(), small.service()], "a small one does not wait");
-        assert!(state.drain(at(tick), &mut unlimited(), &mut vec![]), "it reports that it waits");
+        assert!(state.drain(at(tick), &mut full_credit(), &mut vec![]), "it reports that it waits");
     }
-    let (changes, _) = drained(&mut state, at(4), &mut unlimited());
+    let (changes, _) = drain(&mut state, at(4), &mut full_credit());
     assert_eq!(changes.len(), 2);
     assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
     assert!(!state.pending());
     // A list that was built for a query is pushed without waiting.
-    state.handle(at(4), Core(1), publish(waiter(1, 3), &large, one(&large, "newer")));
-    assert!(queried(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
-    assert_eq!(drained(&mut state, at(4), &mut unlimited()).0.len(), 2);
+    state.handle(at(4), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
+    assert!(query(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
+    assert_eq!(drain(&mut state, at(4), &mut full_credit()).0.len(), 2);
 }
 
 #[test]
 fn resubscribed_core_gets_changes() {
     let mut state = state();
-    let key = service(1);
+    let key = core0_service(1);
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
-    state.handle(at(2), Core(1), publish(waiter(1, 2), &key, one(&key, "a")));
+    state.handle(at(2), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "a")));
     state.handle(at(2), Core(1), CoreRequest::Uninterested { service: key.clone() });
     state.handle(at(2), Core(1), subscribe(waiter(1, 1), &key));
-    state.handle(at(3), Core(1), publish(waiter(1, 2), &key, one(&key, "b")));
-    let (changes, _) = drained(&mut state, at(3), &mut unlimited());
+    state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "b")));
+    let (changes, _) = drain(&mut state, at(3), &mut full_credit());
     assert_eq!(changes.len(), 1);
     assert_eq!(view_ips(&changes[0].2), ["b"]);
 }
@@ -359,42 +373,43 @@ fn resubscribed_core_gets_changes() {
 #[test]
 fn directory_is_notified_of_first_and_last_publisher() {
     let mut state = state();
-    let key = service(1);
+    let key = core0_service(1);
     let named =
         |listed, published| CoreRequest::UpdateName { service: key.clone(), listed, published };
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
     assert!(!state.pending(), "subscribing lists nothing");
-    state.handle(at(1), Core(1), publish(waiter(1, 2), &key, one(&key, "a")));
-    assert_eq!(drained(&mut state, at(1), &mut unlimited()).1, [named(true, true)]);
-    state.handle(at(2), Core(1), publish(waiter(1, 3), &key, one(&key, "b")));
+    state.handle(at(1), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "a")));
+    assert_eq!(drain(&mut state, at(1), &mut full_credit()).1, [named(true, true)]);
+    state.handle(at(2), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     state.handle(at(2), Core(1), withdraw(waiter(1, 2), &key));
-    assert_eq!(drained(&mut state, at(2), &mut unlimited()).1, []);
+    assert_eq!(drain(&mut state, at(2), &mut full_credit()).1, []);
     state.handle(at(3), Core(1), withdraw(waiter(1, 3), &key));
-    assert_eq!(drained(&mut state, at(3), &mut unlimited()).1, [named(true, false)]);
+    assert_eq!(drain(&mut state, at(3), &mut full_credit()).1, [named(true, false)]);
     // Removed and added again before the directory core was notified: only the final state is sent.
-    state.handle(at(4), Core(1), publish(waiter(1, 3), &key, one(&key, "b")));
+    state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     state.handle(at(4), Core(1), withdraw(waiter(1, 3), &key));
-    state.handle(at(4), Core(1), publish(waiter(1, 3), &key, one(&key, "b")));
-    assert_eq!(drained(&mut state, at(4), &mut unlimited()).1, [named(true, true)]);
+    state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
+    assert_eq!(drain(&mut state, at(4), &mut full_credit()).1, [named(true, true)]);
 }
 
 /// `naming.md` 12: first scan at 30 s, then every 60 s; empty for at least 60 s.
 #[test]
 fn cleaner_removes_services_empty_for_a_minute() {
     let mut state = state();
-    let (old, young, back, watched) = (service(1), service(2), service(3), service(4));
+    let (old, young, back, watched) =
+        (core0_service(1), core0_service(2), core0_service(3), core0_service(4));
     for key in [&old, &young, &back, &watched] {
-        state.handle(at(1), Core(1), publish(waiter(1, 2), key, one(key, "a")));
+        state.handle(at(1), Core(1), publish(waiter(1, 2), key, single_instance(key, "a")));
     }
     state.handle(at(1), Core(2), subscribe(waiter(2, 2), &watched));
     for (key, tick) in [(&old, 5_000), (&back, 5_000), (&watched, 5_000), (&young, 31_000)] {
         state.handle(at(tick), Core(1), withdraw(waiter(1, 2), key));
     }
-    state.handle(at(32_000), Core(1), publish(waiter(1, 2), &back, one(&back, "b")));
-    drained(&mut state, at(32_000), &mut unlimited());
+    state.handle(at(32_000), Core(1), publish(waiter(1, 2), &back, single_instance(&back, "b")));
+    drain(&mut state, at(32_000), &mut full_credit());
     let unlisted = |state: &mut OwnerState, tick| {
         state.tick(at(tick));
-        let names = drained(state, at(tick), &mut unlimited()).1;
+        let names = drain(state, at(tick), &mut full_credit()).1;
         let names = names.into_iter().map(|core_request| match core_request {
             CoreRequest::UpdateName { service, listed: false, published: false } => service,
             other => panic!("{other:?}"),
@@ -417,9 +432,13 @@ fn cleaner_removes_services_empty_for_a_minute() {
         ServiceCounts { services: 2, publications: 1, instances: 1, ..ServiceCounts::default() }
     );
     // A subscribed home core is notified when the service returns, with a higher revision.
-    let before = queried(&mut state, at(93_000), &watched).1;
-    state.handle(at(93_000), Core(1), publish(waiter(1, 5), &watched, one(&watched, "new")));
-    let (changes, _) = drained(&mut state, at(93_000), &mut unlimited());
+    let before = query(&mut state, at(93_000), &watched).1;
+    state.handle(
+        at(93_000),
+        Core(1),
+        publish(waiter(1, 5), &watched, single_instance(&watched, "new")),
+    );
+    let (changes, _) = drain(&mut state, at(93_000), &mut full_credit());
     assert_eq!((changes[0].0, view_ips(&changes[0].2)), (2, vec!["new".to_owned()]));
     assert!(changes[0].2.revision > before);
 }
@@ -427,25 +446,25 @@ fn cleaner_removes_services_empty_for_a_minute() {
 #[test]
 fn recreated_service_keeps_increasing_revisions() {
     let mut state = state();
-    let key = service(1);
+    let key = core0_service(1);
     let mut last = 0;
     for round in 0..4u64 {
         let now = at(round * 200_000);
         // Far more changes than milliseconds: the revision runs ahead of the clock.
         for ip in 0..50 {
             let ip = ip.to_string();
-            state.handle(now, Core(1), publish(waiter(1, 2), &key, one(&key, &ip)));
+            state.handle(now, Core(1), publish(waiter(1, 2), &key, single_instance(&key, &ip)));
         }
-        let (_, revision) = queried(&mut state, now, &key);
+        let (_, revision) = query(&mut state, now, &key);
         assert!(revision > last);
         state.handle(now, Core(1), withdraw(waiter(1, 2), &key));
-        let (_, empty) = queried(&mut state, now, &key);
+        let (_, empty) = query(&mut state, now, &key);
         state.tick(at(round * 200_000 + 100_000));
-        drained(&mut state, now, &mut unlimited());
+        drain(&mut state, now, &mut full_credit());
         state.tick(at(round * 200_000 + 199_000));
-        drained(&mut state, now, &mut unlimited());
+        drain(&mut state, now, &mut full_credit());
         assert_eq!(state.counts().services, 0);
-        last = queried(&mut state, at(round), &key).1;
+        last = query(&mut state, at(round), &key).1;
         assert!(last >= empty, "an empty list has no older revision");
     }
 }
@@ -454,8 +473,8 @@ fn recreated_service_keeps_increasing_revisions() {
 fn unused_services_leave_no_state() {
     let mut state = state();
     for number in 0..50 {
-        let key = service(number);
-        queried(&mut state, at(1), &key);
+        let key = core0_service(number);
+        query(&mut state, at(1), &key);
         state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
         state.handle(at(1), Core(1), CoreRequest::Uninterested { service: key.clone() });
         state.handle(at(1), Core(1), withdraw(waiter(1, 1), &key));

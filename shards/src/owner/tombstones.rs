@@ -9,12 +9,10 @@ use std::collections::{HashMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub struct Tombstones {
-    /// By service and address: the last registration, and when the tombstone expires (tick clock,
-    /// ms).
+    /// By hash of service and address: the last removed registration, and its expiry in tick ms.
     ended: HashMap<u64, (Registration, u64)>,
     queue: VecDeque<(u64, u64)>,
-    /// Moving instances that are still listed, each with the tick time at which it was dropped by
-    /// its peer.
+    /// Moving instances that are still listed, with the tick time at which their peer dropped them.
     moving: VecDeque<(u64, ServiceKey, ClientKey)>,
 }
 
@@ -58,8 +56,7 @@ impl Tombstones {
         self.moving.push_back((now_ms, service, client));
     }
 
-    /// Drops expired tombstones. Returns the oldest moving instance if `has_expired` is true for
-    /// its start time.
+    /// Drops expired tombstones. Pops the oldest moving instance if its start time `has_expired`.
     pub fn next_due(
         &mut self,
         now_ms: u64,

@@ -1,4 +1,4 @@
-//! The publications that the `instances` file lacks, and the items that are written to it.
+//! Tracks publications not yet saved to the `instances` file, and encodes the file's items.
 //!
 //! The file is a snapshot followed by changes (`docs/storage.md`). Both name a publication by its
 //! service and a hash of its client, so a later item replaces or removes an earlier one.
@@ -18,8 +18,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 /// Publications that changed since they were last saved, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Unsaved {
-    /// The unsaved changes. `None` before the first snapshot and after an overflow: the next save
-    /// must be a snapshot.
+    /// `None` before the first snapshot and after an overflow: the next save must be a snapshot.
     changes: Option<VecDeque<(ServiceKey, ClientKey)>>,
     limit: usize,
 }
@@ -31,8 +30,7 @@ impl Unsaved {
         self.limit = UNSAVED_CHANGES_MIN.max(publications / 4);
     }
 
-    /// Records a change. Must be called whenever a publication is added, changed, renamed or
-    /// removed.
+    /// Must be called whenever a publication is added, changed, renamed or removed.
     pub(super) fn record(&mut self, service: &ServiceKey, client: ClientKey) {
         let Some(changes) = &mut self.changes else { return };
         if changes.len() < self.limit {
@@ -54,8 +52,9 @@ impl Unsaved {
                 continue;
             }
             let service = services.find(&key).and_then(|id| services.peek(id));
-            let item = match service.and_then(|service| service.publishers.versioned(client)) {
-                Some((version, publication)) => put(&key, client, version, publication),
+            let item = match service.and_then(|service| service.publishers.get_with_version(client))
+            {
+                Some((version, publication)) => put_item(&key, client, version, publication),
                 None => item::removed(&key, origin(client)),
             };
             bytes += item.len();
@@ -71,13 +70,13 @@ impl Unsaved {
 /// Appends all publications of a service to a snapshot, including those of the previous run.
 pub(super) fn snapshot(service: &Service, items: &mut Items, bytes: &mut usize) {
     for (client, version, publication) in service.publishers.versions() {
-        let item = put(&service.key, client, version, publication);
+        let item = put_item(&service.key, client, version, publication);
         *bytes += item.len();
         items.push((service.key.slot() as u16, item.into()));
     }
 }
 
-fn put(
+fn put_item(
     service: &ServiceKey,
     client: ClientKey,
     version: u32,

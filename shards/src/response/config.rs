@@ -74,7 +74,7 @@ pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -
 
 /// `ConfigChangeBatchListenResponse`: the contexts whose config differs from the client's copy,
 /// with the tenant as the client sent it.
-pub fn changed<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenContext<'b>>) -> Body {
+pub fn changed_configs<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenContext<'b>>) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"changedConfigs":["#.to_vec();
     for (at, context) in contexts.enumerate() {
         if at > 0 {
@@ -100,7 +100,7 @@ pub fn changed<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenContext<'b>>
 }
 
 /// `ConfigFuzzyWatchResponse` for a successful watch or cancel.
-pub fn fuzzy() -> Body {
+pub fn fuzzy_watch_ok() -> Body {
     Body::new("ConfigFuzzyWatchResponse", Json::Static(SUCCESS))
 }
 
@@ -120,8 +120,7 @@ pub fn notify(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
     Body::new("ConfigChangeNotifyRequest", Json::Owned(out))
 }
 
-/// `ClientConfigMetricRequest`: requests a client's metrics, and its copies of one config if a
-/// group key is given.
+/// `ClientConfigMetricRequest`. With a group key, also requests the client's copies of that config.
 pub fn client_metrics(request_id: u64, config: Option<&str>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"metricsKeys\":[");
@@ -147,8 +146,7 @@ pub fn group_key(key: &ConfigKey) -> String {
     parts.map(escaped).join("+")
 }
 
-/// `ConfigFuzzyWatchSyncRequest`. The last message of an initial synchronisation has no contexts
-/// and batch numbers 0.
+/// `ConfigFuzzyWatchSyncRequest`. An initial sync ends with no contexts and batch numbers of 0.
 pub fn fuzzy_sync(request_id: u64, sync: &response::naming::FuzzySync<'_, ConfigKey>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"groupKeyPattern\":");

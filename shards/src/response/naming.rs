@@ -1,5 +1,4 @@
-//! The JSON of every response and push of the naming and connection modules (`grpc-protocol.md` 11,
-//! 13).
+//! JSON responses and pushes of the naming and connection modules (`grpc-protocol.md` 11, 13).
 //!
 //! Clients accept the keys in any order, but the set of keys matches Nacos. Responses carry no
 //! `requestId`; requests to a client carry `headers` (empty) and `module`.
@@ -30,12 +29,12 @@ const QUERY_RESPONSE: &str = "QueryServiceResponse";
 const SUBSCRIBE_RESPONSE: &str = "SubscribeServiceResponse";
 const NOTIFY_REQUEST: &str = "NotifySubscriberRequest";
 
-const fn fixed(kind: &'static str, json: &'static str) -> Body {
+const fn static_body(kind: &'static str, json: &'static str) -> Body {
     Body::new(kind, Json::Static(json))
 }
 
 pub fn health() -> Body {
-    fixed("HealthCheckResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
+    static_body("HealthCheckResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
 pub fn server_check(connection_id: &str) -> Body {
@@ -47,7 +46,7 @@ pub fn server_check(connection_id: &str) -> Body {
 
 /// `InstanceResponse` of a registration.
 pub fn registered() -> Body {
-    fixed(
+    static_body(
         "InstanceResponse",
         r#"{"resultCode":200,"errorCode":0,"type":"registerInstance","success":true}"#,
     )
@@ -55,14 +54,14 @@ pub fn registered() -> Body {
 
 /// `InstanceResponse` of a deregistration, also if nothing was registered.
 pub fn deregistered() -> Body {
-    fixed(
+    static_body(
         "InstanceResponse",
         r#"{"resultCode":200,"errorCode":0,"type":"deregisterInstance","success":true}"#,
     )
 }
 
-pub fn batch() -> Body {
-    fixed(
+pub fn batch_registered() -> Body {
+    static_body(
         "BatchInstanceResponse",
         r#"{"resultCode":200,"errorCode":0,"type":"batchRegisterInstance","success":true}"#,
     )
@@ -77,8 +76,7 @@ pub fn query(info: Bytes) -> Body {
     Body::new(QUERY_RESPONSE, json)
 }
 
-/// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`); also the response to an
-/// unsubscribe.
+/// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`). Also used for unsubscribe.
 pub fn subscribe(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[BEFORE_INFO]);
     let after = br#","message":"success","success":true}"#.into();
@@ -110,16 +108,16 @@ fn list_too_long() -> Body {
 }
 
 /// `NamingFuzzyWatchResponse`, success (watch and cancel).
-pub fn fuzzy() -> Body {
-    fixed("NamingFuzzyWatchResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
+pub fn fuzzy_watch_ok() -> Body {
+    static_body("NamingFuzzyWatchResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
-/// `NamingFuzzyWatchResponse`: too many patterns, this one is not watched.
+/// `NamingFuzzyWatchResponse`: the watch is rejected because there are too many patterns.
 pub fn fuzzy_pattern_limit() -> Body {
     fuzzy_limit_error(Code::FuzzyWatchPatternOverLimit)
 }
 
-/// `NamingFuzzyWatchResponse`: watched, but only as many names as the limit allows are reported.
+/// `NamingFuzzyWatchResponse`: the watch is accepted, but its matches are truncated to the limit.
 pub fn fuzzy_match_limit() -> Body {
     fuzzy_limit_error(Code::FuzzyWatchMatchOverLimit)
 }
@@ -177,7 +175,7 @@ pub fn client_detection(request_id: u64) -> Body {
     Body::new("ClientDetectionRequest", Json::Owned(out))
 }
 
-/// The start of a request to a client: the members that all of them have.
+/// The JSON prefix common to all server-to-client requests.
 pub(crate) fn request_prefix(request_id: u64) -> Vec<u8> {
     let mut out = br#"{"headers":{},"requestId":""#.to_vec();
     out.extend_from_slice(Digits::new(request_id).as_str().as_bytes());
@@ -185,7 +183,7 @@ pub(crate) fn request_prefix(request_id: u64) -> Vec<u8> {
     out
 }
 
-/// The server that a `ConnectResetRequest` names.
+/// The target server of a `ConnectResetRequest`.
 #[derive(Debug, Clone, Copy)]
 pub struct Redirect<'a> {
     pub ip: &'a str,
@@ -227,14 +225,11 @@ pub struct FuzzySync<'a, N> {
     pub current_batch: usize,
 }
 
-/// `syncType`.
+/// The `syncType` of a fuzzy watch sync request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SyncKind {
-    /// `FUZZY_WATCH_INIT_NOTIFY`.
     Init,
-    /// `FUZZY_WATCH_DIFF_SYNC_NOTIFY`.
     Diff,
-    /// `FINISH_FUZZY_WATCH_INIT_NOTIFY`.
     Finish,
 }
 
@@ -291,8 +286,8 @@ pub fn fuzzy_change(request_id: u64, service: &ServiceKey, change: NameChange) -
     Body::new("NamingFuzzyWatchChangeNotifyRequest", Json::Owned(out))
 }
 
-/// `ErrorResponse` for an exception in Nacos' handler: the code is in both members and in the text
-/// (`naming.md` 2.1, as on the wire).
+/// `ErrorResponse` for an exception in Nacos' handler. The code appears in `resultCode`,
+/// `errorCode` and the message (`naming.md` 2.1).
 pub fn exception(code: i32, text: &str) -> Body {
     failure(ERROR_RESPONSE, "", code, code, &format!("errCode: {code}, errMsg: {text} "))
 }
@@ -397,8 +392,7 @@ impl GrpcRejection {
         Self::typed(format!("Param check invalid:{reason}"))
     }
 
-    /// Rejects an unknown operation type. Nacos throws an exception here, so the response is an
-    /// `ErrorResponse` with the code in both members.
+    /// Rejects an unknown operation type with an `ErrorResponse`, as Nacos' exception does.
     pub(crate) fn unsupported(operation: Option<&str>) -> Self {
         let operation = operation.unwrap_or("null");
         Self {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::home::fixture::{key, pushes, register, setup, subscribe, text};
+use crate::home::fixture::{conn_key, pushes, register, setup, subscribe, text};
 use crate::key::{ConnKey, Owner, ServiceKey};
 use crate::limits::PUSHES_PER_TURN_MAX;
 use crate::message::CoreReply;
@@ -24,7 +24,7 @@ fn drain(shard: &mut Shard, at: u64) -> Vec<Effect> {
 }
 
 fn client(shard: &mut Shard, slot: u32) -> ConnKey {
-    let conn = key(slot);
+    let conn = conn_key(slot);
     let peer = "10.0.0.7:5000".parse().unwrap();
     handle(shard, 0, Message::Connected { conn, peer, id_ms: u64::from(slot) });
     let setup = setup("sdk", "naming", false);
@@ -44,7 +44,7 @@ fn call(shard: &mut Shard, at: u64, conn: ConnKey, request: Request<'_>) -> Vec<
 #[test]
 fn single_core_handles_requests_synchronously() {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
-    assert!(!shard.started());
+    assert!(!shard.is_started());
     handle(&mut shard, 0, Message::Started);
     let (provider, consumer) = (client(&mut shard, 1), client(&mut shard, 2));
     let service = ServiceKey::from_valid("public", "DEFAULT_GROUP", "orders");
@@ -87,7 +87,7 @@ fn blocked_changes_are_retried_soon() {
         .map(|n| ServiceKey::from_valid("public", "G", &format!("s{n}")))
         .find(|service| map.owner(service) == Owner(Core(0)))
         .unwrap();
-    let waiter = crate::message::waiter::Waiter { conn: key(9), stream: 3 };
+    let waiter = crate::message::waiter::Waiter { conn: conn_key(9), stream: 3 };
     let core_request = CoreRequest::Subscribe {
         waiter,
         service: service.clone(),
@@ -119,12 +119,12 @@ fn stall_extends_client_deadlines() {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);
     let peer = "10.0.0.7:5000".parse().unwrap();
-    handle(&mut shard, 0, Message::Connected { conn: key(1), peer, id_ms: 1 });
-    shard.stalled(now(40_000), 30_000);
+    handle(&mut shard, 0, Message::Connected { conn: conn_key(1), peer, id_ms: 1 });
+    shard.on_stall(now(40_000), 30_000);
     let mut effects = Effects::default();
     shard.tick(now(40_000), &mut effects);
     assert_eq!(effects.list, []);
     shard.tick(now(50_300), &mut effects);
-    let close = Effect::Close { conn: key(1), reason: CloseReason::NeverSetUp };
+    let close = Effect::Close { conn: conn_key(1), reason: CloseReason::NeverSetUp };
     assert_eq!(effects.list, [close]);
 }

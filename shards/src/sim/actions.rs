@@ -7,7 +7,7 @@ use crate::sim::workload::{self, Action};
 use crate::sim::world::{EPOCH_MS, Event, World};
 
 impl World {
-    pub(super) fn online(&mut self, client: usize, conn: ConnKey) -> Option<&mut Session> {
+    pub(super) fn session_mut(&mut self, client: usize, conn: ConnKey) -> Option<&mut Session> {
         self.clients[client].as_mut().filter(|online| online.conn == conn)
     }
 
@@ -27,9 +27,9 @@ impl World {
             }
             Some(online) => {
                 let (number, ports) = (client as u64, &mut self.ports);
-                let (services, configs) = (&self.services, self.faults.configs);
+                let (services, configs) = (&self.services, self.faults.config_percent);
                 let random = &mut self.random;
-                match workload::next(online, number, ports, services, configs, random) {
+                match workload::next_action(online, number, ports, services, configs, random) {
                     Action::Call(op) => self.call(client, op),
                     act => self.perform(client, act),
                 }
@@ -44,7 +44,7 @@ impl World {
         match action {
             Action::Call(_) => {}
             Action::Reading(reads) => {
-                online.reads = reads;
+                online.is_reading = reads;
                 if reads {
                     self.clock.at(self.clock.now_ms, Event::Thaw(client, conn));
                 }
@@ -93,11 +93,11 @@ impl World {
     }
 
     pub(super) fn send_health_check(&mut self, client: usize, conn: ConnKey) {
-        if self.silent || self.online(client, conn).is_none() {
+        if self.health_checks_off || self.session_mut(client, conn).is_none() {
             return;
         }
         self.clock.at(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
-        if self.online(client, conn).is_some_and(|online| !online.frozen) {
+        if self.session_mut(client, conn).is_some_and(|online| !online.frozen) {
             self.call(client, Op::Health);
         }
     }
@@ -106,7 +106,7 @@ impl World {
         self.log(|_| format!("client {client}: {op:?}"));
         let mut op = op;
         if let Op::ConfigQuery(data_id, floor) = &mut op {
-            *floor = self.log.floor(data_id);
+            *floor = self.log.confirmed_version(data_id);
         }
         let Some(online) = &mut self.clients[client] else { return };
         online.stream += 1;
@@ -128,7 +128,7 @@ impl World {
         let server = &self.servers[usize::from(conn.home.0.0)];
         let Some(client) = server.client_of(conn) else { return };
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
-        let Some(online) = self.online(client, conn) else { return };
+        let Some(online) = self.session_mut(client, conn) else { return };
         online.to_client_ms = online.to_client_ms.max(arrives_ms);
         let at_ms = online.to_client_ms;
         self.clock.at(at_ms, Event::Deliver(client, conn, wire));
@@ -141,13 +141,13 @@ impl World {
         wire: ServerMessage,
     ) -> Result<(), String> {
         let unread_max = self.faults.unread_max;
-        let Some(online) = self.online(client, conn) else { return Ok(()) };
+        let Some(online) = self.session_mut(client, conn) else { return Ok(()) };
         if matches!(wire, ServerMessage::Lost) {
             self.clients[client] = None;
             return Ok(());
         }
-        if online.reads && !online.frozen && online.unread.is_empty() {
-            return self.decoded(client, &wire);
+        if online.is_reading && !online.frozen && online.unread.is_empty() {
+            return self.handle_message(client, &wire);
         }
         online.unread.push_back(wire);
         if online.unread.len() > unread_max && !online.congested {
@@ -167,7 +167,7 @@ impl World {
     /// Reads the messages that have accumulated.
     pub(super) fn read_backlog(&mut self, client: usize) -> Result<(), String> {
         while let Some(online) = &mut self.clients[client]
-            && online.reads
+            && online.is_reading
             && !online.frozen
         {
             let Some(wire) = online.unread.pop_front() else {
@@ -176,12 +176,16 @@ impl World {
                 }
                 return Ok(());
             };
-            self.decoded(client, &wire)?;
+            self.handle_message(client, &wire)?;
         }
         Ok(())
     }
 
-    pub(super) fn decoded(&mut self, client: usize, wire: &ServerMessage) -> Result<(), String> {
+    pub(super) fn handle_message(
+        &mut self,
+        client: usize,
+        wire: &ServerMessage,
+    ) -> Result<(), String> {
         self.log(|_| match wire {
             ServerMessage::Reply(stream, read) => {
                 format!("client {client} reads on {stream}: {}", read.json)
@@ -213,7 +217,7 @@ impl World {
                     self.on_probe_response(stream, read);
                 }
             }
-            Reaction::Alive(request_id) => {
+            Reaction::AlwaysAck(request_id) => {
                 self.send_to_server(client, Input::Ack { conn, request_id, accepted: true });
             }
             Reaction::Ack(request_id) => self.acknowledge(client, conn, request_id),
@@ -230,10 +234,10 @@ impl World {
     }
 
     pub(super) fn acknowledge(&mut self, client: usize, conn: ConnKey, request_id: u64) {
-        if self.random.percent(self.faults.no_ack) {
+        if self.random.percent(self.faults.no_ack_percent) {
             return;
         }
-        let accepted = !self.random.percent(self.faults.nack);
+        let accepted = !self.random.percent(self.faults.nack_percent);
         let delay_ms = self.random.between(0, self.faults.ack_ms_max);
         let Some(online) = &self.clients[client] else { return };
         let at_ms = self.clock.now_ms + delay_ms;

@@ -2,8 +2,8 @@
 
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::sim::configs::{self, ClientConfigs};
-use crate::sim::reading::{Decoded, List};
-use crate::sim::shadow::Expected;
+use crate::sim::reading::{DecodedMessage, List};
+use crate::sim::shadow::ExpectedState;
 use nacre_proto::naming::{self as wire, FuzzyWatchRequest, ServiceListRequest};
 use nacre_proto::request::Request;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,7 +24,7 @@ pub enum Op {
     /// dataId and content. The content is unique in the run.
     ConfigPublish(String, String),
     ConfigRemove(String),
-    /// dataId, and the number of the oldest content that the response may show.
+    /// dataId, and the version index of the oldest content that the response may return.
     ConfigQuery(String, usize),
     /// dataId and the content that the client has.
     ConfigListen(String, Option<String>),
@@ -44,12 +44,12 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// The text by which instances are compared.
+    /// Formats the instance as `ip:port:cluster`, the key by which instances are compared.
     pub fn text(&self) -> String {
         format!("{}:{}:{}", self.ip, self.port, self.cluster)
     }
 
-    pub fn wire(&self) -> wire::Instance<'static> {
+    pub fn to_wire(&self) -> wire::Instance<'static> {
         wire::Instance {
             ip: Some(self.ip.clone().into()),
             port: i64::from(self.port),
@@ -69,7 +69,7 @@ impl Op {
         match self {
             Op::Health => Request::HealthCheck,
             Op::Register(service, instance) => Request::Instance(wire::InstanceRequest {
-                instance: Some(instance.wire()),
+                instance: Some(instance.to_wire()),
                 ..instance_request(service, "registerInstance")
             }),
             Op::Deregister(service) => {
@@ -80,7 +80,7 @@ impl Op {
                 service_name: Some(service.service().to_owned().into()),
                 group_name: Some(service.group().to_owned().into()),
                 operation: Some("batchRegisterInstance".into()),
-                instances: Some(instances.iter().map(Instance::wire).collect()),
+                instances: Some(instances.iter().map(Instance::to_wire).collect()),
             }),
             Op::Subscribe(service, clusters) => subscribe_request(service, clusters, true),
             Op::Unsubscribe(service) => subscribe_request(service, "", false),
@@ -148,8 +148,8 @@ fn subscribe_request(service: &ServiceKey, clusters: &'static str, on: bool) -> 
 /// A message to a client.
 #[derive(Debug)]
 pub enum ServerMessage {
-    Reply(u32, Decoded),
-    Push(Decoded),
+    Reply(u32, DecodedMessage),
+    Push(DecodedMessage),
     /// The connection was closed.
     Lost,
 }
@@ -160,22 +160,20 @@ pub struct Session {
     pub conn: ConnKey,
     pub core: Core,
     pub set_up: bool,
-    /// True while the client reads its messages.
-    pub reads: bool,
+    pub is_reading: bool,
     /// True while the client neither reads nor sends.
     pub frozen: bool,
     pub unread: VecDeque<ServerMessage>,
     /// True if the server was notified that the client does not read.
     pub congested: bool,
-    /// Arrival time of the last message in each direction. Messages on a connection keep their
-    /// order.
+    /// Arrival time of the last message in each direction, used to keep messages in order.
     pub to_server_ms: u64,
     pub to_client_ms: u64,
     pub stream: u32,
     pub calls: BTreeMap<u32, Op>,
-    pub expected: Expected,
+    pub expected: ExpectedState,
     /// The latest list of each subscribed service.
-    pub seen: BTreeMap<ServiceKey, ReceivedList>,
+    pub lists: BTreeMap<ServiceKey, ReceivedList>,
     /// Known names of each fuzzy watch.
     pub known_names: BTreeMap<&'static str, BTreeSet<String>>,
     pub configs: ClientConfigs,
@@ -186,8 +184,8 @@ pub struct Session {
 #[derive(Debug, Clone)]
 pub struct ReceivedList {
     pub list: List,
-    /// Lists with a lower revision are an error, also after the response to a query.
-    floor: u64,
+    /// The lowest revision that later lists may have; query responses raise it too.
+    min_revision: u64,
     pub pushes: u64,
 }
 
@@ -198,7 +196,7 @@ pub enum Reaction {
     /// Acknowledges the push, unless an injected fault prevents that.
     Ack(u64),
     /// Acknowledges a detection or reset request, regardless of faults.
-    Alive(u64),
+    AlwaysAck(u64),
     /// A response was received on this stream.
     Responded(u32),
     /// Acknowledges the push, unless an injected fault prevents that, and sends requests.
@@ -213,7 +211,7 @@ impl Session {
             conn,
             core,
             set_up: false,
-            reads: true,
+            is_reading: true,
             frozen: false,
             unread: VecDeque::new(),
             congested: false,
@@ -221,8 +219,8 @@ impl Session {
             to_client_ms: now_ms,
             stream: 0,
             calls: BTreeMap::new(),
-            expected: Expected::default(),
-            seen: BTreeMap::new(),
+            expected: ExpectedState::default(),
+            lists: BTreeMap::new(),
             known_names: BTreeMap::new(),
             configs: ClientConfigs::default(),
             last_id: 0,
@@ -241,7 +239,7 @@ impl Session {
     fn read_reply(
         &mut self,
         stream: u32,
-        decoded: &Decoded,
+        decoded: &DecodedMessage,
         names: &[ServiceKey],
     ) -> Result<Reaction, String> {
         let Some(op) = self.calls.remove(&stream) else {
@@ -254,7 +252,7 @@ impl Session {
         if matches!(op, Op::ConfigQuery(..)) && decoded.error_code() == 300 {
             return Ok(Reaction::Responded(stream));
         }
-        if !decoded.success() {
+        if !decoded.is_success() {
             return match decoded.error_code() {
                 300 | 301 | 503 => Ok(Reaction::Responded(stream)),
                 _ => Err(format!("{op:?} was refused: {}", decoded.json)),
@@ -264,16 +262,16 @@ impl Session {
         let list = decoded.list();
         match (&op, list) {
             (Op::Subscribe(..), Some(list)) => self.accept_list(list, names, 0)?,
-            (Op::Unsubscribe(service), _) => _ = self.seen.remove(service),
+            (Op::Unsubscribe(service), _) => _ = self.lists.remove(service),
             (Op::Query(service, _), Some(list)) => {
-                if let Some(seen) = self.seen.get_mut(service) {
-                    if list.revision < seen.floor {
+                if let Some(seen) = self.lists.get_mut(service) {
+                    if list.revision < seen.min_revision {
                         return Err(format!(
                             "a query of {service:?} goes back from revision {} to {}",
-                            seen.floor, list.revision
+                            seen.min_revision, list.revision
                         ));
                     }
-                    seen.floor = list.revision;
+                    seen.min_revision = list.revision;
                 }
             }
             (Op::Watch(pattern, known), _) => {
@@ -290,7 +288,11 @@ impl Session {
         Ok(Reaction::Responded(stream))
     }
 
-    fn read_push(&mut self, decoded: &Decoded, names: &[ServiceKey]) -> Result<Reaction, String> {
+    fn read_push(
+        &mut self,
+        decoded: &DecodedMessage,
+        names: &[ServiceKey],
+    ) -> Result<Reaction, String> {
         let Some(id) = decoded.request_id() else {
             return match decoded.kind {
                 "SetupAckRequest" => Ok(Reaction::Nothing),
@@ -310,7 +312,7 @@ impl Session {
                 self.accept_list(list, names, 1)?;
                 Ok(Reaction::Ack(id))
             }
-            "ClientDetectionRequest" | "ConnectResetRequest" => Ok(Reaction::Alive(id)),
+            "ClientDetectionRequest" | "ConnectResetRequest" => Ok(Reaction::AlwaysAck(id)),
             "NamingFuzzyWatchSyncRequest" => {
                 let pattern = decoded.text("groupKeyPattern");
                 if let Some((_, known)) =
@@ -341,8 +343,8 @@ impl Session {
         if pushes > 0 && !is_pending && !self.expected.subscriptions.contains_key(service) {
             return Err(format!("a push of {service:?} without a subscription"));
         }
-        let before = self.seen.get(service);
-        let floor = before.map_or(0, |seen| seen.floor);
+        let before = self.lists.get(service);
+        let floor = before.map_or(0, |seen| seen.min_revision);
         if list.revision < floor {
             return Err(format!(
                 "{service:?} goes back from revision {floor} to {}",
@@ -350,7 +352,8 @@ impl Session {
             ));
         }
         let pushes = pushes + before.map_or(0, |seen| seen.pushes);
-        self.seen.insert(service.clone(), ReceivedList { floor: list.revision, list, pushes });
+        self.lists
+            .insert(service.clone(), ReceivedList { min_revision: list.revision, list, pushes });
         Ok(())
     }
 }

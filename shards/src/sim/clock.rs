@@ -25,13 +25,13 @@ impl<E> Default for Clock<E> {
 }
 
 impl<E> Clock<E> {
-    /// Adds an event at `at_ms`, or now if that is in the past.
+    /// Schedules an event for `at_ms`, or for now if that is in the past.
     pub fn at(&mut self, at_ms: u64, event: E) {
         self.sequence += 1;
         self.heap.push(Entry { at_ms: at_ms.max(self.now_ms), sequence: self.sequence, event });
     }
 
-    /// The next event up to `until_ms`. Advances the time to it.
+    /// Removes the next event that is due by `until_ms`, and advances the clock to its time.
     pub fn next(&mut self, until_ms: u64) -> Option<E> {
         if self.heap.peek()?.at_ms > until_ms {
             self.now_ms = until_ms;

@@ -1,5 +1,4 @@
-//! Simulation of a whole cluster from one seed: its nodes with their cores, the links between them,
-//! clients that move from node to node, and faults.
+//! Seeded simulation of a whole cluster: nodes, cores, links, clients that fail over, and faults.
 //!
 //! [`run`] lets nodes crash, restart and stall, cuts links, loses and delays messages, and changes
 //! clocks. Then all faults end, and each node must list what the clients publish. Nodes track each
@@ -37,9 +36,9 @@ pub struct Summary {
     pub crashes: u64,
     pub stops: u64,
     pub redirects: u64,
-    pub cuts: u64,
+    pub partitions: u64,
     pub stalls: u64,
-    pub jumps: u64,
+    pub clock_jumps: u64,
     /// Messages between nodes, and those that were lost or came late.
     pub messages: u64,
     pub lost: u64,
@@ -48,8 +47,7 @@ pub struct Summary {
     pub link_messages: u64,
     pub broken_links: u64,
     pub switches: u64,
-    /// Services whose removal was delayed, because they would have lost too many instances with a
-    /// node.
+    /// Services whose instances were retained because a node's loss would have removed too many.
     pub deferred_services: u64,
     pub lists: u64,
     pub registrations: u64,
@@ -62,9 +60,9 @@ impl std::ops::AddAssign for Summary {
         self.crashes += other.crashes;
         self.stops += other.stops;
         self.redirects += other.redirects;
-        self.cuts += other.cuts;
+        self.partitions += other.partitions;
         self.stalls += other.stalls;
-        self.jumps += other.jumps;
+        self.clock_jumps += other.clock_jumps;
         self.messages += other.messages;
         self.lost += other.lost;
         self.late += other.late;

@@ -15,7 +15,7 @@ use crate::message::Message;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::sim::client::{Op, Session, matches};
 use crate::sim::random::Random;
-use crate::sim::reading::Decoded;
+use crate::sim::reading::DecodedMessage;
 use crate::sim::server::Input;
 use bytes::Bytes;
 use nacre_proto::config as wire;
@@ -33,12 +33,11 @@ pub struct Log {
     records: BTreeMap<(Table, Bytes), Bytes>,
     waiting: VecDeque<Proposal>,
     /// For each config: all contents it had, in order. The first entry is `None`, for no config.
-    truth: BTreeMap<String, Vec<Option<String>>>,
-    /// The index in `truth` of each applied proposal.
+    versions: BTreeMap<String, Vec<Option<String>>>,
+    /// The index in `versions` of each applied proposal.
     applied: BTreeMap<(ConnKey, u32), usize>,
-    /// For each config: the latest index in `truth` whose publish or removal was confirmed to a
-    /// client.
-    floor: BTreeMap<String, usize>,
+    /// For each config: the latest index in `versions` whose write was confirmed to a client.
+    confirmed: BTreeMap<String, usize>,
     pub commits: u64,
 }
 
@@ -61,9 +60,9 @@ impl Default for Log {
             tables,
             records: BTreeMap::new(),
             waiting: VecDeque::new(),
-            truth: BTreeMap::new(),
+            versions: BTreeMap::new(),
             applied: BTreeMap::new(),
-            floor: BTreeMap::new(),
+            confirmed: BTreeMap::new(),
             commits: 0,
         }
     }
@@ -133,19 +132,18 @@ impl Log {
             Ok(Command::Remove(remove)) => (remove.name.data_id, None),
             other => panic!("an unexpected command: {other:?}"),
         };
-        let truth = self.truth.entry(data_id.to_owned()).or_insert_with(|| vec![None]);
+        let truth = self.versions.entry(data_id.to_owned()).or_insert_with(|| vec![None]);
         truth.push(content);
         self.applied.insert((waiter.conn, waiter.stream), truth.len() - 1);
     }
 
-    /// The current content of a config.
-    pub fn last(&self, data_id: &str) -> Option<&str> {
-        self.truth.get(data_id)?.last()?.as_deref()
+    pub fn current_content(&self, data_id: &str) -> Option<&str> {
+        self.versions.get(data_id)?.last()?.as_deref()
     }
 
     /// The index of the latest content that was confirmed to a client.
-    pub fn floor(&self, data_id: &str) -> usize {
-        self.floor.get(data_id).copied().unwrap_or(0)
+    pub fn confirmed_version(&self, data_id: &str) -> usize {
+        self.confirmed.get(data_id).copied().unwrap_or(0)
     }
 
     /// Checks a response. A query must not show a content older than one that was confirmed to any
@@ -155,19 +153,19 @@ impl Log {
         conn: ConnKey,
         stream: u32,
         op: &Op,
-        decoded: &Decoded,
+        decoded: &DecodedMessage,
     ) -> Result<(), String> {
         match op {
-            Op::ConfigPublish(data_id, _) | Op::ConfigRemove(data_id) if decoded.success() => {
+            Op::ConfigPublish(data_id, _) | Op::ConfigRemove(data_id) if decoded.is_success() => {
                 let Some(at) = self.applied.get(&(conn, stream)) else {
                     return Err(format!("{op:?} was answered but not applied"));
                 };
-                let floor = self.floor.entry(data_id.clone()).or_default();
+                let floor = self.confirmed.entry(data_id.clone()).or_default();
                 *floor = (*floor).max(*at);
             }
             Op::ConfigQuery(data_id, floor) => {
                 let Some(seen) = content(decoded) else { return Ok(()) };
-                let truth = self.truth.get(data_id).map_or(&[None][..], Vec::as_slice);
+                let truth = self.versions.get(data_id).map_or(&[None][..], Vec::as_slice);
                 let after = truth
                     .iter()
                     .skip(*floor)
@@ -187,16 +185,15 @@ impl Log {
     /// The dataIds of existing configs.
     pub fn names(&self) -> BTreeSet<String> {
         let existing =
-            self.truth.iter().filter(|(_, contents)| matches!(contents.last(), Some(Some(_))));
+            self.versions.iter().filter(|(_, contents)| matches!(contents.last(), Some(Some(_))));
         existing.map(|(data_id, _)| data_id.clone()).collect()
     }
 }
 
-/// The content in the response to a query: `None` if it was rejected, `Some(None)` if there is no
-/// config.
-fn content(read: &Decoded) -> Option<Option<String>> {
+/// A query response's content: `None` if rejected, `Some(None)` if the config does not exist.
+fn content(read: &DecodedMessage) -> Option<Option<String>> {
     let absent = read.kind == "ConfigQueryResponse" && read.error_code() == 300;
-    (read.success() || absent).then(|| read.success().then(|| read.text("content")))
+    (read.is_success() || absent).then(|| read.is_success().then(|| read.text("content")))
 }
 
 /// The config state of one client.
@@ -208,8 +205,7 @@ pub struct ClientConfigs {
     pub names: BTreeMap<&'static str, BTreeSet<String>>,
 }
 
-/// The tenant field of a request. SDKs send `public`, an empty text or nothing for the same
-/// namespace.
+/// A request's tenant field. SDKs send `public`, an empty string or nothing for the default one.
 fn tenant(op: &Op) -> Option<&'static str> {
     match op {
         Op::ConfigPublish(..) => Some(""),
@@ -279,10 +275,10 @@ pub fn request(op: &Op) -> Option<Request<'static>> {
 }
 
 /// Handles a response. Returns the client's next requests.
-pub fn on_response(online: &mut Session, op: &Op, decoded: &Decoded) -> Vec<Op> {
+pub fn on_response(online: &mut Session, op: &Op, decoded: &DecodedMessage) -> Vec<Op> {
     let state = &mut online.configs;
     let absent = matches!(op, Op::ConfigQuery(..)) && content(decoded).is_some();
-    if !decoded.success() && !absent {
+    if !decoded.is_success() && !absent {
         // The request was rejected, so the client retries it.
         return match op {
             Op::ConfigListen(..) | Op::ConfigQuery(..) | Op::ConfigUnlisten(..) => vec![op.clone()],
@@ -318,9 +314,8 @@ pub fn on_response(online: &mut Session, op: &Op, decoded: &Decoded) -> Vec<Op> 
     Vec::new()
 }
 
-/// Handles a push of the config module. Returns the client's next requests, or `None` for a push of
-/// another module.
-pub fn on_push(online: &mut Session, decoded: &Decoded) -> Result<Option<Vec<Op>>, String> {
+/// Handles a config push and returns the client's next requests; `None` for other pushes.
+pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<Vec<Op>>, String> {
     match decoded.kind {
         "ConfigChangeNotifyRequest" => {
             let data_id = decoded.text("dataId");
@@ -330,8 +325,7 @@ pub fn on_push(online: &mut Session, decoded: &Decoded) -> Result<Option<Vec<Op>
             });
             match online.configs.configs.get(&data_id) {
                 Some(content) => Ok(Some(vec![Op::ConfigListen(data_id, content.clone())])),
-                // The response to the listen request is still on its way and will report the
-                // change, too.
+                // The pending listen response will report the change too.
                 None if is_pending => Ok(Some(vec![Op::ConfigQuery(data_id, 0)])),
                 None => Err(format!("a notification of {data_id}, which is not listened to")),
             }
@@ -351,7 +345,7 @@ pub fn on_push(online: &mut Session, decoded: &Decoded) -> Result<Option<Vec<Op>
             Ok(Some(Vec::new()))
         }
         "ConfigFuzzyWatchChangeNotifyRequest" => {
-            let name = name(&decoded.text("groupKey"));
+            let name = parse_data_id(&decoded.text("groupKey"));
             let is_added = decoded.json["changeType"] == "CONFIG_CHANGED";
             for (pattern, known) in &mut online.configs.names {
                 if matches_data_id(pattern, &name) {
@@ -368,16 +362,16 @@ pub fn on_push(online: &mut Session, decoded: &Decoded) -> Result<Option<Vec<Op>
     }
 }
 
-fn contexts(read: &Decoded) -> Vec<(String, bool)> {
+fn contexts(read: &DecodedMessage) -> Vec<(String, bool)> {
     let contexts = read.json["contexts"].as_array();
     let context = |value: &serde_json::Value| {
         let key = value["groupKey"].as_str().unwrap_or_default();
-        (name(key), value["changedType"] == "ADD_CONFIG")
+        (parse_data_id(key), value["changedType"] == "ADD_CONFIG")
     };
     contexts.into_iter().flatten().map(context).collect()
 }
 
-fn name(group_key: &str) -> String {
+fn parse_data_id(group_key: &str) -> String {
     group_key.split('+').next().unwrap_or_default().to_owned()
 }
 
@@ -391,7 +385,7 @@ pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
 /// Compares what a client knows with the expected state.
 pub fn verify_client(online: &Session, log: &Log) -> Result<(), String> {
     for (data_id, content) in &online.configs.configs {
-        let expected = log.last(data_id);
+        let expected = log.current_content(data_id);
         if content.as_deref() != expected {
             return Err(format!("has {content:?} of {data_id}, but there is {expected:?}"));
         }
@@ -423,7 +417,7 @@ pub fn message(input: &Input) -> Option<Message<'static>> {
     }
 }
 
-/// The next request of a client about configs.
+/// Picks a client's next config request at random.
 pub fn next(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
     let data_id = format!("c{}", random.below(4));
     let listened: Vec<_> = online.configs.configs.iter().collect();

@@ -2,7 +2,7 @@
 
 use crate::key::Core;
 use crate::sim::client::Op;
-use crate::sim::reading::Decoded;
+use crate::sim::reading::DecodedMessage;
 use crate::sim::server::Input;
 use crate::sim::workload::Action;
 use crate::sim::world::{Event, World};
@@ -16,7 +16,7 @@ impl World {
         self.faults.heal();
         for client in 0..self.clients.len() {
             if let Some(online) = &mut self.clients[client] {
-                online.reads = true;
+                online.is_reading = true;
                 online.frozen = false;
                 let conn = online.conn;
                 self.clock.at(self.clock.now_ms, Event::Thaw(client, conn));
@@ -32,8 +32,7 @@ impl World {
         self.set_up(probe);
     }
 
-    /// Makes a last change while other clients come and go. Nothing later would repair a missed
-    /// push.
+    /// Makes a last change while clients come and go, so that no later push hides a missed one.
     pub(super) fn make_last_change(&mut self) {
         let service = self.random.pick(&self.services);
         let start_ms = self.clock.now_ms + self.random.below(1_000);
@@ -61,8 +60,8 @@ impl World {
         }
     }
 
-    /// Stops the node. Its clients are made to reconnect elsewhere, and their disconnects must not
-    /// change any list. One client disconnects before it was notified.
+    /// Stops the node. Its clients are redirected, and their disconnects must not change any list.
+    /// One client disconnects before it is notified.
     pub(super) fn stop(&mut self) {
         self.stopped = Some(oracle::publications(self));
         let now_ms = self.clock.now_ms;
@@ -75,10 +74,10 @@ impl World {
         }
     }
 
-    /// Makes the probe query all services and lists, one after the other.
+    /// Makes the probe client query all services and service lists, one after the other.
     pub(super) fn send_probes(&mut self) {
         let queries = self.services.iter().map(|service| Op::Query(service.clone(), ""));
-        let lists = workload::SPACES.map(|(namespace, group)| Op::List(namespace, group));
+        let lists = workload::SERVICE_GROUPS.map(|(namespace, group)| Op::List(namespace, group));
         self.probes = queries.chain(lists).collect();
         self.probe_next();
     }
@@ -86,17 +85,17 @@ impl World {
     pub(super) fn probe_next(&mut self) {
         if let (Some(op), Some(probe)) = (self.probes.front().cloned(), self.probe) {
             self.call(probe, op);
-            self.probing = self.clients[probe].as_ref().map(|online| online.stream);
+            self.probe_stream = self.clients[probe].as_ref().map(|online| online.stream);
         }
     }
 
     /// Handles a response to the probe. A rejected query is retried.
-    pub(super) fn on_probe_response(&mut self, stream: u32, read: &Decoded) {
-        if self.probing == Some(stream) {
-            if read.success()
+    pub(super) fn on_probe_response(&mut self, stream: u32, read: &DecodedMessage) {
+        if self.probe_stream == Some(stream) {
+            if read.is_success()
                 && let Some(op) = self.probes.pop_front()
             {
-                self.probed.push((op, read.clone()));
+                self.probe_results.push((op, read.clone()));
             }
             self.probe_next();
         }

@@ -1,5 +1,4 @@
-//! The parameters of a run, drawn from the seed. So runs differ in cores, delays and faults, not
-//! only in the order of events.
+//! The parameters of a run, drawn from the seed, so runs also differ in cores, delays and faults.
 
 use crate::limits::{PushWindowLimits, QueueLimits};
 use crate::settings::{PlantedBug, Settings};
@@ -19,25 +18,24 @@ pub struct Faults {
     pub queue_ms_max: u64,
     /// Maximum delay of a message between client and server.
     pub wire_ms_max: u64,
-    /// Maximum number of messages that a core handles in one turn.
+    /// Maximum number of messages that a core handles in one event loop iteration.
     pub turn_inputs_max: u64,
-    /// Pushes allowed in one turn.
+    /// Maximum number of pushes that a core sends in one event loop iteration.
     pub turn_pushes: usize,
-    /// Probability that a core stalls after a turn, in 1/10,000, and the maximum duration.
-    pub stall_per_myriad: u64,
+    /// Probability of a core stall per iteration, in 1/10,000, and its maximum duration.
+    pub stalls_per_10k: u64,
     pub stall_ms_max: u64,
-    /// Probability that a push is not acknowledged, and that it is rejected; maximum delay of an
-    /// acknowledgement.
-    pub no_ack: u64,
-    pub nack: u64,
+    /// Probabilities that a client ignores or rejects a push, and its maximum ack delay.
+    pub no_ack_percent: u64,
+    pub nack_percent: u64,
     pub ack_ms_max: u64,
     /// Share of requests that are about configs.
-    pub configs: u64,
+    pub config_percent: u64,
     /// Maximum delay from a proposal to its batch, and the probability that it is rejected.
     pub log_ms_max: u64,
-    pub log_rejects: u64,
+    pub reject_percent: u64,
     /// Probability that the store is reopened after a batch.
-    pub log_reopens: u64,
+    pub reopen_percent: u64,
     /// Number of unread messages from which a connection is congested.
     pub unread_max: usize,
     pub settings: Settings,
@@ -75,24 +73,23 @@ impl Faults {
             wire_ms_max: random.pick(&[0, 5, 100]),
             turn_inputs_max: random.pick(&[1, 4, 64]),
             turn_pushes: random.pick(&[1, 2, 7, 1_024]),
-            stall_per_myriad: random.pick(&[0, 5, 50]),
+            stalls_per_10k: random.pick(&[0, 5, 50]),
             stall_ms_max: random.pick(&[20, 900, 4_000]),
-            no_ack: random.pick(&[0, 5, 40]),
-            nack: random.pick(&[0, 5, 20]),
+            no_ack_percent: random.pick(&[0, 5, 40]),
+            nack_percent: random.pick(&[0, 5, 20]),
             ack_ms_max: random.pick(&[0, 30, 700]),
             unread_max: random.between(1, 8) as usize,
-            configs: random.pick(&[0, 0, 30, 80]),
+            config_percent: random.pick(&[0, 0, 30, 80]),
             log_ms_max: random.pick(&[0, 5, 300]),
-            log_rejects: random.pick(&[0, 0, 10]),
-            log_reopens: random.pick(&[0, 0, 5]),
+            reject_percent: random.pick(&[0, 0, 10]),
+            reopen_percent: random.pick(&[0, 0, 5]),
             settings,
         };
         faults.settings.config.push_tries_max = random.pick(&[50, 50, 1]);
-        faults.settings.config.fuzzy_batch = random.pick(&[1, 20]);
+        faults.settings.config.fuzzy_batch_size = random.pick(&[1, 20]);
         if random.percent(30) {
             faults.settings.push_window = PushWindowLimits {
-                // An empty list has about 200 bytes, so services cross the 300-byte threshold
-                // during a run.
+                // An empty list has about 200 bytes, so services cross 300 bytes during a run.
                 large_bytes: random.pick(&[0, 300]),
                 in_flight_bytes: random.pick(&[1, 2_000]),
                 drain_bytes: random.pick(&[1, 100_000]),
@@ -113,9 +110,8 @@ impl Faults {
         self.turn_pushes = random.pick(&[1, 2]);
     }
 
-    /// Switches on a planted bug. `LeavingMovesCursor` shows only if many clients unsubscribe from
-    /// one service during a fan-out. Its runs are made that way, because random ones would take
-    /// thousands of tries.
+    /// Injects a bug. `LeavingMovesCursor` needs many clients to unsubscribe from one service
+    /// during a fan-out, so its parameters are fixed; random ones would take thousands of tries.
     pub fn plant(&mut self, bug: Option<PlantedBug>) {
         self.settings.planted = bug;
         if bug == Some(PlantedBug::LeavingMovesCursor) {
@@ -123,16 +119,16 @@ impl Faults {
             self.clients = 30;
             self.services = 1;
             self.turn_pushes = 1;
-            self.configs = 0;
+            self.config_percent = 0;
         }
     }
 
     /// Ends all faults. Queue sizes and delays stay as they are.
     pub fn heal(&mut self) {
-        self.stall_per_myriad = 0;
-        self.no_ack = 0;
-        self.nack = 0;
+        self.stalls_per_10k = 0;
+        self.no_ack_percent = 0;
+        self.nack_percent = 0;
         self.ack_ms_max = self.ack_ms_max.min(30);
-        self.log_rejects = 0;
+        self.reject_percent = 0;
     }
 }

@@ -1,5 +1,4 @@
-//! Messages between cores: bounded queues with delays. Each queue keeps its order; there is no
-//! order between queues.
+//! Simulated messages between cores: bounded FIFO queues with delays, unordered among each other.
 
 use crate::key::{Core, CoreMap};
 use crate::limits::QueueLimits;
@@ -29,8 +28,7 @@ impl CoreMessage {
         }
     }
 
-    /// Returns true for a change notification. Changes share the response queue, but have a limit
-    /// of their own.
+    /// Whether this is a change notification. Those share the reply queue, with their own limit.
     fn is_change(&self) -> bool {
         matches!(self, CoreMessage::CoreReply(core_reply) if !core_reply.is_response())
     }
@@ -70,12 +68,11 @@ impl Net {
         &self.queues[self.index(addr) * self.cores * 2..][..self.cores * 2]
     }
 
-    fn at(&self, from: ShardAddr, to: ShardAddr, requests: bool) -> usize {
+    fn queue_index(&self, from: ShardAddr, to: ShardAddr, requests: bool) -> usize {
         (self.index(to) * self.cores + self.index(from)) * 2 + usize::from(requests)
     }
 
-    /// Sends a message and returns its arrival time. An overflow is an error: the sender must only
-    /// send what fits into the queue.
+    /// Sends a message and returns its arrival time. Fails on overflow, which senders must avoid.
     pub fn send(
         &mut self,
         from: ShardAddr,
@@ -86,7 +83,7 @@ impl Net {
         let requests = matches!(message, CoreMessage::CoreRequest(_));
         let capacity =
             if requests { self.limits.request_capacity() } else { self.limits.reply_capacity() };
-        let at = self.at(from, to, requests);
+        let at = self.queue_index(from, to, requests);
         let queue = &mut self.queues[at];
         queue.changes += usize::from(message.is_change());
         if queue.messages.len() >= capacity || queue.changes > self.limits.changes_max {
@@ -100,7 +97,7 @@ impl Net {
 
     /// How many changes fit into the queue to `to`.
     pub fn change_capacity(&self, from: ShardAddr, to: ShardAddr) -> usize {
-        self.limits.changes_max - self.queues[self.at(from, to, false)].changes
+        self.limits.changes_max - self.queues[self.queue_index(from, to, false)].changes
     }
 
     /// Takes a message that has arrived at `to`, from a random queue.
@@ -127,7 +124,7 @@ impl Net {
     }
 
     /// Arrival time of the next message to `to`.
-    pub fn next_ms(&self, to: ShardAddr) -> Option<u64> {
+    pub fn next_arrival_ms(&self, to: ShardAddr) -> Option<u64> {
         let first = |queue: &Queue| queue.messages.front().map(|message| message.0);
         self.queues_to(to).iter().filter_map(first).min()
     }

@@ -48,7 +48,7 @@ fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), Strin
         return Err(format!("{op:?} was never answered"));
     }
     for (service, clusters) in &client.expected.subscriptions {
-        let Some(seen) = client.seen.get(service) else {
+        let Some(seen) = client.lists.get(service) else {
             return Err(format!("is subscribed to {service:?} and received no list"));
         };
         let expected = truth.list(service, clusters);
@@ -79,7 +79,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     if let Some(op) = world.probes.front() {
         return Err(format!("{op:?} was never answered"));
     }
-    for (op, response) in &world.probed {
+    for (op, response) in &world.probe_results {
         match op {
             Op::Query(service, clusters) => {
                 let list = response.list().ok_or("a query response without a list")?;

@@ -17,12 +17,12 @@ pub struct List {
 }
 
 #[derive(Debug, Clone)]
-pub struct Decoded {
+pub struct DecodedMessage {
     pub kind: &'static str,
     pub json: Value,
 }
 
-impl Decoded {
+impl DecodedMessage {
     pub fn new(body: &Body) -> Self {
         let bytes = body.json.chunks().concat();
         let json = serde_json::from_slice(&bytes)
@@ -30,7 +30,7 @@ impl Decoded {
         Self { kind: body.kind, json }
     }
 
-    pub fn success(&self) -> bool {
+    pub fn is_success(&self) -> bool {
         self.json["resultCode"] == 200
     }
 

@@ -133,11 +133,11 @@ pub struct Server {
     pub addr: ShardAddr,
     pub shard: Shard,
     pub inbox: VecDeque<Input>,
-    /// Time of the core's next turn.
+    /// Time of the core's next event loop iteration.
     pub turn_ms: Option<u64>,
     /// The core is stalled until this time.
     pub stalled_until_ms: u64,
-    /// Duration of a stall that was not yet reported to the shard.
+    /// Duration of a stall that was not yet reported to the shard, in milliseconds.
     pub gap_ms: u64,
     slots: Vec<Slot>,
 }

@@ -1,9 +1,7 @@
-//! The expected state, derived from successful responses in the order in which the requests were
-//! sent.
+//! The expected state, derived from successful responses in the order of their requests.
 //!
-//! Requests of one connection about one service are handled in order. Requests of different
-//! connections change different entries. So the state of each connection can be derived without
-//! timestamps, and a service must show the sum over all open connections.
+//! One connection's requests about a service are handled in order, and connections change separate
+//! entries. So no timestamps are needed: a service must list the union over all open connections.
 
 use crate::key::ServiceKey;
 use crate::sim::client::{Instance, Op};
@@ -11,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The expected state of one connection, from the responses it received.
 #[derive(Debug, Clone, Default)]
-pub struct Expected {
+pub struct ExpectedState {
     pub published: BTreeMap<ServiceKey, Vec<Instance>>,
     /// Subscribed services, with the requested clusters.
     pub subscriptions: BTreeMap<ServiceKey, &'static str>,
     pub watches: BTreeSet<&'static str>,
 }
 
-impl Expected {
+impl ExpectedState {
     /// Applies a request that got a successful response.
     pub fn apply(&mut self, op: &Op) {
         match op {
@@ -50,8 +48,8 @@ pub struct ExpectedServices {
 }
 
 impl ExpectedServices {
-    /// The sum over all open connections.
-    pub fn new<'a>(clients: impl Iterator<Item = &'a Expected>) -> Self {
+    /// Merges the expected states of all open connections.
+    pub fn new<'a>(clients: impl Iterator<Item = &'a ExpectedState>) -> Self {
         let mut truth = Self::default();
         for expected in clients {
             truth.publications += expected.published.len();

@@ -5,8 +5,8 @@ use crate::sim::client::{Instance, Op, Session};
 use crate::sim::configs;
 use crate::sim::random::Random;
 
-/// Namespaces and groups of the services.
-pub const SPACES: [(&str, &str); 2] = [("public", "g0"), ("dev", "g1")];
+/// The (namespace, group) pairs of the services.
+pub const SERVICE_GROUPS: [(&str, &str); 2] = [("public", "g0"), ("dev", "g1")];
 
 /// Clusters of instances, and cluster filters of requests.
 const CLUSTERS: [&str; 3] = ["DEFAULT", "east", "west"];
@@ -20,7 +20,7 @@ pub enum Action {
     Call(Op),
     /// Stops or starts reading.
     Reading(bool),
-    /// Does nothing for so many milliseconds.
+    /// Does nothing for this many milliseconds.
     Freeze(u64),
     /// Disconnects. If `is_graceful`, the server still receives everything sent before.
     Leave {
@@ -31,14 +31,14 @@ pub enum Action {
 /// The services of a run. Each combination of group and name is unique.
 pub fn services(count: u64) -> Vec<ServiceKey> {
     let service = |n: u64| {
-        let (namespace, group) = SPACES[n as usize % 2];
+        let (namespace, group) = SERVICE_GROUPS[n as usize % 2];
         ServiceKey::from_valid(namespace, group, &format!("s{n}"))
     };
     (0..count).map(service).collect()
 }
 
-/// The next action of a client with a setup.
-pub fn next(
+/// Draws the next action of a client that has completed its setup.
+pub fn next_action(
     online: &Session,
     number: u64,
     ports: &mut u16,
@@ -63,12 +63,12 @@ pub fn next(
         }
         66..74 => Op::Query(service, random.pick(&FILTERS)),
         74..76 => {
-            let (namespace, group) = random.pick(&SPACES);
+            let (namespace, group) = random.pick(&SERVICE_GROUPS);
             Op::List(namespace, group)
         }
         76..82 => watch(online, random),
         82..84 => Op::Cancel(random.pick(&PATTERNS)),
-        84..90 => return Action::Reading(!online.reads),
+        84..90 => return Action::Reading(!online.is_reading),
         90..93 => return Action::Freeze(random.pick(&[500, 3_000, 30_000])),
         93..98 => return Action::Leave { is_graceful: random.percent(50) },
         _ => Op::Health,
@@ -82,7 +82,7 @@ fn watch(online: &Session, random: &mut Random) -> Op {
     Op::Watch(pattern, known.map(|known| known.iter().cloned().collect()))
 }
 
-/// Usually one of the client's own services, otherwise `other`.
+/// Picks one of the client's own services 90 % of the time, otherwise `other`.
 fn pick_service<'a>(
     own: impl Iterator<Item = &'a ServiceKey>,
     other: ServiceKey,

@@ -1,4 +1,4 @@
-//! The run itself: the event loop, the turns of cores, and their effects.
+//! The event loop of a simulation run: steps the cores and applies their effects.
 
 use crate::key::{ConnKey, Core, CoreMap, ServiceKey};
 use crate::message::body::Body;
@@ -11,7 +11,7 @@ use crate::sim::configs::{Log, Proposal};
 use crate::sim::faults::Faults;
 use crate::sim::net::{CoreMessage, Net, ShardAddr};
 use crate::sim::random::Random;
-use crate::sim::reading::Decoded;
+use crate::sim::reading::DecodedMessage;
 use crate::sim::server::{Input, Server};
 use crate::sim::workload::Action;
 use crate::sim::{Summary, oracle, workload};
@@ -22,10 +22,10 @@ use std::collections::VecDeque;
 pub(super) const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// By this time the cleaner has run (its first scan is at 30 s), and retries have ended.
-const REST_MS: u64 = 36_000;
+const QUIESCE_MS_MIN: u64 = 36_000;
 
 /// By this time a run without faults must have finished.
-const REST_MS_MAX: u64 = 240_000;
+const QUIESCE_MS_MAX: u64 = 240_000;
 
 #[derive(Debug)]
 pub enum Event {
@@ -46,7 +46,7 @@ pub enum Event {
     /// The log was replayed, or the store was reopened.
     Load,
     /// A delayed response is sent.
-    DelayedReply(ConnKey, u32, Box<Decoded>),
+    DelayedReply(ConnKey, u32, Box<DecodedMessage>),
 }
 
 /// A simulated node with its clients.
@@ -59,16 +59,16 @@ pub struct World {
     pub servers: Vec<Server>,
     pub clients: Vec<Option<Session>>,
     pub services: Vec<ServiceKey>,
-    /// The queries of the probe, with their responses.
-    pub probed: Vec<(Op, Decoded)>,
-    /// Remaining queries of the probe. The first one is in progress, on stream `probing`.
+    /// The queries of the probe (a client that reads the final state), with their responses.
+    pub probe_results: Vec<(Op, DecodedMessage)>,
+    /// Remaining queries of the probe. The first one is in progress, on `probe_stream`.
     pub probes: VecDeque<Op>,
-    pub(super) probing: Option<u32>,
+    pub(super) probe_stream: Option<u32>,
     pub(super) probe: Option<usize>,
     pub trace: Vec<String>,
     pub(super) verbose: bool,
     pub(super) healed: bool,
-    pub(super) silent: bool,
+    pub(super) health_checks_off: bool,
     /// Number of publications when the node began to stop.
     pub stopped: Option<usize>,
     pub(super) ports: u16,
@@ -99,14 +99,14 @@ impl World {
             clock: Clock::default(),
             random,
             faults,
-            probed: Vec::new(),
+            probe_results: Vec::new(),
             probes: VecDeque::new(),
-            probing: None,
+            probe_stream: None,
             probe: None,
             trace: Vec::new(),
             verbose,
             healed: false,
-            silent: false,
+            health_checks_off: false,
             stopped: None,
             ports: 0,
             connected: 0,
@@ -116,8 +116,7 @@ impl World {
         }
     }
 
-    /// Runs the phases: random actions with faults, recovery, waiting until nothing is in progress,
-    /// checks.
+    /// Runs the phases: random actions with faults, recovery, quiescence, and the final checks.
     pub fn run(&mut self) -> Result<(), String> {
         self.log(|world| format!("{:?}", world.faults));
         let start_ms = self.random.below(200);
@@ -133,12 +132,12 @@ impl World {
         self.run_until(self.faults.chaos_ms)?;
         self.heal();
         self.make_last_change();
-        let mut until = self.clock.now_ms.max(REST_MS) + 10_000;
+        let mut until = self.clock.now_ms.max(QUIESCE_MS_MIN) + 10_000;
         loop {
             self.run_until(until)?;
             match oracle::pending_work(self) {
                 None => break,
-                Some(text) if until > REST_MS_MAX => {
+                Some(text) if until > QUIESCE_MS_MAX => {
                     return Err(format!("still in progress at the time limit: {text}"));
                 }
                 Some(_) => until += 5_000,
@@ -146,9 +145,8 @@ impl World {
         }
         self.send_probes();
         self.run_until(until + 5_000)?;
-        // Clients send no further health checks, so that every request gets its response. The time
-        // is too short for a detection request.
-        self.silent = true;
+        // Stop health checks, so every request gets its response; too briefly for an idle probe.
+        self.health_checks_off = true;
         self.run_until(until + 5_500)?;
         oracle::verify(self)?;
         self.stop();
@@ -159,7 +157,7 @@ impl World {
     pub fn summary(&self) -> Summary {
         let mut summary = Summary {
             calls: self.calls,
-            crossings: self.net.messages_sent,
+            core_messages: self.net.messages_sent,
             stalls: self.stalls,
             blocked_changes: self.blocked,
             commits: self.log.commits,
@@ -171,9 +169,9 @@ impl World {
             summary.fuzzy_pushes += home.fuzzy_pushes;
             summary.failed_pushes += home.pushes.failed;
             summary.coalesced += home.pushes.coalesced;
-            summary.notified += home.configs.notifications.sent;
-            summary.held += home.configs.notifications.coalesced;
-            summary.unready += home.configs.unready;
+            summary.config_notifications += home.configs.notifications.sent;
+            summary.coalesced_notifications += home.configs.notifications.coalesced;
+            summary.failed_proposals += home.configs.commit_failures;
             summary.detections += home.detections;
             summary.rejected += home.rejections.queue_full;
             summary.closes += home.closes.ejected + home.closes.never_set_up;
@@ -195,7 +193,7 @@ impl World {
                 let server = &mut self.servers[usize::from(core.0)];
                 if server.turn_ms == Some(self.clock.now_ms) {
                     server.turn_ms = None;
-                    return self.turn(core);
+                    return self.step_core(core);
                 }
                 Ok(())
             }
@@ -210,7 +208,7 @@ impl World {
             }
             Event::Perform(client, conn, action) => {
                 match action {
-                    _ if self.online(client, conn).is_none() => {}
+                    _ if self.session_mut(client, conn).is_none() => {}
                     Action::Call(op) => self.call(client, op),
                     action => self.perform(client, action),
                 }
@@ -221,7 +219,7 @@ impl World {
                 Ok(())
             }
             Event::Thaw(client, conn) => {
-                if let Some(online) = self.online(client, conn) {
+                if let Some(online) = self.session_mut(client, conn) {
                     online.frozen = false;
                 }
                 self.read_backlog(client)
@@ -244,7 +242,7 @@ impl World {
         }
     }
 
-    /// Schedules a turn of a core, unless an earlier one is scheduled.
+    /// Schedules an event loop iteration of a core, unless an earlier one is scheduled.
     pub(super) fn wake(&mut self, core: Core, at_ms: u64) {
         let server = &mut self.servers[usize::from(core.0)];
         let at_ms = at_ms.max(server.stalled_until_ms).max(self.clock.now_ms);
@@ -258,17 +256,17 @@ impl World {
         Now { tick_ms: self.clock.now_ms, unix_ms: EPOCH_MS + self.clock.now_ms }
     }
 
-    /// One turn of a core, in the same order as in the reactor.
-    fn turn(&mut self, core: Core) -> Result<(), String> {
+    /// Runs one event loop iteration of a core, in the same order as the real reactor.
+    fn step_core(&mut self, core: Core) -> Result<(), String> {
         let at = usize::from(core.0);
         let now = self.now();
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
         if gap_ms > 1_000 {
-            self.servers[at].shard.stalled(now, gap_ms);
+            self.servers[at].shard.on_stall(now, gap_ms);
         }
         let mut effects = Effects::default();
         for _ in 0..self.random.between(1, self.faults.turn_inputs_max) {
-            if !self.take_one(core, &mut effects) {
+            if !self.handle_one_message(core, &mut effects) {
                 break;
             }
             self.apply_effects(core, &mut effects)?;
@@ -286,30 +284,33 @@ impl World {
         let limits = DrainLimits { changes: &changes, pushes: self.faults.turn_pushes };
         self.servers[at].shard.drain(now, limits, &mut effects);
         self.apply_effects(core, &mut effects)?;
-        self.schedule_turn(core);
+        self.schedule_step(core);
         Ok(())
     }
 
-    /// Schedules the core's next turn, possibly after a stall.
-    fn schedule_turn(&mut self, core: Core) {
+    /// Schedules the core's next iteration, possibly after a stall.
+    fn schedule_step(&mut self, core: Core) {
         let now_ms = self.clock.now_ms;
         let server = &mut self.servers[usize::from(core.0)];
-        if self.random.below(10_000) < self.faults.stall_per_myriad {
+        if self.random.below(10_000) < self.faults.stalls_per_10k {
             let gap_ms = self.random.between(1, self.faults.stall_ms_max);
             server.stalled_until_ms = now_ms + gap_ms;
             server.gap_ms = gap_ms;
             self.stalls += 1;
         }
         let busy = !server.inbox.is_empty() || server.shard.has_work();
-        let next =
-            [busy.then_some(now_ms), server.shard.next_wake(), self.net.next_ms(server.addr)];
+        let next = [
+            busy.then_some(now_ms),
+            server.shard.next_wake(),
+            self.net.next_arrival_ms(server.addr),
+        ];
         if let Some(next_ms) = next.into_iter().flatten().min() {
             self.wake(core, next_ms.max(now_ms + 1));
         }
     }
 
     /// Passes one message to the shard, from outside or from another core.
-    fn take_one(&mut self, core: Core, effects: &mut Effects) -> bool {
+    fn handle_one_message(&mut self, core: Core, effects: &mut Effects) -> bool {
         let now = self.now();
         let at = usize::from(core.0);
         let outside_first = self.random.percent(50);
@@ -355,7 +356,7 @@ impl World {
                 }
                 Effect::Reply { conn, stream, body, delay_ms } => {
                     self.client_of(conn, &body)?;
-                    let decoded = Box::new(Decoded::new(&body));
+                    let decoded = Box::new(DecodedMessage::new(&body));
                     if delay_ms == 0 {
                         self.send_to_client(conn, ServerMessage::Reply(stream, *decoded));
                     } else {
@@ -368,7 +369,7 @@ impl World {
                     if self.stopped.is_some() && body.kind != "ConnectResetRequest" {
                         return Err(format!("{} after the node began to stop", body.kind));
                     }
-                    self.send_to_client(conn, ServerMessage::Push(Decoded::new(&body)));
+                    self.send_to_client(conn, ServerMessage::Push(DecodedMessage::new(&body)));
                 }
                 Effect::ApiReply { .. }
                 | Effect::Datagram { .. }
@@ -405,14 +406,14 @@ impl World {
     }
 
     fn commit(&mut self) -> Result<(), String> {
-        for input in self.log.commit(self.faults.log_rejects, &mut self.random) {
+        for input in self.log.commit(self.faults.reject_percent, &mut self.random) {
             self.clock.at(self.clock.now_ms, Event::Arrive(self.raft_core(), input));
         }
         if !self.log.is_idle() {
             let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
             self.clock.at(at_ms, Event::Commit);
         }
-        if self.random.percent(self.faults.log_reopens) {
+        if self.random.percent(self.faults.reopen_percent) {
             self.clock.at(self.clock.now_ms, Event::Load);
         }
         Ok(())

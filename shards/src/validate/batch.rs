@@ -1,5 +1,4 @@
-//! Validates an atomic batch and turns it into its command. Each item has the rules of a single
-//! write.
+//! Validates an atomic batch and builds its command. Each item is checked like a single write.
 
 use super::config::{self, Caller};
 use crate::config::class::ConfigClass;
@@ -18,7 +17,7 @@ use nacre_proto::config::ConfigRemoveRequest;
 use std::collections::BTreeSet;
 
 /// Checks the number of items. Call it before any work per item.
-pub fn count(items: usize) -> Result<(), CallError> {
+pub fn check_count(items: usize) -> Result<(), CallError> {
     match items {
         0 => Err(CallError::invalid("the batch has no items")),
         1..=BATCH_ITEMS_MAX => Ok(()),
@@ -30,13 +29,13 @@ fn too_large(text: String) -> CallError {
     CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
 }
 
-pub fn command(
+pub fn build_command(
     batch: &BatchRequest,
     tables: &Tables,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, CallError> {
-    count(batch.items.len())?;
+    check_count(batch.items.len())?;
     if batch.source.len() > SOURCE_BYTES_MAX || batch.source.contains(char::is_control) {
         return Err(CallError::invalid(format!(
             "invalid source: expected at most {SOURCE_BYTES_MAX} bytes without control characters"
@@ -59,7 +58,7 @@ pub fn command(
     let (mut builder, mut names) = (BatchBuilder::default(), BTreeSet::new());
     for item in &batch.items {
         let added = match names.insert(item.name()) {
-            true => add(&mut builder, item, tables, rules, caller),
+            true => add_item(&mut builder, item, tables, rules, caller),
             false => Err(CallError::invalid("it occurs twice in the batch")),
         };
         added.map_err(|error| item.annotate(error))?;
@@ -73,7 +72,7 @@ pub fn command(
     }
 }
 
-fn add(
+fn add_item(
     builder: &mut BatchBuilder,
     item: &BatchItem,
     tables: &Tables,

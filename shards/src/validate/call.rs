@@ -1,5 +1,4 @@
-//! The naming calls of the HTTP API (`http-api.md` 3, 5, 6), and their checks before the owner core
-//! gets them. Pure functions on the home core.
+//! Validates the naming calls of the HTTP API before the owner core gets them.
 //!
 //! The order is that of Nacos: parameter check (its error is plain text in every API version), then
 //! the handler's own checks, whose error format depends on the version.
@@ -35,7 +34,7 @@ pub struct CallContext<'a> {
 }
 
 /// Validates a call and builds the request for the owner core. Errors are those of Nacos.
-pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, CallError> {
+pub fn validate_call(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, CallError> {
     let rules = context.rules;
     match call {
         Call::Register { name, instance } => {
@@ -62,10 +61,10 @@ pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, 
             Ok(CheckedCall::DeregisterMirror { service, address })
         }
         Call::Edit { name, address, edit, mode } => checked_edit(&name, address, edit, mode, rules),
-        Call::Detail { name, mut address } => {
+        Call::GetInstance { name, mut address } => {
             address.cluster = cluster_or_default(&address.cluster).to_owned();
             let (service, address) = checked_address(&name, address, rules)?;
-            Ok(CheckedCall::Detail { service, address })
+            Ok(CheckedCall::GetInstance { service, address })
         }
         Call::Heartbeat { name, address, instance } => {
             let (service, address) = checked_address(&name, address, rules)?;
@@ -76,15 +75,15 @@ pub fn accept(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, 
             });
             Ok(CheckedCall::Heartbeat { service, address, register: register.transpose()? })
         }
-        call => accept_service_call(call, rules),
+        call => validate_service_call(call, rules),
     }
 }
 
 /// Validates calls about a whole service, several instances, or service names.
-fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
+fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
     match call {
         Call::EditMany { name, instances, mut edit, mode } => {
-            edit.weight = edit.weight.map(weight).transpose()?;
+            edit.weight = edit.weight.map(checked_weight).transpose()?;
             check(&Params { metadata: edit.metadata.as_ref(), ..name.params() }, rules)?;
             Ok(CheckedCall::EditMany { service: name.required_key()?, instances, edit, mode })
         }
@@ -101,7 +100,10 @@ fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall
         Call::List { name, clusters, healthy_only, needs, poller } => {
             check(&Params { clusters: Some(&clusters), ..name.params() }, rules)?;
             if clusters.len() > CLUSTERS_BYTES_MAX {
-                return Err(CallError::param(check::too_long("cluster", CLUSTERS_BYTES_MAX)));
+                return Err(CallError::invalid_param(check::too_long(
+                    "cluster",
+                    CLUSTERS_BYTES_MAX,
+                )));
             }
             let filter = Filter { clusters: Some(clusters.into()), healthy_only };
             Ok(CheckedCall::List { service: name.required_key()?, filter, needs, poller })
@@ -127,7 +129,7 @@ fn accept_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCall
             let (service, settings) = checked_settings(&name, settings, rules)?;
             Ok(CheckedCall::Create { service, settings, persistent: !ephemeral })
         }
-        Call::Change { name, settings } => {
+        Call::Update { name, settings } => {
             let (service, settings) = checked_settings(&name, settings, rules)?;
             let draft = settings_draft(&settings);
             let change =
@@ -167,7 +169,7 @@ impl Name {
         let parts = parts.into_iter().chain([("serviceName", &self.service)]);
         for (name, text) in parts {
             if text.len() > FIELD_BYTES_MAX {
-                return Err(CallError::param(check::too_long(name, FIELD_BYTES_MAX)));
+                return Err(CallError::invalid_param(check::too_long(name, FIELD_BYTES_MAX)));
             }
         }
         Ok(ServiceKey::from_valid(&namespace, &group, &self.service))
@@ -185,7 +187,7 @@ impl Name {
     }
 }
 
-/// The key of an unchecked name, for calls that do not become a [`CheckedCall`].
+/// Validates a name and returns its key, for calls that do not become a [`CheckedCall`].
 pub fn key_of(name: &Name, param_check: bool) -> Result<ServiceKey, CallError> {
     if param_check {
         check(&name.params(), &NamingSettings::default())?;
@@ -197,8 +199,8 @@ pub(super) fn check(params: &Params<'_>, rules: &NamingSettings) -> Result<(), C
     if !rules.param_check {
         return Ok(());
     }
-    check::params(params, rules.metadata_units_max)
-        .map_err(|error| CallError::param(error.to_string()))
+    check::validate_params(params, rules.metadata_units_max)
+        .map_err(|error| CallError::invalid_param(error.to_string()))
 }
 
 fn check_instance(
@@ -221,11 +223,11 @@ fn check_fields(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
         if text.as_ref().is_some_and(|text| text.len() > FIELD_BYTES_MAX) {
-            return Err(CallError::param(check::too_long(name, FIELD_BYTES_MAX)));
+            return Err(CallError::invalid_param(check::too_long(name, FIELD_BYTES_MAX)));
         }
     }
     if i32::try_from(instance.port).is_err() {
-        return Err(CallError::param(check::BAD_PORT.to_owned()));
+        return Err(CallError::invalid_param(check::BAD_PORT.to_owned()));
     }
     Ok(())
 }
@@ -235,7 +237,7 @@ const WEIGHT_MAX: f64 = 10_000.0;
 /// Smaller weights above 0 are raised to this.
 const WEIGHT_MIN: f64 = 0.01;
 
-fn weight(value: f64) -> Result<f64, CallError> {
+fn checked_weight(value: f64) -> Result<f64, CallError> {
     if !(0.0..=WEIGHT_MAX).contains(&value) {
         let text = "instance format invalid: The weights range from 0.0 to 10000.0";
         return Err(CallError::new(ErrorKind::Invalid, Code::WeightError, text));
@@ -243,16 +245,16 @@ fn weight(value: f64) -> Result<f64, CallError> {
     Ok(if value > 0.0 && value < WEIGHT_MIN { WEIGHT_MIN } else { value })
 }
 
-/// Checks a registration, and makes the instance as it is stored.
+/// Validates a registration, and builds the stored form of its instance.
 fn checked_host(
     service: &ServiceKey,
     mut instance: Instance<'static>,
     context: &mut CallContext<'_>,
 ) -> Result<(Host, HeartbeatTimes), CallError> {
-    instance.weight = weight(instance.weight)?;
+    instance.weight = checked_weight(instance.weight)?;
     let timeouts = HeartbeatTimes::from_metadata(&instance.metadata);
     let cluster = cluster_or_default(instance.cluster_name.as_deref().unwrap_or("")).to_owned();
-    check::registration(timeouts, &cluster)
+    check::validate_registration(timeouts, &cluster)
         .map_err(|error| CallError::invalid(error.to_string()))?;
     instance.cluster_name = Some(cluster.into());
     Ok((Host::new(&instance, service, context.ids, context.now), timeouts))
@@ -271,8 +273,8 @@ fn checked_address(
     };
     check(&params, rules)?;
     let service = name.required_key()?;
-    let port =
-        i32::try_from(address.port).map_err(|_| CallError::param(check::BAD_PORT.to_owned()))?;
+    let port = i32::try_from(address.port)
+        .map_err(|_| CallError::invalid_param(check::BAD_PORT.to_owned()))?;
     let checked = InstanceAddr { ip: address.ip.into(), port, cluster: address.cluster.into() };
     Ok((service, checked))
 }
@@ -285,7 +287,7 @@ fn checked_edit(
     rules: &NamingSettings,
 ) -> Result<CheckedCall, CallError> {
     check(&Params { metadata: edit.metadata.as_ref(), ..Params::default() }, rules)?;
-    edit.weight = edit.weight.map(weight).transpose()?;
+    edit.weight = edit.weight.map(checked_weight).transpose()?;
     address.cluster = cluster_or_default(&address.cluster).to_owned();
     let (service, address) = checked_address(name, address, rules)?;
     Ok(CheckedCall::Edit { service, address, edit, mode })
@@ -314,10 +316,9 @@ fn checked_settings(
     Ok((service, settings))
 }
 
-/// Returns true if a client with this user agent accepts UDP pushes (`http-api.md` 3.5), based on
-/// its SDK and a minimum version.
+/// Whether the SDK and version in this user agent accept UDP pushes.
 pub fn accepts_datagrams(agent: &str) -> bool {
-    const CLIENTS: [(&str, [u32; 3]); 6] = [
+    const MIN_VERSIONS: [(&str, [u32; 3]); 6] = [
         ("Nacos-Java-Client:v", [0, 1, 0]),
         ("Nacos-DNS:v", [0, 4, 3]),
         ("Nacos-C-Client:v", [1, 0, 12]),
@@ -325,7 +326,7 @@ pub fn accepts_datagrams(agent: &str) -> bool {
         ("Nacos-Go-Client:v", [0, 1, 0]),
         ("Nacos-CSharp-Client:v", [0, 9, 0]),
     ];
-    let client = CLIENTS.iter().find_map(|(prefix, min_version)| {
+    let client = MIN_VERSIONS.iter().find_map(|(prefix, min_version)| {
         agent.strip_prefix(prefix).map(|version| (version, min_version))
     });
     client.is_some_and(|(version, min_version)| parse_version(version) >= *min_version)

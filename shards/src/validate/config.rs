@@ -1,5 +1,4 @@
-//! Validates parsed requests of the config module and turns them into commands or queries. Pure
-//! functions on the home core.
+//! Validates parsed requests of the config module and turns them into commands or queries.
 //!
 //! The order is that of Nacos: first the parameter check of all requests (`grpc-protocol.md` 9.3),
 //! then the handler's own checks (`config.md` 3.2). Conditions on replicated state (CAS, quotas,
@@ -38,7 +37,7 @@ const TAG_UNITS_MAX: usize = 16;
 const TAGS_MAX: usize = 5;
 const ONE_TAG_UNITS_MAX: usize = 64;
 
-/// Maximal length of members of `additionMap`, in UTF-16 units. The last three are the column sizes
+/// Maximum lengths of `additionMap` values, in UTF-16 units. The last three are the column sizes
 /// in Nacos, where longer values fail in the database. Nacos has no `comment`.
 const MEMBER_UNITS_MAX: [(&str, usize); 9] = [
     ("comment", 512),
@@ -66,7 +65,7 @@ pub struct Caller<'a> {
 #[derive(Debug, Clone, Copy)]
 enum Writer {
     Client,
-    Registry,
+    AiRegistry,
 }
 
 impl Writer {
@@ -77,7 +76,7 @@ impl Writer {
         rules: &ConfigSettings,
     ) -> Result<Limits, ValidationError> {
         match self {
-            Self::Registry => {
+            Self::AiRegistry => {
                 Ok(Limits { history_entries_max: Limits::NO_HISTORY, ..rules.limits() })
             }
             Self::Client if is_internal_group(name.group) => {
@@ -89,7 +88,7 @@ impl Writer {
 }
 
 /// One part of a config's name: dataId, group or tenant.
-pub type Part<'a> = Option<&'a str>;
+pub type NamePart<'a> = Option<&'a str>;
 
 /// An invalid request. Converts to the error format of gRPC or HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,7 +123,7 @@ impl From<ValidationError> for GrpcRejection {
 impl From<ValidationError> for CallError {
     /// HTTP: always status 400. Errors of the parameter check are plain text.
     fn from(ValidationError { class, text }: ValidationError) -> Self {
-        Self { plain: class == ErrorClass::Param, ..Self::invalid(text) }
+        Self { is_plain_text: class == ErrorClass::Param, ..Self::invalid(text) }
     }
 }
 
@@ -165,7 +164,7 @@ pub fn registry_publish(
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
-    publish_as(Writer::Registry, request, None, tables, rules, caller)
+    publish_as(Writer::AiRegistry, request, None, tables, rules, caller)
 }
 
 fn publish_as(
@@ -203,11 +202,11 @@ fn publish_as(
         return Err(exception(format!("too long betaIps, over {GRAY_EXPRESSION_BYTES_MAX}")));
     }
     let gray = gray.map(|(name, kind, expression)| {
-        let rule = Rule { kind, expression, priority: kind.priority() };
+        let rule = Rule { kind, expression, priority: kind.default_priority() };
         GrayDraft { name, rule }
     });
     let mut addresses = String::new();
-    let gray = named.or(gray).map(|gray| normalized(gray, &mut addresses)).transpose()?;
+    let gray = named.or(gray).map(|gray| normalize_beta(gray, &mut addresses)).transpose()?;
     let entry = tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let current = formal.map(Variant::details).unwrap_or_default();
@@ -239,7 +238,7 @@ fn publish_as(
 }
 
 /// Normalizes the addresses of a beta release into `buffer`. Other releases are returned unchanged.
-fn normalized<'a>(
+fn normalize_beta<'a>(
     mut gray: GrayDraft<'a>,
     buffer: &'a mut String,
 ) -> Result<GrayDraft<'a>, ValidationError> {
@@ -273,21 +272,22 @@ pub fn registry_remove(
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = http_name(parts, rules)?;
-    Ok(remove_command(name, "", Writer::Registry.limits(name, rules)?, caller))
+    Ok(remove_command(name, "", Writer::AiRegistry.limits(name, rules)?, caller))
 }
 
-/// Checks that a command of a bulk tool changes only a user's config.
-pub fn bulk(command: &[u8], tables: &Tables) -> Result<(), ValidationError> {
+/// Checks that a command of a bulk operation does not change a config of the AI registry.
+pub fn check_bulk_command(command: &[u8], tables: &Tables) -> Result<(), ValidationError> {
     match Command::decode(command) {
-        Ok(Command::Publish(publish)) => user_config(publish.name, publish.details.tags, tables),
-        Ok(Command::Remove(remove)) => user_config(remove.name, "", tables),
+        Ok(Command::Publish(publish)) => {
+            check_user_config(publish.name, publish.details.tags, tables)
+        }
+        Ok(Command::Remove(remove)) => check_user_config(remove.name, "", tables),
         _ => Ok(()),
     }
 }
 
-/// Checks that a config belongs to a user and not to the AI registry, both as stored and with these
-/// tags.
-pub fn user_config(
+/// Checks that a config does not belong to the AI registry, as stored or with these tags.
+pub fn check_user_config(
     name: ConfigName<'_>,
     tags: &str,
     tables: &Tables,
@@ -302,8 +302,7 @@ pub fn user_config(
     Err(invalid(format!("config {data_id} in group {group} belongs to the AI registry")))
 }
 
-/// Turns the removal of a named gray release, whose name is the request's `tag`, into the command
-/// to propose.
+/// Builds the command that removes a named gray release; the request's `tag` is its name.
 pub fn remove_gray(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
@@ -336,10 +335,9 @@ pub fn query<'a>(
     Ok(QueryOp { name: checked_name(parts, rules)?, tag })
 }
 
-/// Validates a config name from the HTTP API, whose handlers apply the same checks to reads as to
-/// publishes.
+/// Validates a config name from the HTTP API, which checks reads as strictly as publishes.
 pub fn http_name<'a>(
-    parts: [Part<'a>; 3],
+    parts: [NamePart<'a>; 3],
     rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     let name = checked_name(parts, rules)?;
@@ -347,20 +345,19 @@ pub fn http_name<'a>(
     Ok(name)
 }
 
-/// Validates the tag of an HTTP read.
-pub fn tag(tag: Option<&str>) -> Result<(), ValidationError> {
+pub fn check_read_tag(tag: Option<&str>) -> Result<(), ValidationError> {
     check_tag(tag)
 }
 
 /// Validates the name of a config in a long poll: the parameter check only.
 pub fn poll_name<'a>(
-    parts: [Part<'a>; 3],
+    parts: [NamePart<'a>; 3],
     rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     checked_name(parts, rules)
 }
 
-pub fn context<'a>(
+pub fn listen_name<'a>(
     context: &'a ListenContext<'_>,
     rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
@@ -368,15 +365,14 @@ pub fn context<'a>(
     checked_name(parts, rules)
 }
 
-/// Validates the header `Vipserver-Tag` of a listen request. Nacos rejects an invalid one with an
-/// untyped error.
+/// Validates a listen request's `Vipserver-Tag` header. As in Nacos, the error is untyped.
 pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcRejection> {
     let tag = tag.filter(|tag| !is_blank(tag));
     check_tag(tag).map_err(|error| GrpcRejection { typed: false, ..error.into() })?;
     Ok(tag)
 }
 
-pub fn fuzzy(
+pub fn fuzzy_watch(
     request: &ConfigFuzzyWatchRequest<'_>,
     rules: &ConfigSettings,
 ) -> Result<FuzzyOp, ValidationError> {
@@ -413,7 +409,7 @@ pub(super) fn truncated(text: &str) -> &str {
 
 /// Applies the parameter check. In the returned name the namespace is never blank.
 fn checked_name<'a>(
-    [data_id, group, tenant]: [Part<'a>; 3],
+    [data_id, group, tenant]: [NamePart<'a>; 3],
     rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     if rules.param_check {
@@ -427,15 +423,16 @@ fn checked_name<'a>(
 }
 
 fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
-    check::params(params, usize::MAX).map_err(|reason| ValidationError {
+    check::validate_params(params, usize::MAX).map_err(|reason| ValidationError {
         class: ErrorClass::Param,
         text: reason.to_string().into(),
     })
 }
 
 /// The name checks of the publish and remove handlers.
-fn check_handler_name([data_id, group, _]: [Part<'_>; 3]) -> Result<(), ValidationError> {
-    let legal = |text: &Part<'_>| text.is_some_and(|text| !is_blank(text) && is_legal(text.trim()));
+fn check_handler_name([data_id, group, _]: [NamePart<'_>; 3]) -> Result<(), ValidationError> {
+    let legal =
+        |text: &NamePart<'_>| text.is_some_and(|text| !is_blank(text) && is_legal(text.trim()));
     if !legal(&data_id) {
         return Err(invalid(format!("invalid dataId : {}", data_id.unwrap_or("null"))));
     }
@@ -445,8 +442,7 @@ fn check_handler_name([data_id, group, _]: [Part<'_>; 3]) -> Result<(), Validati
     Ok(())
 }
 
-/// Returns true if `text` has only letters and digits of the Basic Multilingual Plane, and `_ - .
-/// :`.
+/// Whether `text` has only `_`, `-`, `.`, `:` and letters or digits of the BMP.
 pub(super) fn is_legal(text: &str) -> bool {
     let letter = |char: char| char.is_alphanumeric() && u32::from(char) <= 0xffff;
     text.chars().all(|char| letter(char) || matches!(char, '_' | '-' | '.' | ':'))

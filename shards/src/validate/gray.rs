@@ -23,7 +23,6 @@ pub fn name(name: &str) -> Result<&str, CallError> {
     Ok(name)
 }
 
-/// # Errors
 /// Validates a named gray release. Fails for an invalid name or expression, an unknown rule type or
 /// version, or a name or priority reserved for another type.
 pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
@@ -60,7 +59,7 @@ fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallE
     ] {
         let reserved = match kind == owner {
             false if has_reserved_name => format!("grayName '{name}'"),
-            false if priority == owner.priority() => format!("grayPriority {priority}"),
+            false if priority == owner.default_priority() => format!("grayPriority {priority}"),
             _ => continue,
         };
         return Err(CallError::invalid(format!("{reserved} is reserved for grayType {rule_type}")));

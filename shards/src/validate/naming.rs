@@ -43,8 +43,8 @@ impl<'a> Name<'a> {
         }
     }
 
-    /// The parameters of the name and of an instance.
-    pub(crate) fn with(self, instance: Option<&'a Instance<'_>>) -> Params<'a> {
+    /// The parameters to validate: those of the name, and of the instance if there is one.
+    pub(crate) fn params_with(self, instance: Option<&'a Instance<'_>>) -> Params<'a> {
         instance.map_or(self.params(), |instance| Params {
             ip: instance.ip.as_deref(),
             port: Some(instance.port),
@@ -54,8 +54,7 @@ impl<'a> Name<'a> {
         })
     }
 
-    /// The namespace, or `public` if it is absent or blank. The same client may use any of these
-    /// spellings.
+    /// The namespace, or `public` if it is absent or blank; one client may use all these forms.
     pub(crate) fn namespace(self) -> &'a str {
         self.namespace.filter(|text| !is_blank(text)).unwrap_or(PUBLIC)
     }
@@ -97,7 +96,7 @@ impl<'a> Name<'a> {
     }
 }
 
-pub(crate) fn missing(member: &str) -> GrpcRejection {
+pub(crate) fn missing_param(member: &str) -> GrpcRejection {
     GrpcRejection::typed(format!("Param '{member}' is illegal, {member} is null"))
 }
 
@@ -108,7 +107,7 @@ pub(crate) fn check_params(
     if !rules.param_check {
         return Ok(());
     }
-    check::params(params, rules.metadata_units_max)
+    check::validate_params(params, rules.metadata_units_max)
         .map_err(|error| GrpcRejection::param(&error.to_string()))
 }
 

@@ -1,5 +1,4 @@
-//! Reads of configs by the HTTP API and the typed gRPC API (`http-api.md` 2, 5, 6): plain functions
-//! over the tables, which run on any core.
+//! Config reads for the HTTP and typed gRPC APIs: functions over the shared tables, for any core.
 
 use crate::config::entry::{Entry, Gray, Variant};
 use crate::config::gray::Labels;
@@ -8,7 +7,7 @@ use crate::config::table::Tables;
 use crate::message::result::{CallError, ErrorKind};
 use crate::naming::check::is_blank;
 use crate::validate;
-use crate::validate::config::Part;
+use crate::validate::config::NamePart;
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
@@ -16,11 +15,11 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Copy)]
 pub struct ReadParams<'a> {
     /// dataId, group, tenant.
-    pub parts: [Part<'a>; 3],
+    pub parts: [NamePart<'a>; 3],
     /// Requests the variant of this tag and no other.
-    pub tag: Part<'a>,
+    pub tag: NamePart<'a>,
     /// The client's tag label: selects the variant of this tag if there is one.
-    pub auto_tag: Part<'a>,
+    pub auto_tag: NamePart<'a>,
     pub client_ip: &'a str,
 }
 
@@ -29,7 +28,7 @@ pub enum ReadResult {
     Formal(Arc<Entry>),
     /// The gray variant at this index.
     Gray(Arc<Entry>, usize),
-    Nothing,
+    NotFound,
     /// A tag was requested that has no variant.
     NoSuchTag,
 }
@@ -40,7 +39,7 @@ impl ReadResult {
         match self {
             ReadResult::Formal(entry) => entry.formal.as_ref(),
             ReadResult::Gray(entry, at) => entry.grays.get(*at).map(|gray| &gray.variant),
-            ReadResult::Nothing | ReadResult::NoSuchTag => None,
+            ReadResult::NotFound | ReadResult::NoSuchTag => None,
         }
     }
 
@@ -52,19 +51,18 @@ impl ReadResult {
     }
 }
 
-/// Reads the variant of a config that this client receives. Fails if the name is invalid or the log
-/// has not been replayed yet.
+/// Reads the variant of a config for this client. Fails for an invalid name or during log replay.
 pub fn find(
     tables: &Tables,
     rules: &ConfigSettings,
     params: &ReadParams<'_>,
 ) -> Result<ReadResult, CallError> {
-    let is_present = |part: Part<'_>| part.is_some_and(|part| !is_blank(part));
+    let is_present = |part: NamePart<'_>| part.is_some_and(|part| !is_blank(part));
     let requested = params.tag.filter(|_| is_present(params.tag));
     let label = params.auto_tag.filter(|_| is_present(params.auto_tag));
-    validate::config::tag(requested)?;
+    validate::config::check_read_tag(requested)?;
     let Some(entry) = entry(tables, rules, params.parts)? else {
-        return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::Nothing });
+        return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::NotFound });
     };
     let labels = Labels::new(params.client_ip, requested.or(label));
     let gray = entry.grays.iter().position(|gray| gray.rule().matches(labels));
@@ -72,7 +70,7 @@ pub fn find(
         Some(at) => ReadResult::Gray(entry, at),
         None if requested.is_some() => ReadResult::NoSuchTag,
         None if entry.formal.is_some() => ReadResult::Formal(entry),
-        None => ReadResult::Nothing,
+        None => ReadResult::NotFound,
     })
 }
 
@@ -80,7 +78,7 @@ pub fn find(
 pub fn entry(
     tables: &Tables,
     rules: &ConfigSettings,
-    parts: [Part<'_>; 3],
+    parts: [NamePart<'_>; 3],
 ) -> Result<Option<Arc<Entry>>, CallError> {
     let name = validate::config::http_name(parts, rules)?;
     check_ready(tables)?;

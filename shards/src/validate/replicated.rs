@@ -1,5 +1,4 @@
-//! Calls that change replicated state: their commands for the Raft log, and the preconditions that
-//! the owner core checks.
+//! Builds the Raft commands of naming calls, and the preconditions that the owner core checks.
 
 use crate::codec::Writer;
 use crate::durable::command::Command;
@@ -55,7 +54,7 @@ pub fn deregister_persistent(
     CheckedCall::Approve { service, check: Precondition::Nothing, approved }
 }
 
-/// A service's settings as commands carry them.
+/// Converts a service's settings to their form in a command.
 pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
     SettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
@@ -74,10 +73,10 @@ pub(super) fn set_cluster(
     check(&params, rules)?;
     let service = name.required_key()?;
     if cluster.name.len() > FIELD_BYTES_MAX {
-        return Err(CallError::param(checks::too_long("cluster", FIELD_BYTES_MAX)));
+        return Err(CallError::invalid_param(checks::too_long("cluster", FIELD_BYTES_MAX)));
     }
     let check_port = i32::try_from(cluster.check_port)
-        .map_err(|_| CallError::param(checks::BAD_PORT.to_owned()))?;
+        .map_err(|_| CallError::invalid_param(checks::BAD_PORT.to_owned()))?;
     if cluster.metadata.len() + cluster.checker.len() > SERVICE_TEXT_BYTES_MAX {
         let text = format!("metadata and healthChecker exceed {SERVICE_TEXT_BYTES_MAX} bytes");
         return Err(CallError::invalid(text));

@@ -7,7 +7,7 @@ use nacre_shards::sim::cluster::{Summary, run};
 /// Seeds of one test run; `NACRE_CLUSTER_SEEDS` overrides the number.
 const SEEDS: u64 = 300;
 
-/// Seeds within which a planted bug has to be found.
+/// An injected bug must be detected within this many seeds.
 const BUG_SEEDS: u64 = 300;
 
 /// Runs half of the seeds; two tests share the machine's cores.
@@ -26,9 +26,9 @@ fn run_half(offset: u64) {
             total.crashes < 50,
             total.stops == 0,
             total.redirects == 0,
-            total.cuts == 0,
+            total.partitions == 0,
             total.stalls == 0,
-            total.jumps == 0,
+            total.clock_jumps == 0,
             total.lost == 0,
             total.late == 0,
             total.link_messages < 1_000,
@@ -78,7 +78,7 @@ fn replay() {
     }
 }
 
-fn assert_found(bug: PlantedBug) {
+fn assert_detected(bug: PlantedBug) {
     for seed in 0..BUG_SEEDS {
         if let Err(failure) = run(seed, Some(bug), false) {
             println!("{bug:?} is found by seed {seed}: {}", failure.text);
@@ -90,35 +90,35 @@ fn assert_found(bug: PlantedBug) {
 
 #[test]
 fn simulation_detects_a_dropped_delta() {
-    assert_found(PlantedBug::DeltaIsDropped);
+    assert_detected(PlantedBug::DeltaIsDropped);
 }
 
 #[test]
 fn simulation_detects_a_skipped_repair() {
-    assert_found(PlantedBug::RepairIsSkipped);
+    assert_detected(PlantedBug::RepairIsSkipped);
 }
 
 #[test]
 fn simulation_detects_messages_applied_from_an_old_connection() {
-    assert_found(PlantedBug::OldLinkCounts);
+    assert_detected(PlantedBug::OldLinkCounts);
 }
 
 #[test]
 fn simulation_detects_instances_withdrawn_on_redirect() {
-    assert_found(PlantedBug::RedirectWithdraws);
+    assert_detected(PlantedBug::RedirectWithdraws);
 }
 
 #[test]
 fn simulation_detects_a_redirected_client_closed_too_early() {
-    assert_found(PlantedBug::RedirectClosesEarly);
+    assert_detected(PlantedBug::RedirectClosesEarly);
 }
 
 #[test]
 fn simulation_detects_expiry_while_a_core_link_is_broken() {
-    assert_found(PlantedBug::BrokenLinkIsIgnored);
+    assert_detected(PlantedBug::BrokenLinkIsIgnored);
 }
 
 #[test]
 fn simulation_detects_expiry_during_a_partition() {
-    assert_found(PlantedBug::UnreachableIsDown);
+    assert_detected(PlantedBug::UnreachableIsDown);
 }

@@ -1,4 +1,4 @@
-//! The simulation, over many seeds. See `src/sim.rs`.
+//! The simulation of a single node, over many seeds. See `src/sim.rs`.
 
 use crate::env_number;
 use nacre_shards::settings::PlantedBug;
@@ -7,7 +7,7 @@ use nacre_shards::sim::{self, Summary};
 /// Seeds of one test run; `NACRE_SIM_SEEDS` overrides the number.
 const SEEDS: u64 = 1_000;
 
-/// Seeds within which a planted bug has to be found.
+/// An injected bug must be detected within this many seeds.
 const BUG_SEEDS: u64 = 1_000;
 
 /// Runs a quarter of the seeds; four tests share the machine's cores.
@@ -31,13 +31,13 @@ fn run_quarter(offset: u64) {
             total.coalesced == 0,
             total.detections == 0,
             total.closes == 0,
-            total.crossings < 50_000,
+            total.core_messages < 50_000,
             total.blocked_changes == 0,
             total.stalls == 0,
             total.commits < 5_000,
-            total.notified < 5_000,
-            total.held == 0,
-            total.unready == 0,
+            total.config_notifications < 5_000,
+            total.coalesced_notifications == 0,
+            total.failed_proposals == 0,
         ];
         assert!(!uncovered.contains(&true), "these runs prove little: {total:?}");
     }
@@ -88,7 +88,7 @@ fn replay() {
     }
 }
 
-fn assert_found(bug: PlantedBug) {
+fn assert_detected(bug: PlantedBug) {
     for seed in 0..BUG_SEEDS {
         if let Err(failure) = sim::run(seed, Some(bug), false) {
             println!("{bug:?} is found by seed {seed}: {}", failure.text);
@@ -99,31 +99,31 @@ fn assert_found(bug: PlantedBug) {
 }
 
 #[test]
-fn simulation_detects_an_ack_that_drops_a_held_state() {
-    assert_found(PlantedBug::AckForgetsHeld);
+fn simulation_detects_an_ack_that_drops_a_coalesced_change() {
+    assert_detected(PlantedBug::AckForgetsHeld);
 }
 
 #[test]
 fn simulation_detects_a_fan_out_cursor_moved_by_unsubscribe() {
-    assert_found(PlantedBug::LeavingMovesCursor);
+    assert_detected(PlantedBug::LeavingMovesCursor);
 }
 
 #[test]
 fn simulation_detects_a_dropped_withdrawal() {
-    assert_found(PlantedBug::WithdrawIsRefusable);
+    assert_detected(PlantedBug::WithdrawIsRefusable);
 }
 
 #[test]
 fn simulation_detects_reordered_core_requests() {
-    assert_found(PlantedBug::WaitingIsOvertaken);
+    assert_detected(PlantedBug::WaitingIsOvertaken);
 }
 
 #[test]
 fn simulation_detects_a_late_response_that_resubscribes() {
-    assert_found(PlantedBug::LateAnswerSubscribes);
+    assert_detected(PlantedBug::LateAnswerSubscribes);
 }
 
 #[test]
 fn simulation_detects_a_change_lost_behind_a_push_in_flight() {
-    assert_found(PlantedBug::PushInFlightCovers);
+    assert_detected(PlantedBug::PushInFlightCovers);
 }

@@ -33,8 +33,7 @@ pub enum EnvironmentError {
     Conflict(String),
 }
 
-/// Converts a config to variables. `prefix` keeps the config's authors from setting `PATH` or
-/// `LD_PRELOAD`.
+/// Converts a config to variables. `prefix` keeps its authors from setting `PATH` or `LD_PRELOAD`.
 pub fn variables(
     data_id: &str,
     config: &Config,
@@ -42,7 +41,7 @@ pub fn variables(
 ) -> Result<Environment, EnvironmentError> {
     let text = config.content.trim_start_matches('\u{feff}');
     let mut builder = Builder { prefix, variables: Environment::new(), bytes: 0 };
-    let format = format(data_id, &config.r#type);
+    let format = detect_format(data_id, &config.r#type);
     match &*format {
         "properties" if is_structured(text) => return Err(EnvironmentError::NotProperties),
         "properties" => {
@@ -65,9 +64,8 @@ pub fn variables(
     Ok(builder.variables)
 }
 
-/// Returns a config's format. A config published without a type has the type `text`, so the data
-/// ID's extension decides.
-fn format(data_id: &str, r#type: &str) -> String {
+/// Returns a config's format. For the default type `text`, the data ID's extension decides.
+fn detect_format(data_id: &str, r#type: &str) -> String {
     let extension = data_id.rsplit_once('.').map_or("", |it| it.1).to_ascii_lowercase();
     match (&*r#type.to_ascii_lowercase(), &*extension) {
         ("" | "text", "yaml" | "yml" | "json" | "xml" | "html" | "toml") => extension,
@@ -76,8 +74,7 @@ fn format(data_id: &str, r#type: &str) -> String {
     }
 }
 
-/// Returns true if the text is a JSON object or nested YAML, which the properties parser would
-/// silently accept.
+/// Whether the text is a JSON object or nested YAML, which the properties parser would accept.
 fn is_structured(text: &str) -> bool {
     let has_nested_node = || match yaml::parse(text) {
         Ok(Node::Map(entries)) => {
@@ -129,7 +126,7 @@ impl Builder<'_> {
             Node::List(items) if !items.is_empty() => {
                 items.iter().enumerate().try_for_each(|(at, node)| nested(&at.to_string(), node))
             }
-            _ => self.add(key, yaml::text(node, document)),
+            _ => self.add(key, yaml::scalar_text(node, document)),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Connects the shared gRPC client to a server, decodes its responses and classifies its errors.
 
-use crate::NAME;
+use crate::USER_AGENT_NAME;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::settings::connection::Server;
 use nacre_proto::standard::Message;
@@ -14,7 +14,7 @@ pub const UNIMPLEMENTED: u8 = 12;
 pub const UNAVAILABLE: u8 = 14;
 pub const UNAUTHENTICATED: u8 = 16;
 
-/// Twice the calls that a server allows, because each may have several small responses unread.
+/// Twice the server's limit of concurrent calls, since each may have several responses unread.
 const CONCURRENT_CALLS: usize = 512;
 
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +52,7 @@ impl From<grpc::CallError> for CallError {
 impl CallError {
     /// Replaces UNIMPLEMENTED with the disabled module that explains it. Every release implements
     /// the config and naming services, unless its function mode disables them.
-    pub fn explain(self, path: &str) -> Self {
+    pub fn name_disabled_module(self, path: &str) -> Self {
         let module = ["config", "naming"].into_iter().find(|it| path.split('.').nth(1) == Some(it));
         let module = module.filter(|_| matches!(self, Self::Status(UNIMPLEMENTED, _)));
         module.map_or(self, Self::Disabled)
@@ -68,7 +68,7 @@ pub async fn connect(server: &Server) -> Result<(Client, Connection, IpAddr), gr
     let options = Options {
         is_tls: server.trust.is_some(),
         authority: &authority(host, Some(server.grpc_port)),
-        user_agent: NAME,
+        user_agent: USER_AGENT_NAME,
         response_bytes_max: MESSAGE_BYTES_MAX,
         concurrent_calls: CONCURRENT_CALLS,
     };

@@ -23,7 +23,7 @@ pub enum LoginError {
     NoCredentials,
 }
 
-/// The value of the `authorization` header.
+/// Logs in or reads the token, and returns the value of the `authorization` header.
 pub async fn authorization(
     settings: &ConnectionSettings,
     server: &Server,

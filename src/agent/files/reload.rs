@@ -17,13 +17,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long a reload waits for the updates of other files that are under way.
+/// How long a reload waits for other files' updates in progress, so that one reload covers all.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
     pub command: CommandLine,
-    /// The name used in reports: the first file with this command, because the command itself may
-    /// contain a secret.
+    /// The name in reports: the first file with this command, since the command may hold a secret.
     subject: String,
     state: watch::Sender<State>,
 }
@@ -32,28 +31,27 @@ pub struct Reloader {
 struct State {
     /// The files that were replaced since the last successful reload began.
     due: BTreeSet<PathBuf>,
-    updates: usize,
+    active_updates: usize,
     is_running: bool,
 }
 
-pub fn marker(path: &Path) -> PathBuf {
+pub fn marker_path(path: &Path) -> PathBuf {
     atomic::sibling(path, ".nacre-reload.")
 }
 
-/// Returns true if an earlier run left a reload marker. Also renames a marker of release 0.1.0c,
-/// which had no suffix.
+/// Whether an earlier run left a reload marker. Also renames a suffixless one of release 0.1.0c.
 pub fn is_due(path: &Path) -> bool {
-    let marker = marker(path);
+    let marker = marker_path(path);
     let _ = fs::rename(marker.with_extension(""), &marker);
     marker.exists()
 }
 
 /// Delays the reload while a file is being updated.
-pub struct Update<'a>(&'a Reloader);
+pub struct UpdateGuard<'a>(&'a Reloader);
 
-impl Drop for Update<'_> {
+impl Drop for UpdateGuard<'_> {
     fn drop(&mut self) {
-        self.0.state.send_modify(|state| state.updates -= 1);
+        self.0.state.send_modify(|state| state.active_updates -= 1);
     }
 }
 
@@ -62,16 +60,16 @@ impl Reloader {
         Self { command, subject, state: watch::Sender::default() }
     }
 
-    pub fn begin_update(&self) -> Update<'_> {
-        self.state.send_modify(|state| state.updates += 1);
-        Update(self)
+    pub fn begin_update(&self) -> UpdateGuard<'_> {
+        self.state.send_modify(|state| state.active_updates += 1);
+        UpdateGuard(self)
     }
 
     pub fn request(&self, path: &Path) {
         self.state.send_if_modified(|state| state.due.insert(path.to_owned()));
     }
 
-    pub async fn idle(&self) {
+    pub async fn wait_until_idle(&self) {
         until(&self.state, |state| state.due.is_empty() && !state.is_running).await;
     }
 
@@ -79,7 +77,8 @@ impl Reloader {
         let (report, mut backoff) = (&context.report, Backoff::long());
         loop {
             until(&self.state, |state| !state.due.is_empty()).await;
-            let _ = timeout(GATHER_TIMEOUT, until(&self.state, |state| state.updates == 0)).await;
+            let _ = timeout(GATHER_TIMEOUT, until(&self.state, |state| state.active_updates == 0))
+                .await;
             let mut due = BTreeSet::new();
             self.state.send_modify(|state| {
                 (due, state.is_running) = (std::mem::take(&mut state.due), true);
@@ -99,7 +98,7 @@ impl Reloader {
             self.state.send_modify(|state| {
                 state.is_running = false;
                 for path in due.difference(&state.due) {
-                    let _ = fs::remove_file(marker(path));
+                    let _ = fs::remove_file(marker_path(path));
                 }
             });
         }

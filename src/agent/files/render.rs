@@ -13,7 +13,7 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("no server has sent {0} yet")]
-    Unknown(Key),
+    NotReceived(Key),
     #[error("config {0} does not exist")]
     Deleted(Key),
     #[error("service {0} has {1} healthy instances, fewer than the minimum of {2}")]
@@ -47,12 +47,13 @@ pub async fn content(
 ) -> Result<Vec<u8>, FileError> {
     let mut inputs = Inputs::default();
     for (name, key) in &file.configs {
-        let config = values.configs.get(key).ok_or_else(|| FileError::Unknown(key.clone()))?;
+        let config = values.configs.get(key).ok_or_else(|| FileError::NotReceived(key.clone()))?;
         let config = config.as_ref().as_ref().ok_or_else(|| FileError::Deleted(key.clone()))?;
         inputs.configs.insert(name.clone(), config.content.clone());
     }
     for (name, key) in &file.services {
-        let instances = values.services.get(key).ok_or_else(|| FileError::Unknown(key.clone()))?;
+        let instances =
+            values.services.get(key).ok_or_else(|| FileError::NotReceived(key.clone()))?;
         let routable = store::routable(instances);
         if routable.len() < file.min_instances {
             return Err(FileError::TooFewInstances(
@@ -74,7 +75,7 @@ pub async fn content(
     let Some(template) = file.template.clone() else {
         return Ok(inputs.configs.into_values().next().unwrap_or_default().into_bytes());
     };
-    let result = atomic::unblock(move || Ok(template.render(&inputs))).await?;
+    let result = atomic::run_blocking(move || Ok(template.render(&inputs))).await?;
     if result.as_ref().is_err_and(|error| error.is_limit) {
         context.report.count_limit(Limit::Template);
     }

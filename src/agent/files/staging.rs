@@ -17,8 +17,7 @@ pub struct Staging {
     pub candidate: PathBuf,
 }
 
-/// The possible parents of a staging directory. `/dev/shm` is writable even in a container with a
-/// read-only root.
+/// The possible parents of a staging directory; `/dev/shm` is writable under a read-only root.
 fn roots() -> impl Iterator<Item = PathBuf> {
     let roots = [std::env::temp_dir(), "/dev/shm".into(), "/var/tmp".into()];
     roots.into_iter().filter_map(|root| fs::canonicalize(root).ok())

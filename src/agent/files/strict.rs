@@ -32,7 +32,7 @@ pub fn install(environment: &mut Environment<'static>) {
                 for (index, value) in values.iter_mut().enumerate() {
                     // `urlencode` omits null members.
                     let converted = printable(state, value, name != "urlencode", 0)?;
-                    // The arguments of the other filters are options, such as `indent(2, true)`.
+                    // Only `format` and `replace` take text arguments; not so `indent(2, true)`.
                     let is_input = index == 0 || matches!(name, "format" | "replace");
                     if is_text && is_input && !value.is_kwargs() {
                         *value = converted;
@@ -44,7 +44,7 @@ pub fn install(environment: &mut Environment<'static>) {
     }
 }
 
-/// Fails if an item lacks the attribute that a filter selects. `sort` has an order for such items.
+/// Fails if an item lacks the attribute that a filter selects, except for `sort`, which allows it.
 fn check_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<(), Error> {
     let [items, .., options] = values else { return Ok(()) };
     let attribute = options.get_attr("attribute").unwrap_or_default();

@@ -30,7 +30,7 @@ pub struct TemplateError {
     pub is_limit: bool,
 }
 
-/// The error of one of the agent's filters or of its loader. It never quotes a config.
+/// An error of the agent's own filters or template loader. It never quotes config content.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct InputError(String);
@@ -122,7 +122,7 @@ fn load(directory: &Path, name: &str) -> Result<Option<String>, Error> {
     if !Path::new(name).components().all(is_inside) {
         return Err(InputError(format!("{name} is outside the template's directory")).into());
     }
-    Ok(path.exists().then(|| input::text(&path)).transpose().map_err(InputError)?)
+    Ok(path.exists().then(|| input::read_text(&path)).transpose().map_err(InputError)?)
 }
 
 impl TemplateError {

@@ -15,20 +15,20 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The variable with the candidate's path. As a whole argument, `$NACRE_FILE` is replaced too.
+/// The variable with the path of the file to validate. An argument `$NACRE_FILE` is replaced too.
 const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
 
 pub struct Writer<'a> {
     context: &'a Context,
     file: &'a File,
     reloader: Option<&'a Reloader>,
-    /// The inputs that are known to result in the file's content.
-    base: Values,
+    /// The inputs from which the file's current content was rendered, as far as known.
+    written_inputs: Values,
 }
 
 impl<'a> Writer<'a> {
     pub fn new(context: &'a Context, file: &'a File, reloader: Option<&'a Reloader>) -> Self {
-        Self { context, file, reloader, base: Values::default() }
+        Self { context, file, reloader, written_inputs: Values::default() }
     }
 
     /// Applies the current inputs.
@@ -37,10 +37,10 @@ impl<'a> Writer<'a> {
         let (inputs, source) = (render::inputs(context, file), render::source(context, file));
         let may_fall_back = *context.may_fall_back.borrow();
         // The cache and a node without a quorum may both be older than the file.
-        if file.path.exists() && !context.store.supersedes(&inputs, &self.base) {
+        if file.path.exists() && !context.store.supersedes(&inputs, &self.written_inputs) {
             let is_equal = self.matches_file(&inputs).await;
             if is_equal {
-                self.base = inputs;
+                self.written_inputs = inputs;
             }
             let is_settled = may_fall_back || is_equal && source != Source::Cache;
             return Ok(if is_settled { FileState::Cached } else { FileState::Pending });
@@ -52,7 +52,7 @@ impl<'a> Writer<'a> {
         if source != Source::Cache {
             context.store.accept(inputs.clone());
         }
-        self.base = inputs;
+        self.written_inputs = inputs;
         Ok(if source == Source::Confirmed { FileState::Current } else { FileState::Cached })
     }
 
@@ -62,7 +62,7 @@ impl<'a> Writer<'a> {
         let content = render::content(self.context, self.file, &inputs).await?;
         if !self.file.path.exists() {
             self.write(content).await?;
-            self.base = inputs;
+            self.written_inputs = inputs;
         }
         Ok(())
     }
@@ -72,34 +72,35 @@ impl<'a> Writer<'a> {
             return false;
         };
         let path = self.file.path.clone();
-        atomic::unblock(move || fs::read(path)).await.is_ok_and(|old| old == content)
+        atomic::run_blocking(move || fs::read(path)).await.is_ok_and(|old| old == content)
     }
 
     async fn write(&self, content: Vec<u8>) -> Result<(), FileError> {
         let (context, file) = (self.context, self.file);
         let (path, attributes) = (file.path.clone(), file.attributes);
-        let replacement = atomic::unblock(move || Replacement::new(&path, content, attributes));
+        let replacement =
+            atomic::run_blocking(move || Replacement::new(&path, content, attributes));
         let Some(replacement) = replacement.await?.map(Arc::new) else { return Ok(()) };
         if let Some(command) = &file.validate {
             let replacement = replacement.clone();
-            let staging = atomic::unblock(move || Staging::new(&replacement)).await?;
+            let staging = atomic::run_blocking(move || Staging::new(&replacement)).await?;
             self.validate(command, &staging.candidate).await?;
         }
-        let written = atomic::unblock(move || replacement.write()).await?;
+        let written = atomic::run_blocking(move || replacement.write()).await?;
         // A child that is about to start reads the file anyway.
         let is_read = context.settings.child.is_none() || *context.is_active.borrow();
         let reloader = self.reloader.filter(|_| is_read);
-        // No await until the request: the reloader must not remove this marker.
+        // Do not await before `request`, or the reloader could remove this marker.
         if reloader.is_some() {
-            fs::write(reload::marker(&file.path), "")?;
+            fs::write(reload::marker_path(&file.path), "")?;
         }
         let directory = written.commit()?;
         if let Some(reloader) = reloader {
             reloader.request(&file.path);
         }
-        context.replacements.send_replace(());
+        context.file_replaced.send_replace(());
         context.report.event(Event::FileWritten, &file.path.display().to_string());
-        Ok(atomic::unblock(move || directory.sync_all()).await?)
+        Ok(atomic::run_blocking(move || directory.sync_all()).await?)
     }
 
     async fn validate(&self, line: &CommandLine, candidate: &Path) -> Result<(), FileError> {

@@ -1,4 +1,4 @@
-//! DNS for the listed services, with the server's names (`dns.md`, "Names").
+//! DNS for the listed services, with the same naming scheme as the server's DNS.
 
 use super::CLIENT_TIMEOUT;
 use crate::context::Context;
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 /// The TTL is short because it delays draining, and queries are cheap on loopback.
 const TTL_SECONDS: u32 = 1;
 
-const PLAIN_BYTES_MAX: u16 = 512;
+const UDP_BYTES_MAX: u16 = 512;
 const EDNS_BYTES_MAX: u16 = 1_232;
 const LABEL_BYTES_MAX: usize = 63;
 
@@ -48,7 +48,7 @@ pub async fn serve_tcp(context: Rc<Context>, mut stream: TcpStream) -> io::Resul
     }
 }
 
-/// Malformed messages get no response.
+/// Builds the response to a query; `None` for a malformed message.
 fn respond(context: &Context, message: &[u8], is_tcp: bool) -> Option<Vec<u8>> {
     let query = Packet::parse(message).ok().filter(|it| !it.has_flags(PacketFlag::RESPONSE))?;
     let mut response = Packet::new_reply(query.id());
@@ -71,7 +71,7 @@ fn respond(context: &Context, message: &[u8], is_tcp: bool) -> Option<Vec<u8>> {
         response.set_flags(PacketFlag::AUTHORITATIVE_ANSWER);
     }
     let offered = query.opt().map_or(0, |opt| opt.udp_packet_size);
-    let bytes_max = if is_tcp { u16::MAX } else { offered.clamp(PLAIN_BYTES_MAX, EDNS_BYTES_MAX) };
+    let bytes_max = if is_tcp { u16::MAX } else { offered.clamp(UDP_BYTES_MAX, EDNS_BYTES_MAX) };
     loop {
         let bytes = response.build_bytes_vec_compressed().ok()?;
         if bytes.len() <= bytes_max.into() || response.answers.is_empty() {

@@ -175,7 +175,8 @@ async fn instances(
         (instance.healthy || !is_healthy_only)
             && clusters.is_none_or(|names| list::entries(names).any(|it| it == instance.cluster))
     };
-    let hosts = Value::from_iter(instances.iter().filter(is_selected).map(|it| host(key, it)));
+    let hosts =
+        Value::from_iter(instances.iter().filter(is_selected).map(|it| instance_json(key, it)));
     if version == Version::V3 {
         return Ok(envelope(hosts));
     }
@@ -190,7 +191,7 @@ async fn instances(
     Ok(if version == Version::V1 { ok(JSON, service.to_string()) } else { envelope(service) })
 }
 
-fn host(service: &Key, instance: &Instance) -> Value {
+fn instance_json(service: &Key, instance: &Instance) -> Value {
     json!({
         "ip": instance.ip,
         "port": instance.port,

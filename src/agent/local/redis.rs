@@ -36,8 +36,8 @@ fn versions(context: &Context) -> Versions {
     context.settings.local.configs.iter().filter_map(version).collect()
 }
 
-/// The version of each key that a client has last read. Dapr does not read again after a
-/// reconnect, so a new subscription reports what has changed since, or is unread since the start.
+/// The version of each key that a client last read. Dapr does not re-read after a reconnect, so a
+/// new subscription is notified of keys that changed since, or were never read.
 #[derive(Default)]
 pub struct LastReadVersions(RefCell<Versions>);
 
@@ -61,15 +61,14 @@ pub async fn serve(
     let (mut buffer, mut length) = ([0; REDIS_COMMAND_BYTES_MAX], 0);
     loop {
         let decoded = decode(&buffer[..length]);
-        let frames = match decoded.map(|it| it.map(|(frame, used)| (words(frame), used))) {
+        let frames = match decoded.map(|it| it.map(|(frame, used)| (parse_command(frame), used))) {
             Ok(Some((Some(words), used))) => {
                 buffer.copy_within(used..length, 0);
                 length -= used;
                 if words[0].eq_ignore_ascii_case("QUIT") {
                     return send(&mut stream, &[ok()]).await;
                 }
-                // Flush pending notifications first, so that a new subscription does not receive
-                // them.
+                // Flush pending notifications first, so a new subscription does not get them.
                 let mut frames = session.notifications();
                 frames.extend(session.execute(&words[0].to_ascii_uppercase(), &words[1..]).await);
                 frames
@@ -94,8 +93,8 @@ pub async fn serve(
     }
 }
 
-/// A command and its arguments; never empty.
-fn words(frame: Frame) -> Option<Vec<String>> {
+/// Parses a command and its arguments; the result is never empty.
+fn parse_command(frame: Frame) -> Option<Vec<String>> {
     let Frame::Array(items) = frame else { return None };
     let word = |item| match item {
         Frame::BulkString(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
@@ -189,8 +188,7 @@ impl Session<'_> {
         report.clear(Component::Config, &subject);
         match &*config {
             None => Frame::Null,
-            // After a trailing `|`, the separator would match one character early, so omit the
-            // version.
+            // Omit the version: after a trailing `|`, the separator would match too early.
             Some(config) if config.content.ends_with('|') => bulk(&config.content),
             Some(config) => bulk(&[&config.content, SEPARATOR, &config.md5].concat()),
         }

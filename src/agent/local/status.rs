@@ -4,8 +4,7 @@ use crate::context::{Context, FileState};
 use crate::registration::is_registered;
 use serde_json::{Value, json};
 
-/// Whether all files and data are available and all health checks pass. Does not require a
-/// reachable server.
+/// Whether all files and data are available and all health checks pass; needs no reachable server.
 pub fn is_ready(context: &Context) -> bool {
     let (local, store) = (&context.settings.local, &context.store);
     *context.is_active.borrow()

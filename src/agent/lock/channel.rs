@@ -73,8 +73,7 @@ impl Sender {
 pub struct Receiver(tokio::net::UnixStream);
 
 impl Receiver {
-    /// Opens the socket on standard input. Also returns the first deadline and the command's
-    /// standard input.
+    /// Opens the socket on standard input. Also returns the first deadline and the command's stdin.
     pub fn from_stdin() -> io::Result<(Self, Duration, OwnedFd)> {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let (mut message, mut space) = ([0; 8], [MaybeUninit::uninit(); CONTROL_BYTES]);
@@ -94,7 +93,7 @@ impl Receiver {
         Ok((Self(tokio::net::UnixStream::from_std(socket)?), deadline, stdin))
     }
 
-    /// `None` when `nacre lock` has exited.
+    /// The next message; `None` when `nacre lock` has exited.
     pub async fn next(&mut self) -> Option<Message> {
         Message::decode(self.0.read_i64().await.ok()?)
     }

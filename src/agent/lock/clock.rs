@@ -12,8 +12,7 @@ fn read() -> Option<Duration> {
     Duration::try_from_secs_f64(uptime.split(' ').next()?.parse().ok()?).ok()
 }
 
-/// The time since boot. Zero if the clock cannot be read, so that derived deadlines count as
-/// expired.
+/// The time since boot. Zero if the clock cannot be read, so derived deadlines count as expired.
 pub fn now() -> Duration {
     read().unwrap_or_default()
 }

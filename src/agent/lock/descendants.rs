@@ -1,5 +1,4 @@
-//! Finds and stops all descendants of this process, including those in other process groups and
-//! sessions.
+//! Finds and stops all descendants of this process, also in other process groups and sessions.
 
 use super::clock;
 use rustix::process::{self, Pid, Signal};
@@ -26,13 +25,13 @@ impl Descendants {
             return Err(io::Error::other("/proc is not mounted for this PID namespace"));
         }
         process::set_child_subreaper(Some(self_pid))?;
-        Ok(Self { inherited: children()?.remove(&self_pid).unwrap_or_default() })
+        Ok(Self { inherited: children_by_parent()?.remove(&self_pid).unwrap_or_default() })
     }
 
     /// Lists the descendants. May miss a process that is being forked, but is empty only if there
     /// are none: each descends from a child of this process, and children stay listed until reaped.
     fn list(&self) -> io::Result<Vec<Pid>> {
-        let mut children = children()?;
+        let mut children = children_by_parent()?;
         let mut pids = children.remove(&process::getpid()).unwrap_or_default();
         pids.retain(|pid| !self.inherited.contains(pid));
         let mut next = 0;
@@ -43,8 +42,7 @@ impl Descendants {
         Ok(pids)
     }
 
-    /// Sends SIGTERM, then SIGKILL after `deadline`. Returns once another task has reaped all
-    /// descendants.
+    /// Sends SIGTERM, then SIGKILL after `deadline`. Returns once all descendants are reaped.
     pub async fn stop(&self, deadline: Duration) {
         // A stopped process handles SIGTERM only after SIGCONT.
         let mut signals = &[Signal::TERM, Signal::CONT][..];
@@ -66,8 +64,7 @@ impl Descendants {
     }
 }
 
-/// All processes, by their parent.
-fn children() -> io::Result<HashMap<Pid, Vec<Pid>>> {
+fn children_by_parent() -> io::Result<HashMap<Pid, Vec<Pid>>> {
     let parse = |text: &str| Pid::from_raw(text.parse::<u32>().ok()?.try_into().ok()?);
     let mut children = HashMap::<_, Vec<_>>::new();
     for entry in fs::read_dir("/proc")? {

@@ -25,9 +25,8 @@ const RELEASE: &str = "/nacre.lock.v1.LockService/ReleaseLock";
 
 const RENEWALS_PER_LEASE: u32 = 6;
 
-/// The command is killed this fraction of the lease early. That covers scheduling delays and
-/// different clock rates.
-const MARGINS_PER_LEASE: u32 = 10;
+/// The command is killed a tenth of the lease early, to cover scheduling delays and clock drift.
+const MARGIN_DIVISOR: u32 = 10;
 
 pub struct Lock {
     client: Rc<Client>,
@@ -46,11 +45,10 @@ pub struct Grant {
     sent_at: Duration,
 }
 
-/// Computes the kill deadline from the time of the request, because the response may have been
-/// delayed.
+/// Computes the kill deadline from the time of the request, since the response may be delayed.
 fn deadline(sent_at: Duration, lease_ms: u32) -> Duration {
     let lease = Duration::from_millis(lease_ms.into());
-    sent_at + lease - lease / MARGINS_PER_LEASE
+    sent_at + lease - lease / MARGIN_DIVISOR
 }
 
 impl Lock {
@@ -61,8 +59,7 @@ impl Lock {
         Self { client, report, name: name.to_owned(), owner, lease, is_in_doubt: Cell::new(false) }
     }
 
-    /// Whether a failed or cancelled acquisition may have left this owner in the queue, or as the
-    /// holder.
+    /// Whether a failed or cancelled acquisition may have left this owner queued or as the holder.
     pub fn is_in_doubt(&self) -> bool {
         self.is_in_doubt.get()
     }
@@ -131,7 +128,7 @@ impl Lock {
                 }
                 Ok(_) => sleep(backoff.next_delay()).await,
                 Err(error) => {
-                    if let Some(rejection) = self.rejection(&error) {
+                    if let Some(rejection) = self.fatal_error(&error) {
                         self.is_in_doubt.set(was_in_doubt);
                         return Err(rejection);
                     }
@@ -143,7 +140,7 @@ impl Lock {
     }
 
     /// Converts a call error into a fatal error. Returns `None` if a retry may succeed.
-    fn rejection(&self, error: &CallError) -> Option<Error> {
+    fn fatal_error(&self, error: &CallError) -> Option<Error> {
         let CallError::Status(code, message) = error else { return None };
         let name = self.name.clone();
         match *code {

@@ -13,8 +13,7 @@ const FORWARDED: [Signal; 6] =
 pub struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
-    /// Installs the handlers. A signal that is ignored, as under `nohup`, gets none, so that the
-    /// command ignores it too.
+    /// Installs handlers, except for ignored signals (`nohup`), so the command ignores them too.
     pub fn install() -> io::Result<Self> {
         let status = fs::read("/proc/self/status")?;
         let status = String::from_utf8_lossy(&status);

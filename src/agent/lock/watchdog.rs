@@ -1,4 +1,4 @@
-//! The parent of the command. It uses neither the network nor the log, so nothing can delay it.
+//! The watchdog: the command's parent. It uses neither network nor log, so nothing can delay it.
 
 use super::channel::{Message, Receiver};
 use super::clock;

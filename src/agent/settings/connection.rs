@@ -47,7 +47,7 @@ impl Secret {
     pub fn read(&self) -> Result<String, String> {
         match self {
             Self::Value(value) => Ok(value.clone()),
-            Self::File(path) => input::secret(path),
+            Self::File(path) => input::read_secret(path),
         }
     }
 }
@@ -55,7 +55,7 @@ impl Secret {
 /// Fills the options that no flag has set from environment variables.
 pub fn apply_environment(options: &mut ConnectionOptions) {
     fn fill<T: From<String>>(option: &mut Option<T>, name: &str) {
-        *option = option.take().or_else(|| variable(name).map(T::from));
+        *option = option.take().or_else(|| env_var(name).map(T::from));
     }
     fill(&mut options.server, "NACRE_SERVER");
     fill(&mut options.context_path, "NACRE_CONTEXT_PATH");
@@ -65,18 +65,18 @@ pub fn apply_environment(options: &mut ConnectionOptions) {
     }
 }
 
-pub fn variable(name: &str) -> Option<String> {
+pub fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 impl ConnectionSettings {
     pub fn new(options: &ConnectionOptions, namespace: Option<&str>) -> Result<Self, String> {
         let addresses = list::words_or_all(options.server.as_deref().unwrap_or("127.0.0.1"));
-        let servers = addresses.map(|address| server(address, options));
+        let servers = addresses.map(|address| parse_server(address, options));
         let servers = servers.collect::<Result<_, _>>();
         Ok(Self {
             servers: servers.map_err(|reason| format!("invalid server address: {reason}"))?,
-            login: login(options)?,
+            login: parse_login(options)?,
             timeout: options.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.0),
             namespace: namespace.unwrap_or("public").to_owned(),
         })
@@ -89,7 +89,7 @@ impl ConnectionSettings {
     }
 }
 
-fn server(address: &str, options: &ConnectionOptions) -> Result<Server, String> {
+fn parse_server(address: &str, options: &ConnectionOptions) -> Result<Server, String> {
     let ca_file = options.ca_file.as_deref();
     let scheme = if ca_file.is_some() { "https" } else { "http" };
     let is_url = address.contains("://");
@@ -114,23 +114,23 @@ fn server(address: &str, options: &ConnectionOptions) -> Result<Server, String> 
     });
     let grpc_port = port.checked_add(GRPC_PORT_OFFSET);
     let grpc_port = grpc_port.ok_or(format!("{name}: expected the HTTP port, at most 64535"))?;
-    Ok(Server { endpoint, grpc_port, trust: is_tls.then(|| trust(ca_file)).transpose()? })
+    Ok(Server { endpoint, grpc_port, trust: is_tls.then(|| load_trust(ca_file)).transpose()? })
 }
 
-fn trust(ca_file: Option<&Path>) -> Result<Trust, String> {
+fn load_trust(ca_file: Option<&Path>) -> Result<Trust, String> {
     let Some(path) = ca_file else {
         return Trust::system().map_err(|error| format!("system trust store: {error}"));
     };
-    Trust::from_file_content(&input::bytes(path)?)
+    Trust::from_file_content(&input::read_bytes(path)?)
         .map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn login(options: &ConnectionOptions) -> Result<Login, String> {
-    let file = |path: &PathBuf| input::secret(path).map(|_| Secret::File(path.clone()));
+fn parse_login(options: &ConnectionOptions) -> Result<Login, String> {
+    let file = |path: &PathBuf| input::read_secret(path).map(|_| Secret::File(path.clone()));
     if let Some(path) = &options.token_file {
         return Ok(Login::Token(file(path)?));
     }
-    let [password, token] = SECRET_VARIABLES.map(|name| variable(name).map(Secret::Value));
+    let [password, token] = SECRET_VARIABLES.map(|name| env_var(name).map(Secret::Value));
     let password = options.password_file.as_ref().map(file).transpose()?.or(password);
     match (options.user.clone(), password, token) {
         (Some(user), Some(password), _) => Ok(Login::Password { user, password }),

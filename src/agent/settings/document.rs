@@ -7,7 +7,7 @@ use serde_saphyr::{Error, Location};
 use std::path::Path;
 
 pub fn parse(path: &Path) -> Result<Options, String> {
-    let (text, options) = (input::text(path)?, serde_saphyr::options! { with_snippet: false });
+    let (text, options) = (input::read_text(path)?, serde_saphyr::options! { with_snippet: false });
     serde_saphyr::from_str_with_options(&text, options).map_err(|error| {
         let (location, error) = (error.location(), error.original_error());
         let key = location
@@ -15,7 +15,7 @@ pub fn parse(path: &Path) -> Result<Options, String> {
             .and_then(|location| key_at(&yaml::parse(&text).ok()?, &location));
         let key = key.map(|key| format!("`{key}`: ")).unwrap_or_default();
         let line = location.map_or(1, |it| it.line());
-        format!("{}:{line}: {key}{}", path.display(), reason(error))
+        format!("{}:{line}: {key}{}", path.display(), describe_error(error))
     })
 }
 
@@ -38,7 +38,7 @@ fn key_at(node: &Node, location: &Location) -> Option<String> {
 }
 
 /// Rewords the library's messages, which refer to Rust types, parser events and its own API.
-fn reason(error: &Error) -> String {
+fn describe_error(error: &Error) -> String {
     let expected = match error {
         Error::Unexpected { expected: "sequence start", .. } => "a list, such as [a, b]",
         Error::Unexpected { expected: "mapping start", .. } => {

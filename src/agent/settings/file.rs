@@ -38,7 +38,7 @@ impl File {
         let (template, configs) = match (options.config, options.template) {
             (Some(config), None) if !has_inputs => (None, vec![config]),
             (None, Some(template)) if has_inputs => {
-                let source = input::text(&template)?;
+                let source = input::read_text(&template)?;
                 let template = Template::new(template.display().to_string(), source);
                 (Some(Arc::new(template.map_err(|error| error.to_string())?)), options.configs)
             }

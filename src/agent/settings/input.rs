@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-pub fn bytes(path: &Path) -> Result<Vec<u8>, String> {
+pub fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(INPUT_FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
@@ -16,9 +16,9 @@ pub fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// UTF-8 text, without a byte order mark.
-pub fn text(path: &Path) -> Result<String, String> {
-    let text = String::from_utf8(bytes(path)?).map_err(|error| {
+/// Reads a UTF-8 file and strips its byte order mark.
+pub fn read_text(path: &Path) -> Result<String, String> {
+    let text = String::from_utf8(read_bytes(path)?).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = valid.split(|byte| *byte == b'\n').count();
         format!("{}:{line}: invalid UTF-8; save the file as UTF-8", path.display())
@@ -27,8 +27,8 @@ pub fn text(path: &Path) -> Result<String, String> {
 }
 
 /// Reads a password or token from a single-line file.
-pub fn secret(path: &Path) -> Result<String, String> {
-    let text = text(path)?;
+pub fn read_secret(path: &Path) -> Result<String, String> {
+    let text = read_text(path)?;
     let line = text.trim_end_matches(['\r', '\n']);
     if line.is_empty() || line.contains(['\r', '\n']) {
         return Err(format!("{}: expected a single line", path.display()));

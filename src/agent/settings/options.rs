@@ -1,8 +1,8 @@
 //! The flags, and the keys of the settings file, which have the same names.
 
 use super::value::{
-    Address, CommandLine, Count, Delay, Lease, Loopback, Mode, Name, OnChange, Owner, Period, Port,
-    Probe, SignalName, Switch, Threshold, Weight, mapping, pair,
+    Address, CommandLine, Delay, FileMode, FileOwner, Lease, Loopback, Name, NonNegative, OnChange,
+    Period, Port, Probe, SignalName, Switch, Threshold, Weight, parse_key_value, parse_mapping,
 };
 use crate::yaml::Node;
 use clap::Args;
@@ -76,12 +76,12 @@ pub struct Options {
     pub(super) keep_registered: bool,
 
     /// Keep a config in a file; may be repeated
-    #[arg(long, value_name = "DATA_ID=PATH", value_parser = mapping::<Name>)]
+    #[arg(long, value_name = "DATA_ID=PATH", value_parser = parse_mapping::<Name>)]
     #[arg(help_heading = "Files")]
     #[serde(skip)]
     pub(super) file: Vec<(Name, PathBuf)>,
     /// Render a template over all of --config and --watch into a file; may be repeated
-    #[arg(long, value_name = "TEMPLATE=PATH", value_parser = mapping::<PathBuf>)]
+    #[arg(long, value_name = "TEMPLATE=PATH", value_parser = parse_mapping::<PathBuf>)]
     #[arg(help_heading = "Files")]
     #[serde(skip)]
     pub(super) template: Vec<(PathBuf, PathBuf)>,
@@ -201,7 +201,7 @@ pub struct ServiceOptions {
     #[arg(long)]
     pub weight: Option<Weight>,
     /// Metadata of the instance; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
     #[serde(deserialize_with = "pairs")]
     pub metadata: Vec<(String, String)>,
     /// Time that the instance outlives the agent; it is unhealthy after half of it (default 30s)
@@ -249,7 +249,7 @@ pub struct FileOptions {
     pub services: Vec<Name>,
     /// Keep the file while a service of its template has fewer instances (default 1)
     #[arg(long, value_name = "COUNT")]
-    pub min_instances: Option<Count>,
+    pub min_instances: Option<NonNegative>,
     /// Write the output of a template even if it is empty
     #[arg(long)]
     #[serde(deserialize_with = "switch")]
@@ -262,10 +262,10 @@ pub struct FileOptions {
     pub reload: Option<CommandLine>,
     /// Permissions (default: those of the replaced file, with its ACL, or 0640)
     #[arg(long)]
-    pub mode: Option<Mode>,
+    pub mode: Option<FileMode>,
     /// Owner (default: that of the replaced file, if permitted)
     #[arg(long, value_name = "UID:GID")]
-    pub owner: Option<Owner>,
+    pub owner: Option<FileOwner>,
 }
 
 /// A list item of the settings file, with its line.

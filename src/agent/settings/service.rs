@@ -16,8 +16,8 @@ pub struct Service {
     pub check: Check,
     pub interval: Duration,
     pub timeout: Duration,
-    pub failures: u32,
-    pub successes: u32,
+    pub failure_threshold: u32,
+    pub success_threshold: u32,
     pub maintenance_file: Option<PathBuf>,
 }
 
@@ -55,8 +55,8 @@ impl Service {
             check,
             interval: options.check_interval.map_or(Duration::from_secs(2), |it| it.0),
             timeout: options.check_timeout.map_or(Duration::from_secs(2), |it| it.0),
-            failures: options.check_failures.map_or(3, |it| it.0),
-            successes: options.check_successes.map_or(1, |it| it.0),
+            failure_threshold: options.check_failures.map_or(3, |it| it.0),
+            success_threshold: options.check_successes.map_or(1, |it| it.0),
             maintenance_file: options.maintenance_file,
         })
     }

@@ -103,9 +103,9 @@ parsed!(Threshold, "a whole number, at least 1", |text| {
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Count(pub usize);
+pub struct NonNegative(pub usize);
 
-parsed!(Count, "a whole number, at least 0", |text| text.parse().ok().map(Self));
+parsed!(NonNegative, "a whole number, at least 0", |text| text.parse().ok().map(Self));
 
 pub struct Switch(pub bool);
 
@@ -180,7 +180,7 @@ parsed!(
     }
 );
 
-/// The address of a port that serves data without authentication.
+/// A listen address that must be loopback, because its port serves data without authentication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Loopback(pub SocketAddr);
 
@@ -189,16 +189,16 @@ parsed!(Loopback, "a loopback address and a port, such as 127.0.0.1:8600", |text
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Mode(pub u32);
+pub struct FileMode(pub u32);
 
-parsed!(Mode, "octal permissions, such as 0640", |text| {
+parsed!(FileMode, "octal permissions, such as 0640", |text| {
     u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777).map(Self)
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Owner(pub u32, pub u32);
+pub struct FileOwner(pub u32, pub u32);
 
-parsed!(Owner, "numeric UID:GID, such as 33:33", |text| {
+parsed!(FileOwner, "numeric UID:GID, such as 33:33", |text| {
     let (user, group) = text.split_once(':')?;
     Some(Self(user.parse().ok()?, group.parse().ok()?))
 });
@@ -279,14 +279,13 @@ impl<'de> Visitor<'de> for CommandVisitor {
     }
 }
 
-/// Parses `KEY=VALUE`.
-pub fn pair(text: &str) -> Result<(String, String), &'static str> {
+pub fn parse_key_value(text: &str) -> Result<(String, String), &'static str> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
 /// Parses `SOURCE=PATH`.
-pub fn mapping<T: FromStr>(text: &str) -> Result<(T, PathBuf), &'static str> {
+pub fn parse_mapping<T: FromStr>(text: &str) -> Result<(T, PathBuf), &'static str> {
     let (source, path) = text.split_once('=').unwrap_or_default();
     let source = source.parse().ok().filter(|_| !source.is_empty() && !path.is_empty());
     Ok((source.ok_or("expected SOURCE=PATH, such as app.yaml=./app.yaml")?, path.into()))

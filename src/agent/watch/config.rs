@@ -23,7 +23,7 @@ const UNKNOWN_MD5: &str = "00000000000000000000000000000000";
 pub(super) async fn maintain(watch: Watch) {
     let context = &watch.context;
     let slot = &context.store.configs[&watch.key];
-    let Service { namespace, group, name } = super::service(context, &watch.key);
+    let Service { namespace, group, name } = super::to_service(context, &watch.key);
     let key = Some(Key { namespace, group, data_id: name });
     let md5 = || store::get(slot).and_then(|it| Some(Option::as_ref(&it)?.md5.clone()));
     let read = async |mut responses: Responses| -> Result<(), CallError> {

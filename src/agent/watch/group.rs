@@ -20,7 +20,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(2);
 struct Group {
     watch: Watch,
     members: RefCell<BTreeMap<String, Member>>,
-    /// Whether a server's list of names was applied. Until then, services may be missing.
+    /// Whether the server's list of service names has been applied; until then some may be missing.
     is_complete: Cell<bool>,
 }
 
@@ -39,16 +39,16 @@ pub(super) async fn maintain(watch: Watch) {
     let group = Group { watch, members: RefCell::default(), is_complete: Cell::new(false) };
     let (watch, store) = (&group.watch, &group.watch.context.store);
     let cached = store::get(&store.services[&watch.key]).unwrap_or_default();
-    for instances in cached.chunk_by(|a, b| a.service == b.service).take(group.capacity()) {
+    for instances in cached.chunk_by(|a, b| a.service == b.service).take(group.free_watches()) {
         let entry = Entry { value: Rc::new(instances.to_vec()), source: Source::Cache };
         group.add(instances[0].service.clone(), Some(entry));
     }
     let poll = async |connection: &Connection| -> Result<(), CallError> {
-        group.set_names(service::list(watch, connection, 1).await?);
+        group.set_names(service::list_names(watch, connection, 1).await?);
         loop {
             sleep(LIST_INTERVAL).await;
-            group.set_names(service::list(watch, connection, 1).await?);
-            group.retain_cached();
+            group.set_names(service::list_names(watch, connection, 1).await?);
+            group.confirm_cached();
         }
     };
     let merge = async {
@@ -62,7 +62,7 @@ pub(super) async fn maintain(watch: Watch) {
 
 impl Group {
     /// How many more services can be watched.
-    fn capacity(&self) -> usize {
+    fn free_watches(&self) -> usize {
         WATCHES_MAX.saturating_sub(self.watch.context.store.watches.get())
     }
 
@@ -80,7 +80,7 @@ impl Group {
             names.contains(name) || store::get(&member.slot).is_some_and(|list| !list.is_empty())
         });
         names.retain(|name| !self.members.borrow().contains_key(name));
-        if names.len() > self.capacity() {
+        if names.len() > self.free_watches() {
             self.watch.context.report.count_limit(Limit::Watches);
             return self.watch.fail(format!(
                 "the group has too many services: an agent watches at most {WATCHES_MAX} configs \
@@ -96,7 +96,7 @@ impl Group {
 
     /// Confirms the cached lists that a responsive server has not replaced. A newly started server
     /// withholds empty lists, and one such service must not delay the updates of the others.
-    fn retain_cached(&self) {
+    fn confirm_cached(&self) {
         for Member { slot, .. } in self.members.borrow().values() {
             if let (Some(Source::Cache), Some(list)) = (store::source(slot), store::get(slot)) {
                 self.watch.context.store.update(slot, list.to_vec(), Source::Confirmed);

@@ -21,7 +21,7 @@ const LIST_SERVICES: &str = "/nacre.naming.v1.NamingService/ListServices";
 /// The largest page that a server accepts.
 const PAGE_SIZE: u32 = 1_000;
 
-const RETAINED: &str = "the service has 0 healthy instances, but the server may have lost its \
+const LIST_RETAINED_ERROR: &str = "the service has 0 healthy instances, but the server may have lost its \
                         data; keeping the last list for `retain-instances`";
 
 pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
@@ -36,7 +36,7 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
                 && let Some(list) = last_list()
                 && !is_listed(&watch, connection).await?
             {
-                watch.fail(RETAINED);
+                watch.fail(LIST_RETAINED_ERROR);
                 // No server has a better list, so files need not wait for one.
                 context.store.update(&slot, list.to_vec(), Source::Confirmed);
                 let deadline = retained_until.get().unwrap_or(Instant::now() + retention);
@@ -47,13 +47,13 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
             retained_until.set(None);
             watch.mark_live();
             loop {
-                let instances = store::instances(response.instances);
+                let instances = store::enabled_instances(response.instances);
                 context.store.update(&slot, instances, Source::Confirmed);
                 response = responses.next().await?;
             }
         };
         let request = SubscribeRequest {
-            service: Some(super::service(context, &watch.key)),
+            service: Some(super::to_service(context, &watch.key)),
             // With any nonzero revision, a newly started server withholds an empty list until
             // providers have had time to re-register. Send 1, because the real revision could be
             // ahead of the server's clock.
@@ -65,11 +65,10 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
     watch.run(attempt).await;
 }
 
-/// Whether the server lists the service. Returns false if the agent lacks permission to list the
-/// group.
+/// Whether the server lists the service; false if the agent may not list the group.
 async fn is_listed(watch: &Watch, connection: &Connection) -> Result<bool, CallError> {
     for page in 1.. {
-        match list(watch, connection, page).await {
+        match list_names(watch, connection, page).await {
             Ok(names) if names.contains(&watch.key.name) => return Ok(true),
             Ok(names) if names.len() == PAGE_SIZE as usize => {}
             Ok(_) | Err(CallError::Status(PERMISSION_DENIED, _)) => break,
@@ -80,12 +79,12 @@ async fn is_listed(watch: &Watch, connection: &Connection) -> Result<bool, CallE
 }
 
 /// One page of the names of the services in the watch's group.
-pub(super) async fn list(
+pub(super) async fn list_names(
     watch: &Watch,
     connection: &Connection,
     page: u32,
 ) -> Result<Vec<String>, CallError> {
-    let Service { namespace, group, .. } = super::service(&watch.context, &watch.key);
+    let Service { namespace, group, .. } = super::to_service(&watch.context, &watch.key);
     let request = ListServicesRequest { namespace, group, page, page_size: PAGE_SIZE };
     let call = watch.context.client.unary(connection, LIST_SERVICES, &request, Duration::ZERO);
     call.await.map(|response: ListServicesResponse| response.names)

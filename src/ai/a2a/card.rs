@@ -3,7 +3,7 @@
 
 use super::security;
 use crate::document::JsonType::{self, Bool, List, Object, Str};
-use crate::document::{self, fill, items, items_mut, text};
+use crate::document::{self, items, items_mut, set_if_empty, text};
 use crate::{Context, Error, Result, work};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 const DEFAULT_TRANSPORT: &str = "JSONRPC";
 const DEFAULT_VERSION: &str = "0.3.0";
 
-const DEFAULT_BYTES_MAX: usize = 255;
+const INHERITED_BYTES_MAX: usize = 255;
 
 const INTERFACES: JsonType = List(&Object(&[
     ("url", Str),
@@ -96,8 +96,7 @@ impl Content {
         if cx.param("agentName").is_some_and(|param| param != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
         }
-        // Completing a card duplicates its interfaces and security schemes, so reserve extra
-        // memory.
+        // Completion duplicates the interfaces and security schemes, so reserve extra memory.
         let complete = move || {
             let bytes = work::tree_bytes(card.to_string().as_bytes());
             let _reservation = work::reserve(bytes.saturating_mul(2 * work::COPIES))?;
@@ -111,28 +110,28 @@ impl Content {
         document::remove(&mut card, "registrationType");
         document::remove(&mut card, "latestVersion");
         complete_interfaces(&mut card)?;
-        fill(&mut card, "description", json!(""));
-        fill(&mut card, "capabilities", json!({}));
+        set_if_empty(&mut card, "description", json!(""));
+        set_if_empty(&mut card, "capabilities", json!({}));
         for name in ["skills", "defaultInputModes", "defaultOutputModes"] {
-            fill(&mut card, name, json!([]));
+            set_if_empty(&mut card, name, json!([]));
         }
-        // The JSON of 1.0 omits empty members that 0.3 requires.
+        // A2A 1.0 omits empty fields that A2A 0.3 requires.
         if let Some(provider) = card.get_mut("provider") {
-            fill(provider, "organization", json!(""));
-            fill(provider, "url", json!(""));
+            set_if_empty(provider, "organization", json!(""));
+            set_if_empty(provider, "url", json!(""));
         }
         for skill in items_mut(&mut card, "skills") {
             let name = json!(text(&skill["name"]).or(text(&skill["id"])).unwrap_or_default());
-            fill(skill, "id", name.clone());
-            fill(skill, "name", name);
-            fill(skill, "description", json!(""));
-            fill(skill, "tags", json!([]));
+            set_if_empty(skill, "id", name.clone());
+            set_if_empty(skill, "name", name);
+            set_if_empty(skill, "description", json!(""));
+            set_if_empty(skill, "tags", json!([]));
         }
         security::complete(&mut card);
         let old = card["supportsAuthenticatedExtendedCard"].clone();
-        fill(&mut card["capabilities"], "extendedAgentCard", old);
+        set_if_empty(&mut card["capabilities"], "extendedAgentCard", old);
         let new = card["capabilities"]["extendedAgentCard"].clone();
-        fill(&mut card, "supportsAuthenticatedExtendedCard", new);
+        set_if_empty(&mut card, "supportsAuthenticatedExtendedCard", new);
         Ok(Self { card, registration })
     }
 
@@ -169,19 +168,19 @@ fn complete_interface(interface: &Value, card: &Value) -> Value {
         .chain([&card["preferredTransport"]])
         .find_map(text);
     let transport = json!(transport.unwrap_or(DEFAULT_TRANSPORT));
-    fill(&mut interface, "protocolBinding", transport.clone());
-    fill(&mut interface, "transport", transport);
+    set_if_empty(&mut interface, "protocolBinding", transport.clone());
+    set_if_empty(&mut interface, "transport", transport);
     let version = text(&card["protocolVersion"]).unwrap_or(DEFAULT_VERSION);
-    fill(&mut interface, "protocolVersion", version.into());
+    set_if_empty(&mut interface, "protocolVersion", version.into());
     interface
 }
 
 fn complete_interfaces(card: &mut Value) -> Result<()> {
-    // Each interface gets a copy of these members.
+    // These fields are copied into every interface, so their size is limited.
     let bytes = |name| text(&card[name]).map_or(0, str::len);
-    if bytes("protocolVersion").max(bytes("preferredTransport")) > DEFAULT_BYTES_MAX {
+    if bytes("protocolVersion").max(bytes("preferredTransport")) > INHERITED_BYTES_MAX {
         return Err(Error::invalid(format!(
-            "`protocolVersion` and `preferredTransport` have at most {DEFAULT_BYTES_MAX} bytes"
+            "`protocolVersion` and `preferredTransport` have at most {INHERITED_BYTES_MAX} bytes"
         )));
     }
     let complete = |list: &[Value]| -> Vec<Value> {
@@ -202,13 +201,13 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
             "a card needs `agentCard.url`, or `agentCard.supportedInterfaces` with a url in each",
         ));
     }
-    // Only clients of 0.x read these members, so they describe an interface of 0.x if there is one.
+    // Only A2A 0.x clients read the top-level address fields, so prefer a 0.x interface.
     let is_old = |it: &&Value| text(&it["protocolVersion"]).is_some_and(|it| it.starts_with("0."));
     let named = supported.iter().find(|interface| interface["url"] == card["url"]);
     let main = named.or(supported.iter().find(is_old)).unwrap_or(&supported[0]);
-    fill(card, "url", main["url"].clone());
-    fill(card, "preferredTransport", main["protocolBinding"].clone());
-    fill(card, "protocolVersion", main["protocolVersion"].clone());
+    set_if_empty(card, "url", main["url"].clone());
+    set_if_empty(card, "preferredTransport", main["protocolBinding"].clone());
+    set_if_empty(card, "protocolVersion", main["protocolVersion"].clone());
     // Apply the new defaults here too, so that completion is idempotent.
     card["additionalInterfaces"] =
         additional.iter().map(|interface| complete_interface(interface, card)).collect();

@@ -2,7 +2,7 @@
 
 use super::{card, layout};
 use crate::document::JsonType::{self, Bool, List, Object, Str};
-use crate::document::{self, compact, items, text};
+use crate::document::{self, items, text, without_nulls};
 use crate::store::{Instance, Service};
 use crate::{Context, Error, Result, work};
 use nacre_transport::outbound::authority;
@@ -13,7 +13,7 @@ const BATCH_MAX: usize = 1000;
 /// Memory reserved for the interfaces of one instance.
 const INSTANCE_BYTES: usize = 4_096;
 
-/// The members of a card that [`inject`] reads and replaces.
+/// The card fields that [`inject_endpoints`] reads and replaces.
 pub const ADDRESS_MEMBERS: [&str; 5] =
     ["url", "preferredTransport", "protocolVersion", "supportedInterfaces", "additionalInterfaces"];
 
@@ -33,7 +33,7 @@ fn metadata_key(member: &str) -> String {
 }
 
 fn service(cx: &Context, name: &str, version: &str) -> Service {
-    let name = format!("{}::{version}", layout::encode(name));
+    let name = format!("{}::{version}", layout::encode_name(name));
     Service::new(cx.namespace(), "agent-endpoints", name)
 }
 
@@ -46,9 +46,10 @@ fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     Ok(service(cx, name, version))
 }
 
-fn instance(endpoint: &Value) -> Result<Instance> {
-    let host = document::host("endpoint.address", &endpoint["address"])?;
-    let mut instance = Instance::new(&host, document::port("endpoint.port", &endpoint["port"])?);
+fn parse_instance(endpoint: &Value) -> Result<Instance> {
+    let host = document::parse_host("endpoint.address", &endpoint["address"])?;
+    let mut instance =
+        Instance::new(&host, document::parse_port("endpoint.port", &endpoint["port"])?);
     let tls = if endpoint["supportTls"] == true { "true" } else { "false" };
     let transport = text(&endpoint["transport"]).unwrap_or("JSONRPC");
     let optional = ["path", "protocol", "query", "protocolVersion", "tenant"]
@@ -64,7 +65,9 @@ pub async fn handle_single(cx: &Context) -> Result<Value> {
         ENDPOINT.read(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
     let (service, kind) = (endpoint_service(cx, &endpoint)?, cx.required("type")?);
     match kind {
-        "registerEndpoint" => cx.register_endpoints(&service, vec![instance(&endpoint)?]).await?,
+        "registerEndpoint" => {
+            cx.register_endpoints(&service, vec![parse_instance(&endpoint)?]).await?
+        }
         "deregisterEndpoint" => cx.deregister_endpoints(&service).await?,
         _ => {
             return Err(Error::invalid(
@@ -87,12 +90,12 @@ pub async fn handle_batch(cx: &Context) -> Result<Value> {
     if endpoints.iter().any(|endpoint| endpoint["version"] != first["version"]) {
         return Err(Error::invalid("all endpoints of a batch must have the same version"));
     }
-    let instances = endpoints.iter().map(instance).collect::<Result<_>>()?;
+    let instances = endpoints.iter().map(parse_instance).collect::<Result<_>>()?;
     cx.register_endpoints(&endpoint_service(cx, first)?, instances).await?;
     Ok(json!({"type": "batchRegisterEndpoint"}))
 }
 
-fn interface(instance: &Instance, card: &Value) -> Value {
+fn to_interface(instance: &Instance, card: &Value) -> Value {
     let member = |name| {
         instance.metadata.get(&metadata_key(name)).map(String::as_str).filter(|it| !it.is_empty())
     };
@@ -108,7 +111,7 @@ fn interface(instance: &Instance, card: &Value) -> Value {
         }
     }
     let transport = member("transport").unwrap_or("JSONRPC");
-    compact(json!({
+    without_nulls(json!({
         "url": url,
         "transport": transport,
         "protocolBinding": transport,
@@ -118,11 +121,16 @@ fn interface(instance: &Instance, card: &Value) -> Value {
 }
 
 /// Replaces the addresses of a card with its live endpoints, if there are any.
-pub async fn inject(cx: &Context, name: &str, version: &str, card: &mut Value) -> Result<()> {
+pub async fn inject_endpoints(
+    cx: &Context,
+    name: &str,
+    version: &str,
+    card: &mut Value,
+) -> Result<()> {
     let instances = cx.store().instances(&service(cx, name, version)).await?;
     let healthy = instances.iter().filter(|instance| instance.healthy);
     let _reservation = work::reserve(instances.len() * INSTANCE_BYTES)?;
-    let mut interfaces: Vec<_> = healthy.map(|instance| interface(instance, card)).collect();
+    let mut interfaces: Vec<_> = healthy.map(|instance| to_interface(instance, card)).collect();
     if interfaces.is_empty() {
         return Ok(());
     }
@@ -130,10 +138,10 @@ pub async fn inject(cx: &Context, name: &str, version: &str, card: &mut Value) -
     let is_other = |interface: &Value| {
         !interface["transport"].as_str().is_some_and(|own| own.eq_ignore_ascii_case(preferred))
     };
-    // Clients of 1.0 use the first interface that they support.
+    // A2A 1.0 clients use the first interface that they support.
     interfaces.sort_by_cached_key(|interface| (is_other(interface), interface.to_string()));
     interfaces.dedup();
-    // Clients of 0.x call `url`, so a random choice spreads them over the endpoints.
+    // A2A 0.x clients call `url`, so a random choice spreads them over the endpoints.
     let candidates = interfaces.partition_point(|it| is_other(it) == is_other(&interfaces[0]));
     let chosen = &interfaces[rand::random_range(0..candidates)];
     let members = json!({

@@ -1,7 +1,7 @@
 //! The configs in which Nacos 3.1 and 3.2 store agent cards.
 
 use super::card::{Content, Registration};
-use crate::document::{self, date, items, parse_date, text};
+use crate::document::{self, format_date, items, parse_date, text};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, Key, Store};
 use crate::{Error, Result};
@@ -14,9 +14,8 @@ const CARD_GROUP: &str = "agent-version";
 
 const ENCODED_PREFIX: &str = "____:";
 
-/// Encodes a name for use in a data ID or service name: `Nacos Agent` becomes
-/// `____:Nacos_032Agent`.
-pub fn encode(name: &str) -> String {
+/// Escapes a name for a data ID or service name: `Nacos Agent` becomes `____:Nacos_032Agent`.
+pub fn encode_name(name: &str) -> String {
     let is_kept = |it: char| it.is_alphabetic() || "-.:".contains(it);
     if name.chars().all(is_kept) {
         return name.to_owned();
@@ -29,24 +28,24 @@ pub fn encode(name: &str) -> String {
 }
 
 pub fn index_key(name: &str) -> Key {
-    Key::new(INDEX_GROUP, encode(name))
+    Key::new(INDEX_GROUP, encode_name(name))
 }
 
 pub fn card_key(name: &str, version: &str) -> Key {
-    Key::new(CARD_GROUP, format!("{}-{version}", encode(name)))
+    Key::new(CARD_GROUP, format!("{}-{version}", encode_name(name)))
 }
 
-fn file(record: &Record, key: Key, content: &Value) -> ConfigFile {
+fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
     let tags = format!("nacos.internal.config={}", key.group);
     ConfigFile { tags, app_name: record.name.clone(), ..ConfigFile::json(key, content.to_string()) }
 }
 
 pub fn card_file(record: &Record, version: &Version, content: &Content) -> ConfigFile {
-    file(record, card_key(&record.name, &version.version), &content.clone().into_json())
+    config_file(record, card_key(&record.name, &version.version), &content.clone().into_json())
 }
 
 pub fn index_file(record: &Record, latest: &Content) -> ConfigFile {
-    file(record, index_key(&record.name), &summary(record, latest))
+    config_file(record, index_key(&record.name), &summary(record, latest))
 }
 
 /// Nacos' `AgentCardVersionInfo`.
@@ -66,8 +65,8 @@ pub fn version_details(record: &Record) -> Value {
         let is_latest = record.latest().is_some_and(|latest| latest.version == version.version);
         json!({
             "version": version.version,
-            "createdAt": date(version.create_time),
-            "updatedAt": date(version.update_time),
+            "createdAt": format_date(version.create_time),
+            "updatedAt": format_date(version.update_time),
             "latest": is_latest,
             "isLatest": is_latest,
         })
@@ -96,11 +95,11 @@ pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> 
     Ok(())
 }
 
-pub fn names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
+pub fn agent_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for key in store.list(namespace, INDEX_GROUP) {
         let index = store.outline(namespace, &key)?.unwrap_or_default();
-        let name = text(&index["name"]).filter(|name| encode(name) == key.data_id);
+        let name = text(&index["name"]).filter(|name| encode_name(name) == key.data_id);
         names.extend(name.map(str::to_owned));
     }
     Ok(names)

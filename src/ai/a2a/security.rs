@@ -3,10 +3,10 @@
 //! A scheme of 0.3 is a flat object with a `type`; one of 1.0 has a single member that is named
 //! after the type. Clients ignore the members of the other form.
 
-use crate::document::{self, fill, items, items_mut};
+use crate::document::{self, items, items_mut, set_if_empty};
 use serde_json::{Map, Value, json};
 
-/// The `type` of each scheme in 0.3, and its member in 1.0.
+/// For each security scheme: its `type` in A2A 0.3 and its field name in A2A 1.0.
 const SCHEMES: [(&str, &str); 5] = [
     ("apiKey", "apiKeySecurityScheme"),
     ("http", "httpAuthSecurityScheme"),
@@ -15,7 +15,7 @@ const SCHEMES: [(&str, &str); 5] = [
     ("mutualTLS", "mtlsSecurityScheme"),
 ];
 
-/// The OAuth flows, safest first. A scheme of 1.0 has only one.
+/// The OAuth flows, safest first. An A2A 1.0 scheme has only one flow.
 const FLOWS: [&str; 5] =
     ["authorizationCode", "clientCredentials", "deviceCode", "implicit", "password"];
 
@@ -28,7 +28,7 @@ pub fn complete(card: &mut Value) {
 
 fn rename(object: &mut Value, from: &str, to: &str) {
     let value = document::remove(object, from);
-    fill(object, to, value);
+    set_if_empty(object, to, value);
 }
 
 fn complete_scheme(scheme: &mut Value) {
@@ -37,7 +37,7 @@ fn complete_scheme(scheme: &mut Value) {
         rename(&mut old, "location", "in");
         old["type"] = kind.into();
         if let Value::Object(members) = old {
-            members.into_iter().for_each(|(name, value)| fill(scheme, &name, value));
+            members.into_iter().for_each(|(name, value)| set_if_empty(scheme, &name, value));
         }
     } else if let Some((_, member)) = SCHEMES.into_iter().find(|(it, _)| scheme["type"] == *it) {
         let mut new = scheme.clone();
@@ -48,12 +48,15 @@ fn complete_scheme(scheme: &mut Value) {
         }
         scheme[member] = new;
     }
-    // 0.3 requires the scopes, which the JSON of 1.0 omits if there are none.
+    // A2A 0.3 requires `scopes`, which A2A 1.0 omits when empty.
     let flows = scheme.get_mut("flows").and_then(Value::as_object_mut);
-    flows.into_iter().flat_map(Map::values_mut).for_each(|flow| fill(flow, "scopes", json!({})));
+    flows
+        .into_iter()
+        .flat_map(Map::values_mut)
+        .for_each(|flow| set_if_empty(flow, "scopes", json!({})));
 }
 
-/// The scopes of each scheme in a requirement of either form.
+/// The scopes of each scheme in a security requirement, in A2A 0.3 or 1.0 format.
 fn scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Value])> {
     let schemes = requirement["schemes"].as_object().or(requirement.as_object());
     schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
@@ -70,5 +73,5 @@ fn complete_requirements(owner: &mut Value) {
     let Some(declared) = declared else { return };
     let (old, new) = (declared.iter().map(to_old).collect(), declared.iter().map(to_new).collect());
     owner["security"] = old;
-    fill(owner, "securityRequirements", new);
+    set_if_empty(owner, "securityRequirements", new);
 }

@@ -22,7 +22,7 @@ const END_RECORDS_MAX: usize = 64;
 const UNPACKED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Copies of the unpacked bytes that an upload holds: the files, their encoding and the commands.
-const COPIES: usize = 3;
+const UNPACKED_COPIES: usize = 3;
 
 const PATH_BYTES_MAX: usize = 255;
 
@@ -52,14 +52,14 @@ pub enum ArchiveError {
     #[error("file {path:?} {problem}")]
     Entry { path: String, problem: String },
     #[error("not enough memory to unpack the archive; retry later")]
-    Memory,
+    OutOfMemory,
 }
 
 impl From<ArchiveError> for Error {
     fn from(error: ArchiveError) -> Self {
         let message = error.to_string();
         match error {
-            ArchiveError::Memory => Self::busy(message),
+            ArchiveError::OutOfMemory => Self::busy(message),
             ArchiveError::TooManyEntries
             | ArchiveError::TooManyArchives
             | ArchiveError::TooLarge => {
@@ -159,13 +159,13 @@ fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
     if compressed > bytes.len() as u64 {
         return Err(ArchiveError::Overlap);
     }
-    if !heap::admit(unpacked as usize * COPIES) {
-        return Err(ArchiveError::Memory);
+    if !heap::admit(unpacked as usize * UNPACKED_COPIES) {
+        return Err(ArchiveError::OutOfMemory);
     }
     Ok(archive)
 }
 
-/// Reads all files of an archive. This is slow: call it from a job.
+/// Reads all files of an archive. CPU-heavy: call it through `work::job`.
 pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
     let mut archive = open(bytes)?;
     let mut files = Files::new();
@@ -204,7 +204,7 @@ pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
     Ok(files)
 }
 
-/// Writes an archive whose paths start with `prefix`. This is slow: call it from a job.
+/// Writes an archive whose paths start with `prefix`. CPU-heavy: call it through `work::job`.
 pub fn pack(prefix: &str, files: &Files, method: CompressionMethod) -> Result<Vec<u8>, ZipError> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (path, file) in files {

@@ -66,7 +66,7 @@ impl EncodedFile {
     }
 
     /// The file as an item of a card's `resource` member.
-    pub fn resource(&self, path: &str) -> Value {
+    pub fn to_resource(&self, path: &str) -> Value {
         let (directory, name) = layout::split_path(path);
         let mut metadata = Map::new();
         if self.base64 {
@@ -111,7 +111,7 @@ impl Bundle {
     pub fn card<T: BundleType>(&self, namespace: &str, tags: &str) -> Result<Value> {
         let resources = self.resources(T::MAIN_FILE).into_iter();
         let resources: Map<_, _> =
-            resources.map(|(id, (path, file))| (id, file.resource(path))).collect();
+            resources.map(|(id, (path, file))| (id, file.to_resource(path))).collect();
         let mut card = json!({
             "namespaceId": namespace,
             "name": self.name,
@@ -131,14 +131,14 @@ fn decode_text(path: &str, bytes: &[u8]) -> Result<String> {
 }
 
 /// Parses the main file, which `files` must contain.
-pub fn manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
+pub fn read_manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
     let bytes = files.get(T::MAIN_FILE).map_or(&[][..], |file| &file.bytes);
     if bytes.len() > MAIN_BYTES_MAX {
         limit_reached("content_bytes");
         let problem = format!("is larger than {MAIN_BYTES_MAX} bytes");
         return Err(entry_error(T::MAIN_FILE, problem).into());
     }
-    T::manifest(&decode_text(T::MAIN_FILE, bytes)?, files)
+    T::parse_manifest(&decode_text(T::MAIN_FILE, bytes)?, files)
 }
 
 /// The part of a version that its record stores, so that indexes and 304 responses need no content.
@@ -191,7 +191,7 @@ pub struct Package {
 }
 
 impl Package {
-    /// Checks the limits and encodes the files. This is slow: call it from a job.
+    /// Checks the limits and encodes the files. CPU-heavy: call it through `work::job`.
     pub fn new<T: BundleType>(
         manifest: Manifest,
         files: Files,

@@ -71,7 +71,7 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
     );
     let main = File { bytes: text.into_bytes(), executable: false };
     archive::insert(&mut files, T::MAIN_FILE.to_owned(), main)?;
-    let mut manifest = content::manifest::<T>(&files)?;
+    let mut manifest = content::read_manifest::<T>(&files)?;
     let mut names = [name, card_name, manifest.name.take()].into_iter().flatten();
     let name = names.next().ok_or_else(|| Error::missing(T::NAME_FIELD))?;
     if let Some(other) = names.find(|other| *other != name) {
@@ -108,7 +108,7 @@ async fn from_base<T: BundleType>(cx: &Context) -> Result<Package> {
         None if base.is_some() => return Err(T::not_found(name)),
         None => return from_card::<T>(cx, "{}").await,
     };
-    let version = read::select(&record, base)?;
+    let version = read::select_version(&record, base)?;
     let (bundle, summary) =
         (resources.content(&record, version).await?, VersionSummary::from_version(version)?);
     Ok(Package { bundle, summary, versions: Vec::new(), tags: Vec::new() })

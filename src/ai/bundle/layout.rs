@@ -11,7 +11,7 @@ pub fn index_key(kind: &str, name: &str) -> Key {
     Key { group, data_id }
 }
 
-/// The key of a file in a card: `scripts/run.sh` has `scripts_run__sh`.
+/// The key of a file in a card's `resource` map: `scripts/run.sh` becomes `scripts_run__sh`.
 pub fn resource_id(path: &str) -> String {
     let (directory, name) = split_path(path);
     let is_extension =
@@ -25,7 +25,7 @@ pub fn resource_id(path: &str) -> String {
     if directory.is_empty() { name } else { format!("{}_{name}", directory.replace('/', ".")) }
 }
 
-/// The directory, which Nacos calls the type, and the file name.
+/// Splits a path into its directory (Nacos' resource `type`) and file name.
 pub fn split_path(path: &str) -> (&str, &str) {
     path.rsplit_once('/').unwrap_or(("", path))
 }

@@ -1,4 +1,4 @@
-//! Lists, cards and downloads.
+//! Read endpoints of skills and agent specs: lists, JSON cards and zip downloads.
 
 use super::content::{self, VersionSummary};
 use super::{Bundle, BundleType};
@@ -17,7 +17,7 @@ pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 
 /// Selects the version for an admin request, regardless of status: the named one, else the one
 /// labelled latest, else the newest.
-pub fn select<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Version> {
+pub fn select_version<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Version> {
     let selected = match version {
         Some(version) => record.version(version),
         None => record.latest().or(record.versions.last()),
@@ -27,7 +27,7 @@ pub fn select<'a>(record: &'a Record, version: Option<&str>) -> Result<&'a Versi
 }
 
 /// Selects the online version for a client request: by `version`, else by `label`, else the latest.
-pub fn resolve<'a>(cx: &Context, record: &'a Record) -> Result<&'a Version> {
+pub fn resolve_version<'a>(cx: &Context, record: &'a Record) -> Result<&'a Version> {
     let (version, label) = (cx.param("version"), cx.param("label"));
     record.resolve(version, label).ok_or_else(|| {
         let selector = version.or(label).unwrap_or("latest");
@@ -52,7 +52,7 @@ pub fn attachment(file_name: &str) -> String {
 
 /// Responds with 304 if the client's copy is current, otherwise with `body`. The array holds the
 /// names of the MD5 and version headers.
-pub async fn conditional(
+pub async fn respond_if_changed(
     cx: &Context,
     version: &Version,
     [md5_header, version_header]: [&'static str; 2],
@@ -107,12 +107,12 @@ pub async fn card<T: BundleType>(
 
 pub async fn version<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
-    card::<T>(cx, &record, select(&record, cx.param("version"))?, true).await
+    card::<T>(cx, &record, select_version(&record, cx.param("version"))?, true).await
 }
 
 pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
-    zip::<T>(cx, &record, select(&record, cx.param("version"))?).await
+    zip::<T>(cx, &record, select_version(&record, cx.param("version"))?).await
 }
 
 /// The resource with its versions, newest first.

@@ -10,7 +10,7 @@ pub struct SplitArchive {
     /// The files of each bundle, keyed by its directory. A key is empty or ends with `/`.
     pub bundles: BTreeMap<String, Files>,
     /// The paths of the files outside all bundles.
-    pub others: Vec<String>,
+    pub other_paths: Vec<String>,
 }
 
 /// The directories that contain `path`, outermost first.
@@ -19,8 +19,7 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 }
 
 impl SplitArchive {
-    /// Splits the files into bundles. A main file nested inside another bundle is an ordinary file
-    /// of that bundle.
+    /// Splits the files into bundles. A main file nested in another bundle is an ordinary file.
     pub fn new(files: Files, main_file: &str) -> Self {
         let roots: BTreeSet<String> = files
             .keys()
@@ -35,7 +34,7 @@ impl SplitArchive {
                     let relative = path[root.len()..].to_owned();
                     split.bundles.entry(root).or_default().insert(relative, file);
                 }
-                None => split.others.push(path),
+                None => split.other_paths.push(path),
             }
         }
         split
@@ -44,7 +43,7 @@ impl SplitArchive {
     /// The outermost directories that contain no bundle, except hidden ones such as `.git`.
     pub fn other_directories(&self) -> BTreeSet<String> {
         let parents: BTreeSet<_> = self.bundles.keys().flat_map(|root| ancestors(root)).collect();
-        let outermost = self.others.iter().filter_map(|path| {
+        let outermost = self.other_paths.iter().filter_map(|path| {
             ancestors(path).skip(1).find(|directory| !parents.contains(directory))
         });
         let is_hidden = |path: &str| split_path(path.trim_end_matches('/')).1.starts_with('.');
@@ -58,7 +57,8 @@ impl SplitArchive {
         let is_similar = |path: &&String| {
             split_path(path).1.to_lowercase().starts_with(&main_file.to_lowercase())
         };
-        let hint = self.others.iter().find(is_similar).map(|path| format!("; rename {path:?}"));
+        let hint =
+            self.other_paths.iter().find(is_similar).map(|path| format!("; rename {path:?}"));
         Err(Error::invalid(format!("the archive has no {main_file}{}", hint.unwrap_or_default())))
     }
 
@@ -71,7 +71,7 @@ impl SplitArchive {
                 "the archive has {main_file} in both {root:?} and {second:?}; expected one"
             )));
         }
-        if let Some(path) = self.others.first() {
+        if let Some(path) = self.other_paths.first() {
             return Err(Error::invalid(format!(
                 "file {path:?} is outside {root:?}, which has {main_file}; zip only that directory"
             )));

@@ -50,7 +50,7 @@ fn normalize_version(text: &str) -> Option<String> {
 
 /// The first available version in `requested`, else the draft's version, else the next version.
 fn target_version(record: &Record, requested: &[String]) -> String {
-    let draft = record.editing().map(|draft| &draft.version);
+    let draft = record.draft().map(|draft| &draft.version);
     let is_available = |candidate: &String| {
         Some(candidate) == draft
             || (record.version(candidate).is_none()
@@ -86,7 +86,7 @@ async fn save<T: BundleType>(cx: &Context, package: Package, overwrite: Overwrit
     let requested = package.versions.clone();
     let choose = |record: &mut Record| {
         let target = target_version(record, &requested);
-        let draft = record.editing().map(|draft| draft.version.clone());
+        let draft = record.draft().map(|draft| draft.version.clone());
         match draft {
             None if overwrite == Overwrite::Required => {
                 return Err(Error::conflict(format!("{} has no draft to overwrite", record.name)));
@@ -113,7 +113,7 @@ pub async fn upload_one<T: BundleType>(cx: &Context) -> Result<Response> {
     let unpack = move || -> Result<Package> {
         let files =
             SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
-        Package::new::<T>(content::manifest::<T>(&files)?, files, config_bytes_max)
+        Package::new::<T>(content::read_manifest::<T>(&files)?, files, config_bytes_max)
     };
     let mut package = work::job(unpack).await??;
     package.versions.extend(target.map(str::to_owned));
@@ -158,7 +158,7 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
         }
         let mut names = BTreeSet::new();
         for (directory, files) in split.bundles {
-            let package = content::manifest::<T>(&files).and_then(|manifest| {
+            let package = content::read_manifest::<T>(&files).and_then(|manifest| {
                 if let Some(name) = manifest.name.clone().filter(|name| !names.insert(name.clone()))
                 {
                     return Err(Error::invalid(format!("the archive has {name:?} more than once")));
@@ -175,7 +175,7 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
 }
 
 /// Saves each valid bundle of the archive, and reports the others.
-pub async fn batch<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn upload_batch<T: BundleType>(cx: &Context) -> Result<Response> {
     cx.authorize_any_write()?;
     let overwrite = Overwrite::from_request(cx)?;
     let (mut succeeded, mut failed, mut results) = (Vec::new(), Vec::new(), Vec::new());
@@ -233,7 +233,7 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
     let exists = record.is_some();
     let record = record.unwrap_or_else(|| Record::new(name));
     let target = target_version(&record, &package.versions);
-    let code = match (record.reviewing(), record.editing(), parsed) {
+    let code = match (record.reviewing(), record.draft(), parsed) {
         (Some(_), _, _) => "REVIEWING_EXISTS",
         (_, Some(_), _) => "DRAFT_EXISTS",
         (_, _, Some(parsed)) if *parsed != target => "VERSION_ADJUSTED",
@@ -249,7 +249,7 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
         "targetVersion": target,
         "maxPublishedVersion":
             published.map(|each| &each.version).max_by(|a, b| version::compare(a, b)),
-        "editingVersion": record.editing().map(|each| &each.version),
+        "editingVersion": record.draft().map(|each| &each.version),
         "reviewingVersion": record.reviewing().map(|each| &each.version),
     }))
 }

@@ -43,7 +43,7 @@ fn is_public(ip: IpAddr) -> bool {
 mod tests {
     use super::*;
 
-    fn check(addresses: &str, private: &[&str], expected: bool) {
+    fn assert_allowed(addresses: &str, private: &[&str], expected: bool) {
         let private: Vec<_> = private.iter().map(|range| Network::parse(range).unwrap()).collect();
         for ip in addresses.split_whitespace() {
             assert_eq!(is_allowed(ip.parse().unwrap(), &private), expected, "{ip}");
@@ -52,24 +52,40 @@ mod tests {
 
     #[test]
     fn only_public_addresses_are_allowed_by_default() {
-        check("1.2.3.4 100.63.0.1 100.128.0.1 172.15.0.1 172.32.0.1 223.1.1.1", &[], true);
-        check("2600::1 2001:200::1 ::ffff:1.2.3.4 64:ff9b::1.2.3.4", &[], true);
-        check("0.0.0.0 10.0.0.1 100.64.0.1 127.0.0.1 127.9.9.9 172.16.0.1 172.31.9.9", &[], false);
-        check("192.168.0.1 192.0.0.8 198.18.0.1 224.0.0.1 240.0.0.1 255.255.255.255", &[], false);
-        check(":: ::1 fc00::1 fd12::1 fe80::1 fec0::1 ff02::1 2001:db8::1 2001::1", &[], false);
+        assert_allowed("1.2.3.4 100.63.0.1 100.128.0.1 172.15.0.1 172.32.0.1 223.1.1.1", &[], true);
+        assert_allowed("2600::1 2001:200::1 ::ffff:1.2.3.4 64:ff9b::1.2.3.4", &[], true);
+        assert_allowed(
+            "0.0.0.0 10.0.0.1 100.64.0.1 127.0.0.1 127.9.9.9 172.16.0.1 172.31.9.9",
+            &[],
+            false,
+        );
+        assert_allowed(
+            "192.168.0.1 192.0.0.8 198.18.0.1 224.0.0.1 240.0.0.1 255.255.255.255",
+            &[],
+            false,
+        );
+        assert_allowed(
+            ":: ::1 fc00::1 fd12::1 fe80::1 fec0::1 ff02::1 2001:db8::1 2001::1",
+            &[],
+            false,
+        );
     }
 
     #[test]
     fn a_private_address_is_rejected_in_every_ipv6_form() {
-        check("::ffff:127.0.0.1 ::ffff:10.0.0.1 ::10.0.0.1 ::ffff:0:10.0.0.1", &[], false);
-        check("64:ff9b::10.0.0.1 64:ff9b:1::10.0.0.1 2002:a00:1::1 2002:7f00:1::", &[], false);
+        assert_allowed("::ffff:127.0.0.1 ::ffff:10.0.0.1 ::10.0.0.1 ::ffff:0:10.0.0.1", &[], false);
+        assert_allowed(
+            "64:ff9b::10.0.0.1 64:ff9b:1::10.0.0.1 2002:a00:1::1 2002:7f00:1::",
+            &[],
+            false,
+        );
     }
 
     #[test]
     fn allowlist_admits_private_ranges_but_never_metadata_addresses() {
-        check("10.1.2.3 ::ffff:10.1.2.3 ::1", &["10.1.0.0/16", "::1"], true);
-        check("10.2.0.1 127.0.0.1", &["10.1.0.0/16", "::1"], false);
+        assert_allowed("10.1.2.3 ::ffff:10.1.2.3 ::1", &["10.1.0.0/16", "::1"], true);
+        assert_allowed("10.2.0.1 127.0.0.1", &["10.1.0.0/16", "::1"], false);
         let never = "169.254.169.254 ::ffff:169.254.169.254 168.63.129.16 fd00:ec2::254 0.0.0.0";
-        check(never, &["0.0.0.0/0", "::/0"], false);
+        assert_allowed(never, &["0.0.0.0/0", "::/0"], false);
     }
 }

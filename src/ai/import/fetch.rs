@@ -26,7 +26,7 @@ const BYTES_MAX: usize = 10 << 20;
 const TIMEOUT: Duration = Duration::from_secs(20);
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
-static IMPORTS: AtomicUsize = AtomicUsize::new(0);
+static ACTIVE_IMPORTS: AtomicUsize = AtomicUsize::new(0);
 
 /// An import failure. Its message never contains a response body or a URL's query.
 #[derive(Debug, thiserror::Error)]
@@ -77,8 +77,8 @@ impl From<http::Error> for FetchError {
     fn from(error: http::Error) -> Self {
         match RequestError::new(error, IO_TIMEOUT, TIMEOUT) {
             RequestError::Io(error) => match error.kind() {
-                // A denial by the OS, such as a firewall, has an error code; one by the address
-                // filter does not.
+                // An OS denial, such as by a firewall, has an error code; the address filter's has
+                // none.
                 ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
                     Self::PrivateAddress
                 }
@@ -120,13 +120,16 @@ struct Permit;
 impl Permit {
     fn acquire() -> Result<Self, FetchError> {
         let add = |count| (count < IMPORTS_MAX).then_some(count + 1);
-        IMPORTS.fetch_update(Relaxed, Relaxed, add).map(|_| Self).map_err(|_| FetchError::Busy)
+        ACTIVE_IMPORTS
+            .fetch_update(Relaxed, Relaxed, add)
+            .map(|_| Self)
+            .map_err(|_| FetchError::Busy)
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        IMPORTS.fetch_sub(1, Relaxed);
+        ACTIVE_IMPORTS.fetch_sub(1, Relaxed);
     }
 }
 
@@ -164,7 +167,6 @@ impl Client {
         Ok(http::single_use_restricted(self.trust.as_ref(), IO_TIMEOUT, left, is_allowed))
     }
 
-    /// The body of a successful response.
     pub fn body(&self, response: Response<Body>) -> Result<impl Read + use<>, FetchError> {
         match response.status().as_u16() {
             200..300 => {
@@ -176,7 +178,6 @@ impl Client {
         }
     }
 
-    /// The JSON body of a successful response.
     pub fn json(&self, response: Response<Body>) -> Result<Value, FetchError> {
         let mut bytes = Vec::new();
         self.body(response)?.read_to_end(&mut bytes)?;

@@ -1,7 +1,7 @@
 //! The routes that search a registry and copy MCP servers from it.
 
 use super::source::{self, SOURCES, Source};
-use crate::document::{self, compact, items, text};
+use crate::document::{self, items, text, without_nulls};
 use crate::lifecycle::Resources;
 use crate::mcp::Mcp;
 use crate::mcp::spec::Specification;
@@ -41,7 +41,8 @@ pub async fn search(cx: &Context) -> Result<Response> {
         let server = source::server(entry);
         let mut item = document::pick(server, &["name", "version", "description"]);
         item["externalId"] = text(&server["name"])?.into();
-        item["metadata"] = compact(json!({"repository": server["repository"]["url"].as_str()}));
+        item["metadata"] =
+            without_nulls(json!({"repository": server["repository"]["url"].as_str()}));
         Some(item)
     };
     let entries = items(&page["servers"]);
@@ -50,7 +51,7 @@ pub async fn search(cx: &Context) -> Result<Response> {
     // Nacos' registry also sends a cursor with its last page.
     let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !entries.is_empty());
     let data = json!({"items": servers, "nextCursor": cursor, "hasMore": cursor.is_some()});
-    Ok(Response::data(compact(data)))
+    Ok(Response::data(without_nulls(data)))
 }
 
 /// What an import would do with one selected server.
@@ -68,7 +69,7 @@ struct Plan {
     token: String,
 }
 
-async fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
+async fn selected_servers(cx: &Context) -> Result<Vec<(String, String)>> {
     let selected: Vec<Value> = cx.required_json("selectedItems").await?;
     if selected.len() > ITEMS_MAX {
         crate::metrics::limit_reached("import_items");
@@ -88,7 +89,7 @@ async fn selected(cx: &Context) -> Result<Vec<(String, String)>> {
 }
 
 async fn plan(cx: &Context) -> Result<Plan> {
-    let (source, requested) = (Source::from_request(cx)?, selected(cx).await?);
+    let (source, requested) = (Source::from_request(cx)?, selected_servers(cx).await?);
     let overwrite = cx.flag("overwriteExisting")?.unwrap_or(false);
     let servers = source.read(requested.clone()).await?;
     let token = crate::naming::sha256_hex(&work::encode(b"", &servers, b"")?);
@@ -117,15 +118,15 @@ async fn plan(cx: &Context) -> Result<Plan> {
     Ok(Plan { items, token })
 }
 
-const EXISTS: &str = "this version exists";
+const VERSION_EXISTS: &str = "this version exists";
 
 pub async fn validate(cx: &Context) -> Result<Response> {
     let Plan { items, token } = plan(cx).await?;
     let describe = |(mut item, action): (Value, ImportAction)| {
         let members = match action {
             ImportAction::Add(_) => json!({"status": "VALID"}),
-            ImportAction::Replace(_) => json!({"status": "WARNING", "warnings": [EXISTS]}),
-            ImportAction::Conflict => json!({"status": "CONFLICT", "errors": [EXISTS]}),
+            ImportAction::Replace(_) => json!({"status": "WARNING", "warnings": [VERSION_EXISTS]}),
+            ImportAction::Conflict => json!({"status": "CONFLICT", "errors": [VERSION_EXISTS]}),
             ImportAction::Invalid(error) => json!({"status": "INVALID", "errors": [error.message]}),
         };
         document::merge(&mut item, members);
@@ -152,7 +153,7 @@ pub async fn execute(cx: &Context) -> Result<Response> {
         let (status, reason) = match action {
             ImportAction::Add(spec) => store(cx, spec, Mode::Release).await,
             ImportAction::Replace(spec) => store(cx, spec, Mode::Update { as_latest: false }).await,
-            ImportAction::Conflict => ("SKIPPED", Some(EXISTS.to_owned())),
+            ImportAction::Conflict => ("SKIPPED", Some(VERSION_EXISTS.to_owned())),
             ImportAction::Invalid(error) => ("SKIPPED", Some(error.message)),
         };
         document::merge(&mut item, json!({"status": status, "errorMessage": reason}));

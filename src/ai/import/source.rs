@@ -1,7 +1,7 @@
 //! A registry from which MCP servers are imported. Only the operator can configure one.
 
 use super::fetch::{self, Client, FetchError};
-use crate::registry::server_json::OFFICIAL;
+use crate::registry::server_json::OFFICIAL_META_KEY;
 use crate::{Context, Error, Result, document};
 use nacre_transport::outbound::Endpoint;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -11,7 +11,7 @@ use serde_json::Value;
 pub const SOURCES: [(&str, &str); 2] =
     [("mcp-official", "Official MCP registry"), ("mcp-registry-protocol", "MCP registry")];
 
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+const PATH_ESCAPE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 pub struct Source(Endpoint);
 
@@ -67,7 +67,7 @@ pub fn server(entry: &Value) -> &Value {
 
 /// The status of an entry. Early registries have it in the `server.json`.
 pub fn status(entry: &Value) -> &Value {
-    entry["_meta"][OFFICIAL].get("status").unwrap_or(&server(entry)["status"])
+    entry["_meta"][OFFICIAL_META_KEY].get("status").unwrap_or(&server(entry)["status"])
 }
 
 /// The `server.json` of an entry, with its status.
@@ -89,7 +89,7 @@ fn get(client: &Client, segments: &[&str], query: &[(&str, String)]) -> Result<V
     }
     for segment in segments {
         target.push('/');
-        target.extend(utf8_percent_encode(segment, ESCAPED));
+        target.extend(utf8_percent_encode(segment, PATH_ESCAPE_SET));
     }
     if !fixed.is_empty() {
         target.extend(["?", fixed]);

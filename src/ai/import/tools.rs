@@ -43,11 +43,11 @@ struct Session<'a> {
     url: String,
     headers: Vec<(&'static str, String)>,
     /// With SSE, the stream on which all responses arrive.
-    events: Option<Events>,
+    events: Option<EventStream>,
     last_id: u64,
 }
 
-const SESSION_ID: &str = "mcp-session-id";
+const SESSION_ID_HEADER: &str = "mcp-session-id";
 
 impl Session<'_> {
     /// Opens the SSE stream, whose first event names the URL for messages.
@@ -56,7 +56,7 @@ impl Session<'_> {
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
-        let mut events = Events::new(self.client.body(request.call()?)?);
+        let mut events = EventStream::new(self.client.body(request.call()?)?);
         let endpoint = events.next("endpoint")?;
         // The token must not be sent to another server.
         let base = Url::parse(&self.url).ok();
@@ -104,7 +104,7 @@ impl Session<'_> {
 
     /// Ends a streamable session. This is optional for both sides, so errors are ignored.
     fn close(&self) {
-        let has_session = self.headers.iter().any(|(name, _)| *name == SESSION_ID);
+        let has_session = self.headers.iter().any(|(name, _)| *name == SESSION_ID_HEADER);
         if has_session && let Ok(agent) = self.client.agent() {
             let request = agent.delete(&self.url);
             let _ = self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v)).call();
@@ -125,13 +125,13 @@ impl Session<'_> {
         let response =
             self.post(&json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params}))?;
         let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
-        if let Some(session) = header(SESSION_ID).filter(|_| id == 1) {
-            self.headers.push((SESSION_ID, session.to_owned()));
+        if let Some(session) = header(SESSION_ID_HEADER).filter(|_| id == 1) {
+            self.headers.push((SESSION_ID_HEADER, session.to_owned()));
         }
         let is_stream = header("content-type").is_some_and(|it| it.contains("text/event-stream"));
         let mut message = match &mut self.events {
             Some(events) => self.client.body(response).and_then(|_| events.response(id))?,
-            None if is_stream => Events::new(self.client.body(response)?).response(id)?,
+            None if is_stream => EventStream::new(self.client.body(response)?).response(id)?,
             None => self.client.json(response)?,
         };
         if let Some(result) = message.get_mut("result") {
@@ -149,9 +149,9 @@ fn unexpected(reason: &str) -> FetchError {
 }
 
 /// A stream of server-sent events. The underlying reader limits the line length.
-struct Events(BufReader<Box<dyn Read>>);
+struct EventStream(BufReader<Box<dyn Read>>);
 
-impl Events {
+impl EventStream {
     fn new(source: impl Read + 'static) -> Self {
         Self(BufReader::new(Box::new(source)))
     }
@@ -200,7 +200,7 @@ mod tests {
         let stream = ": ping\r\n\r\nid: 1\ndata:\n\nevent: other\ndata: x\n\n\
             data: {\"id\":2,\"method\":\"ping\"}\n\n\
             event: message\r\ndata: {\"id\":2,\r\ndata:\"result\":7}\r\n\r\n";
-        let mut events = Events::new(stream.as_bytes());
+        let mut events = EventStream::new(stream.as_bytes());
         assert_eq!(events.response(2).unwrap()["result"], 7);
         assert!(matches!(events.response(3), Err(FetchError::Protocol(_))));
     }

@@ -69,7 +69,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     /// The services that any version in the namespace refers to, drafts included.
     async fn references(&self, current: &Record) -> Result<Vec<Service>> {
-        let mut records = self.all().await?;
+        let mut records = self.all_records().await?;
         records.insert(current.name.clone(), current.clone());
         let versions: Vec<_> = records
             .values()

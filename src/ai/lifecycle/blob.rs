@@ -1,6 +1,6 @@
 //! Stores the content of a version as immutable configs.
 
-use super::{ResourceType, Resources, blob_key, key_prefix, unreadable};
+use super::{ResourceType, Resources, blob_key, key_prefix, report_unreadable};
 use crate::record::{Blob, Record, RetiredVersion};
 use crate::store::{ConfigFile, Key, Precondition};
 use crate::{Error, Result, naming, work};
@@ -22,8 +22,8 @@ const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 
 /// Poll interval for a missing blob. A record can be visible before its blob: briefly on a follower
 /// that applies both together, or until the next poll of an external database.
-const ARRIVAL_INTERVAL: Duration = Duration::from_millis(100);
-const DATABASE_ARRIVAL_CHECKS: usize = 30;
+const BLOB_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const DATABASE_BLOB_POLLS: usize = 30;
 
 impl<T: ResourceType> Resources<'_, T> {
     pub(super) async fn write_blob(&self, name: &str, json: &str, sha256: &str) -> Result<Blob> {
@@ -79,17 +79,17 @@ impl<T: ResourceType> Resources<'_, T> {
         keys
     }
 
-    /// `None` if a part is missing.
+    /// The parts of a blob, or `None` if one is still missing after polling.
     pub(super) async fn blob_parts(&self, record: &Record, blob: &Blob) -> Option<Vec<Arc<Entry>>> {
         let store = self.cx.store();
         let entry =
             |part| store.entry(&record.namespace, &blob_key::<T>(&record.name, &blob.id, part));
         let parts = || (0..blob.parts).map(entry).collect::<Option<Vec<_>>>();
-        for _ in 0..if store.may_lag() { DATABASE_ARRIVAL_CHECKS } else { 1 } {
+        for _ in 0..if store.may_lag() { DATABASE_BLOB_POLLS } else { 1 } {
             if let Some(parts) = parts() {
                 return Some(parts);
             }
-            executor::sleep(ARRIVAL_INTERVAL).await;
+            executor::sleep(BLOB_POLL_INTERVAL).await;
         }
         parts()
     }
@@ -101,7 +101,7 @@ impl<T: ResourceType> Resources<'_, T> {
             if current.versions.iter().all(|it| it.content.as_ref() != Some(blob)) {
                 return Err(Error::busy("the version was changed during the request; retry"));
             }
-            return Err(unreadable(&record.namespace, &key, "a part is missing"));
+            return Err(report_unreadable(&record.namespace, &key, "a part is missing"));
         };
         let (sha256, bytes) = (blob.sha256.clone(), blob.bytes);
         let decode = move || -> Result<Result<T::Content, String>> {
@@ -124,6 +124,6 @@ impl<T: ResourceType> Resources<'_, T> {
             Ok(parsed.map_err(|error| error.to_string()))
         };
         let decoded = work::compute(bytes > work::INLINE_BYTES_MAX, decode).await??;
-        decoded.map_err(|reason| unreadable(&record.namespace, &key, &reason))
+        decoded.map_err(|reason| report_unreadable(&record.namespace, &key, &reason))
     }
 }

@@ -14,13 +14,13 @@ use futures_util::future::join_all;
 use nacre_shards::message::result::ErrorKind;
 use std::collections::BTreeSet;
 
-/// Configs that are written or removed concurrently, so that they share a log sync.
+/// How many configs are written or removed concurrently, so that they share a log sync.
 const BATCH_CONFIGS: usize = 32;
 
 /// A config with the MD5 of its content.
-type Hashed = (ConfigFile, String);
+type HashedFile = (ConfigFile, String);
 
-fn hashed(files: Vec<ConfigFile>) -> Vec<Hashed> {
+fn hash_files(files: Vec<ConfigFile>) -> Vec<HashedFile> {
     let hash = |file: ConfigFile| {
         let md5 = naming::md5_hex(file.content.as_bytes());
         (file, md5)
@@ -79,7 +79,7 @@ impl<T: ResourceType> Resources<'_, T> {
             remaining.versions.extend(failures.iter().map(|(version, _)| version.clone()));
             match result {
                 Ok(()) => {
-                    if self.confirm(&snapshot, remaining).await? || !has_written {
+                    if self.update_pending(&snapshot, remaining).await? || !has_written {
                         let failure = failures.into_iter().find(|(it, _)| is_requested(it));
                         return failure
                             .map_or(Ok(committed), |(_, error)| Err(projection_error(error)));
@@ -94,9 +94,8 @@ impl<T: ResourceType> Resources<'_, T> {
         Err(contention_error())
     }
 
-    /// Replaces the record's pending work with `remaining`. Returns false if the record has
-    /// changed.
-    async fn confirm(&self, snapshot: &Snapshot, remaining: PendingWork) -> Result<bool> {
+    /// Replaces the record's pending work with `remaining`. False if the record has changed.
+    async fn update_pending(&self, snapshot: &Snapshot, remaining: PendingWork) -> Result<bool> {
         let pending = (!remaining.versions.is_empty()).then_some(remaining);
         if snapshot.record.pending == pending && !self.cx.store().may_lag() {
             self.cx.store().catch_up().await?;
@@ -154,7 +153,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     async fn write_version(&self, pass: &mut ReconcilePass<'_>, version: &Version) -> Result<()> {
         let record = &pass.snapshot.record;
-        let (files, service) = match self.layout(record, version).await {
+        let (files, service) = match self.build_version_files(record, version).await {
             Ok(layout) => layout,
             Err(error) if error.reason == ErrorKind::Busy => return Err(error),
             Err(error) => {
@@ -192,33 +191,33 @@ impl<T: ResourceType> Resources<'_, T> {
         for version in &pass.incomplete {
             record.apply(Transition::Offline, Some(version))?;
         }
-        let files = self.index(&record).await?;
+        let files = self.build_index_files(&record).await?;
         pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
         self.write_files(pass, &files).await
     }
 
-    async fn layout(
+    async fn build_version_files(
         &self,
         record: &Record,
         version: &Version,
-    ) -> Result<(Vec<Hashed>, Option<FixedService>)> {
+    ) -> Result<(Vec<HashedFile>, Option<FixedService>)> {
         let content = self.content(record, version).await?;
         let service = T::version_service(record, version, &content);
         let (is_large, record, version) = (is_large(version), record.clone(), version.clone());
-        let files = move || T::version_files(&record, &version, &content).map(hashed);
+        let files = move || T::version_files(&record, &version, &content).map(hash_files);
         Ok((compute(is_large, files).await??, service))
     }
 
-    async fn index(&self, record: &Record) -> Result<Vec<Hashed>> {
+    async fn build_index_files(&self, record: &Record) -> Result<Vec<HashedFile>> {
         let content = match record.latest() {
             Some(latest) => Some(self.content(record, latest).await?),
             None => None,
         };
         let (is_large, record) = (record.latest().is_some_and(is_large), record.clone());
-        compute(is_large, move || T::index_files(&record, content.as_ref()).map(hashed)).await?
+        compute(is_large, move || T::index_files(&record, content.as_ref()).map(hash_files)).await?
     }
 
-    async fn write_files(&self, pass: &mut ReconcilePass<'_>, files: &[Hashed]) -> Result<()> {
+    async fn write_files(&self, pass: &mut ReconcilePass<'_>, files: &[HashedFile]) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         for (file, _) in files {
             store.remove_grays(namespace, &file.key).await?;
@@ -255,8 +254,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// Removes the configs of a retired version, and then its blob, from which their names are
-    /// derived.
+    /// Removes a retired version's configs, and then its blob, which determines their names.
     async fn remove_retired(
         &self,
         pass: &mut ReconcilePass<'_>,
@@ -266,7 +264,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let Some(blob) = &version.content else { return Ok(()) };
         let record = Record { extra, ..pass.snapshot.record.clone() };
         if version.status.is_published() && self.blob_parts(&record, blob).await.is_some() {
-            match self.layout(&record, &version).await {
+            match self.build_version_files(&record, &version).await {
                 Ok((files, service)) => {
                     let keys = files.into_iter().map(|(file, _)| file.key).collect();
                     self.remove_files(pass, keys).await?;

@@ -16,7 +16,7 @@ pub fn routes<T: ResourceType>() -> Vec<Route> {
         route.named(T::NAME_FIELD).parameters(format!("{}! {parameters}", T::NAME_FIELD).leak())
     };
     let transition = |transition: Transition| {
-        let handler = async move |cx: &Context| apply::<T>(cx, transition).await;
+        let handler = async move |cx: &Context| apply_transition::<T>(cx, transition).await;
         let route = Route::admin(Post, &path(transition.as_str()), handler);
         let is_switch = matches!(transition, Transition::Online | Transition::Offline);
         named(route, if is_switch { "version scope" } else { "version" })
@@ -45,7 +45,10 @@ async fn update<T: ResourceType>(
     Resources::<T>::new(cx).update(cx.required(T::NAME_FIELD)?, edit).await
 }
 
-async fn set<T: ResourceType>(cx: &Context, edit: impl Fn(&mut Record)) -> Result<Response> {
+async fn update_field<T: ResourceType>(
+    cx: &Context,
+    edit: impl Fn(&mut Record),
+) -> Result<Response> {
     let edit = |record: &mut Record| {
         edit(record);
         Ok(())
@@ -53,14 +56,20 @@ async fn set<T: ResourceType>(cx: &Context, edit: impl Fn(&mut Record)) -> Resul
     update::<T>(cx, edit).await.map(|_| Response::ok())
 }
 
-async fn apply<T: ResourceType>(cx: &Context, transition: Transition) -> Result<Response> {
+async fn apply_transition<T: ResourceType>(
+    cx: &Context,
+    transition: Transition,
+) -> Result<Response> {
     let version = cx.param("version");
     if matches!(transition, Transition::Online | Transition::Offline) {
         // As in Nacos, online and offline apply to the whole resource unless a version is given.
         let is_whole =
             |scope: &str| [T::KIND, "skill"].iter().any(|it| scope.eq_ignore_ascii_case(it));
         if version.is_none() || cx.param("scope").is_some_and(is_whole) {
-            return set::<T>(cx, |record| record.enabled = transition == Transition::Online).await;
+            return update_field::<T>(cx, |record| {
+                record.enabled = transition == Transition::Online
+            })
+            .await;
         }
     }
     let applied = RefCell::default();
@@ -102,17 +111,17 @@ async fn set_scope<T: ResourceType>(cx: &Context) -> Result<Response> {
 
 async fn set_status<T: ResourceType>(cx: &Context) -> Result<Response> {
     let enabled = cx.flag("enabled")?.ok_or_else(|| Error::missing("enabled"))?;
-    set::<T>(cx, |record| record.enabled = enabled).await
+    update_field::<T>(cx, |record| record.enabled = enabled).await
 }
 
 async fn set_tags<T: ResourceType>(cx: &Context) -> Result<Response> {
     let tags = parse_tags(cx.param("bizTags").unwrap_or_default())?;
-    set::<T>(cx, |record| record.biz_tags.clone_from(&tags)).await
+    update_field::<T>(cx, |record| record.biz_tags.clone_from(&tags)).await
 }
 
 async fn set_description<T: ResourceType>(cx: &Context) -> Result<Response> {
     let description = cx.param("description").unwrap_or_default();
-    set::<T>(cx, |record| description.clone_into(&mut record.description)).await
+    update_field::<T>(cx, |record| description.clone_into(&mut record.description)).await
 }
 
 /// Parses a JSON array of strings, or a comma-separated list.
@@ -142,7 +151,7 @@ pub fn summary(cx: &Context, record: &Record) -> Map<String, Value> {
         ("from", json!(record.from)),
         ("scope", json!(record.scope.as_str())),
         ("labels", json!(record.labels)),
-        ("editingVersion", json!(record.editing().map(|it| &it.version))),
+        ("editingVersion", json!(record.draft().map(|it| &it.version))),
         ("reviewingVersion", json!(record.reviewing().map(|it| &it.version))),
         ("onlineCnt", json!(record.online().count())),
         ("downloadCount", json!(0)),

@@ -180,8 +180,7 @@ impl<T: ResourceType> Resources<'_, T> {
         self.update(name, clear).await.map(drop)
     }
 
-    /// Loads a record. On a retry, first backs off for a random time and catches up with the
-    /// conflicting write.
+    /// Loads a record. A retry first backs off randomly and catches up with the conflicting write.
     pub(super) async fn reload(&self, name: &str, attempt: u32) -> Result<Snapshot> {
         if attempt > 0 {
             let backoff_ms = rand::random_range(0..=u64::from(attempt) * 10);
@@ -259,8 +258,7 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// The follow-up work for the change from `old` to `new`, including work left by earlier
-    /// writes.
+    /// The follow-up work for the change from `old` to `new`, plus any left by earlier writes.
     fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
@@ -302,8 +300,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 }
 
-/// Finds the version that an earlier, interrupted save with the same content and edit has
-/// committed.
+/// Finds the version committed by an earlier, interrupted save of the same content and edit.
 fn interrupted_version(record: &Record, sha256: &str, edit: Edit<'_, String>) -> Option<String> {
     let pending = record.pending.as_ref()?;
     let would_add = |version: &str| {
@@ -339,7 +336,7 @@ fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
         PENDING_VERSION_BYTES + version.version.len() + foreign
     };
     let pending = PENDING_BYTES + record.versions.iter().map(pending_bytes).sum::<usize>();
-    let padding = (size(&encode(&record.widest())?) + pending).saturating_sub(size(&json));
+    let padding = (size(&encode(&record.largest_variant())?) + pending).saturating_sub(size(&json));
     let padding = padding.min(bytes_max.saturating_sub(json.len()));
     json.insert_str(json.len() - 1, &" ".repeat(padding));
     Ok(json)

@@ -2,7 +2,7 @@
 
 use super::spec::Specification;
 use super::write::{self, Mode};
-use super::{Mcp, Unset, basic_info, detail, endpoints, id, layout, nulls, outline};
+use super::{Mcp, UnsetFields, basic_info, detail, endpoints, id, layout, nulls, outline};
 use super::{version_not_found, version_summary};
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::document;
@@ -58,7 +58,7 @@ async fn get(cx: &Context) -> Result<Response> {
     let (record, requested) = (find_server(cx).await?, cx.param("version"));
     let version = requested.map_or(default_version(&record), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(&record, requested))?;
-    detail(cx, &record, version, Unset::Null).await?.into_response()
+    detail(cx, &record, version, UnsetFields::Null).await?.into_response()
 }
 
 async fn list(cx: &Context) -> Result<Response> {
@@ -78,8 +78,7 @@ async fn list(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-/// Parses the specification of a request that publishes without a draft. A remote server must have
-/// an endpoint.
+/// Parses a request that publishes without a draft. A remote server must have an endpoint.
 async fn direct_specification(cx: &Context) -> Result<Specification> {
     let spec = Specification::from_request(cx).await?;
     match spec.has_endpoint || spec.content.is_local() {
@@ -160,7 +159,7 @@ async fn version_response(cx: &Context, record: &Record, name: &str) -> Result<R
         "owner": record.owner,
         "scope": record.scope.as_str(),
         "labels": record.labels,
-        "editingVersion": record.editing().map(|version| &version.version),
+        "editingVersion": record.draft().map(|version| &version.version),
         "reviewingVersion": record.reviewing().map(|version| &version.version),
         "onlineCount": record.online().count(),
         "writable": cx.is_writable(record),

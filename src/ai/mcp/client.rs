@@ -3,7 +3,7 @@
 use super::spec::Specification;
 use super::write::{self, Mode};
 use super::{
-    Mcp, Unset, detail, endpoints, id, nulls, outline, published_summary, version_not_found,
+    Mcp, UnsetFields, detail, endpoints, id, nulls, outline, published_summary, version_not_found,
 };
 use crate::Action::Write;
 use crate::Verb::{Get, Post};
@@ -37,7 +37,7 @@ pub fn rpcs() -> Vec<Rpc> {
             "McpServerEndpointResponse",
             Write,
             "mcpName",
-            endpoint,
+            endpoint_rpc,
         )
         .ephemeral(),
     ]
@@ -50,13 +50,13 @@ pub fn routes() -> Vec<Route> {
             "&serverSpecification! mcpName &toolSpecification &resourceSpecification \
              &endpointSpecification createDraft:b",
         ),
-        Route::client(Get, "/mcp/search", find)
+        Route::client(Get, "/mcp/search", search_servers)
             .authenticated()
             .parameters("query tagsAll protocolsAny capabilitiesAny pageNo:i pageSize:i"),
     ]
 }
 
-async fn query(cx: &Context, unset: Unset) -> Result<Document> {
+async fn query(cx: &Context, unset: UnsetFields) -> Result<Document> {
     let record = Resources::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
     let requested = cx.param("version");
     let version =
@@ -65,11 +65,11 @@ async fn query(cx: &Context, unset: Unset) -> Result<Document> {
 }
 
 async fn query_rpc(cx: &Context) -> Result<Document> {
-    query(cx, Unset::Omitted).await
+    query(cx, UnsetFields::Omitted).await
 }
 
 async fn query_http(cx: &Context) -> Result<Response> {
-    query(cx, Unset::Null).await?.into_response()
+    query(cx, UnsetFields::Null).await?.into_response()
 }
 
 async fn release(cx: &Context) -> Result<Record> {
@@ -95,12 +95,12 @@ async fn release_http(cx: &Context) -> Result<Response> {
 /// Parses the server and the address from an endpoint request.
 pub(super) async fn endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
     let name = cx.required("mcpName")?;
-    let host = document::host("address", &cx.param("address").into())?;
-    let port = document::port("port", &cx.integer("port")?.into())?;
+    let host = document::parse_host("address", &cx.param("address").into())?;
+    let port = document::parse_port("port", &cx.integer("port")?.into())?;
     Ok((Resources::<Mcp>::new(cx).get(name).await?, Instance::new(host, port)))
 }
 
-async fn endpoint(cx: &Context) -> Result<Value> {
+async fn endpoint_rpc(cx: &Context) -> Result<Value> {
     let kind = cx.required("type")?;
     let (record, mut instance) = endpoint_request(cx).await?;
     match kind {
@@ -122,7 +122,7 @@ async fn endpoint(cx: &Context) -> Result<Value> {
     Ok(json!({"type": kind}))
 }
 
-fn no_service(record: &Record) -> Error {
+fn no_service_error(record: &Record) -> Error {
     Error::not_found(format!("MCP server `{}` has no service for endpoints", record.name))
         .with_code(Code::McpEndpointNotFound)
 }
@@ -141,7 +141,7 @@ pub(super) async fn prepare_registration(
     let version = version.ok_or_else(|| version_not_found(record, requested))?;
     let content = outline(cx, record, version).await?;
     let service = endpoints::registration_service(cx.namespace(), &content);
-    let service = service.ok_or_else(|| no_service(record))?;
+    let service = service.ok_or_else(|| no_service_error(record))?;
     endpoints::authorize(cx, Write, &record.name, &service).await?;
     instance.metadata.extend(requested.map(|it| ("_mcp_server_version".to_owned(), it.to_owned())));
     Ok(service)
@@ -161,7 +161,7 @@ pub(super) async fn registered_services(
         services.extend(endpoints::registration_service(cx.namespace(), &content));
     }
     if services.is_empty() {
-        return Err(no_service(record));
+        return Err(no_service_error(record));
     }
     let mut listing = Vec::new();
     for service in &services {
@@ -170,15 +170,14 @@ pub(super) async fn registered_services(
             listing.push(service.clone());
         }
     }
-    // Fall back to the last service, because an instance that an operator has disabled is not
-    // listed.
+    // Fall back to the last service, because a disabled instance is not listed.
     if listing.is_empty() {
         listing.extend(services.pop());
     }
     Ok(listing)
 }
 
-async fn find(cx: &Context) -> Result<Response> {
+async fn search_servers(cx: &Context) -> Result<Response> {
     let page = cx.page(100)?;
     let [protocols, capabilities] = ["protocolsAny", "capabilitiesAny"].map(|name| cx.params(name));
     if protocols.len().max(capabilities.len()) > FILTER_VALUES_MAX {

@@ -1,7 +1,7 @@
 //! The endpoints of an MCP server, which are the instances of a service.
 
 use super::spec::Content;
-use crate::document::{self, compact, text};
+use crate::document::{self, text, without_nulls};
 use crate::record::{Record, Version};
 use crate::store::{FixedService, Instance, Service};
 use crate::{Action, Context, Error, Result, work};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// Marks a service that holds a fixed address.
 const FIXED_METADATA: &[(&str, &str)] = &[("__nacos.ai.mcp.service__", "true")];
 
-fn own_service(namespace: &str, name: &str, version: &str) -> Service {
+fn dedicated_service(namespace: &str, name: &str, version: &str) -> Service {
     Service::new(namespace, GROUP, format!("{name}::{version}"))
 }
 
@@ -39,12 +39,13 @@ pub(super) fn attach(
     }
     let data = &endpoint["data"];
     let service = match text(&endpoint["type"]).map(str::to_ascii_uppercase).as_deref() {
-        None => own_service(namespace, name, version),
+        None => dedicated_service(namespace, name, version),
         Some("DIRECT") => {
-            let host = document::host("endpointSpecification.data.address", &data["address"])?;
-            let port = document::port("endpointSpecification.data.port", &data["port"])?;
+            let host =
+                document::parse_host("endpointSpecification.data.address", &data["address"])?;
+            let port = document::parse_port("endpointSpecification.data.port", &data["port"])?;
             content.address = Some((host, port));
-            own_service(namespace, name, version)
+            dedicated_service(namespace, name, version)
         }
         // As in Nacos, the given namespace is ignored.
         Some("REF") => {
@@ -55,7 +56,7 @@ pub(super) fn attach(
             return Err(Error::invalid("`endpointSpecification.type` must be `REF` or `DIRECT`"));
         }
     };
-    content.server["remoteServerConfig"]["serviceRef"] = compact(json!({
+    content.server["remoteServerConfig"]["serviceRef"] = without_nulls(json!({
         "namespaceId": namespace,
         "groupName": service.group,
         "serviceName": service.name,
@@ -90,8 +91,8 @@ impl FrontendSource {
                 let default = if config["protocol"] == "http" { "80" } else { "443" };
                 let (host, port) =
                     address.rsplit_once(':').filter(has_port).unwrap_or((address, default));
-                let host = document::host(PATH, &host.into())?;
-                Ok(Self::Address(host, document::port(PATH, &port.into())?))
+                let host = document::parse_host(PATH, &host.into())?;
+                Ok(Self::Address(host, document::parse_port(PATH, &port.into())?))
             }
             _ => Ok(Self::Backend),
         }
@@ -155,7 +156,7 @@ pub(super) fn fixed_service(
     version: &Version,
     content: &Content,
 ) -> Option<FixedService> {
-    let service = own_service(&record.namespace, &record.name, &version.version);
+    let service = dedicated_service(&record.namespace, &record.name, &version.version);
     let backend = referenced_service(&record.namespace, content.service_ref())?;
     let instances = content.address.iter().map(|(host, port)| Instance::new(host, *port)).collect();
     (backend.group == service.group && backend.name == service.name).then_some(FixedService {
@@ -174,7 +175,7 @@ pub(super) fn specification(content: &Content) -> Value {
             let protocol = &reference["transportProtocol"];
             let data =
                 json!({"address": host, "port": port.to_string(), "transportProtocol": protocol});
-            json!({"type": "DIRECT", "data": compact(data)})
+            json!({"type": "DIRECT", "data": without_nulls(data)})
         }
     }
 }

@@ -31,9 +31,8 @@ fn version_key(group: &str, record: &Record, version: &Version) -> Key {
     Key::new(group, format!("{}-{}-{group}.json", id(record), version.version))
 }
 
-fn file(record: &Record, key: Key, content: &Value) -> ConfigFile {
-    // Pad with a space so that changing `true` to `false` does not grow the config, which a full
-    // quota would reject.
+fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
+    // Pad `true` to the length of `false`, so that a full quota cannot reject disabling.
     let padding = if content["enabled"] == true { " " } else { "" };
     let file = ConfigFile::json(key, format!("{content}{padding}"));
     ConfigFile { tags: TAG.to_owned(), app_name: record.name.clone(), ..file }
@@ -52,10 +51,10 @@ pub fn version_files(record: &Record, version: &Version, content: &Content) -> V
         if let Some(part) = part {
             let key = version_key(group, record, version);
             server[member] = key.data_id.as_str().into();
-            files.push(file(record, key, part));
+            files.push(config_file(record, key, part));
         }
     }
-    files.push(file(record, version_key(SERVER_GROUP, record, version), &server));
+    files.push(config_file(record, version_key(SERVER_GROUP, record, version), &server));
     files
 }
 
@@ -63,15 +62,14 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Co
     let mut info = basic_info(record, latest, content);
     info["latestPublishedVersion"] = latest.version.as_str().into();
     info["versionDetails"] = online_versions(record);
-    let file = file(record, versions_key(id(record)), &info);
+    let file = config_file(record, versions_key(id(record)), &info);
     if NAME_TAG.len() + record.name.len() > TAG_CHARS_MAX {
         return file;
     }
     ConfigFile { tags: format!("{TAG},{NAME_TAG}{}", record.name), ..file }
 }
 
-/// Reads a config as a JSON object.
-fn read(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value>> {
+fn read_object(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value>> {
     Ok(store.json(namespace, key)?.filter(Value::is_object))
 }
 
@@ -92,13 +90,12 @@ pub fn is_id_in_use(store: &Store, namespace: &str, id: &str) -> bool {
     has_id(VERSIONS_GROUP) || has_id(SERVER_GROUP)
 }
 
-fn scan_key(namespace: &str) -> String {
+fn ids_cache_key(namespace: &str) -> String {
     format!("mcp-ids {namespace}")
 }
 
-/// Builds the map from server name to ID. The result is cached as a hint, so that a list request
-/// scans only once.
-fn scan(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
+/// Maps server names to IDs. The result is cached as a hint, so a list request scans only once.
+fn scan_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
     crate::metrics::count_scan();
     let mut ids = Map::new();
     // If two files have the same name, every node chooses the smaller ID.
@@ -109,23 +106,23 @@ fn scan(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
             ids.entry(name).or_insert(id.into());
         }
     }
-    Ok(cache::put(scan_key(namespace), Entry::from_tree(ids.into())))
+    Ok(cache::put(ids_cache_key(namespace), Entry::from_tree(ids.into())))
 }
 
 /// The names of all servers that have a versions file.
 pub fn names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
-    let ids = scan(store, namespace)?;
+    let ids = scan_ids(store, namespace)?;
     Ok(ids.tree.as_object().into_iter().flat_map(Map::keys).cloned().collect())
 }
 
 fn id_by_name(store: &Store, namespace: &str, name: &str) -> Result<Option<String>> {
     let find = |ids: Rc<Entry>| ids.tree[name].as_str().map(str::to_owned);
-    if let Some(id) = cache::get(&scan_key(namespace)).and_then(find)
+    if let Some(id) = cache::get(&ids_cache_key(namespace)).and_then(find)
         && name_by_id(store, namespace, &id)?.is_some_and(|it| it == name)
     {
         return Ok(Some(id));
     }
-    Ok(find(scan(store, namespace)?))
+    Ok(find(scan_ids(store, namespace)?))
 }
 
 pub fn published_namespaces(store: &Store) -> Vec<String> {
@@ -134,7 +131,7 @@ pub fn published_namespaces(store: &Store) -> Vec<String> {
 
 /// The basic information of the latest version, which is cheaper to read than its content.
 pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>> {
-    let summary = read(store, &record.namespace, &versions_key(id(record)))?;
+    let summary = read_object(store, &record.namespace, &versions_key(id(record)))?;
     let (Some(latest), Some(mut summary)) = (record.latest(), summary) else { return Ok(None) };
     let members = json!({
         "namespaceId": record.namespace,
@@ -193,7 +190,7 @@ pub fn content_keys(store: &Store, record: &Record, version: &Version) -> Result
 
 pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
     let read = |key: Key| {
-        read(store, &record.namespace, &key)?.ok_or_else(|| {
+        read_object(store, &record.namespace, &key)?.ok_or_else(|| {
             let (id, group) = (&key.data_id, &key.group);
             Error::internal(format!("config {id} in group {group} is missing or no JSON object"))
         })

@@ -4,8 +4,8 @@
 use crate::document::{self, items_mut};
 use serde_json::Value;
 
-/// Adds the members that an object lacks. `names` are separated by spaces.
-fn add(object: &mut Value, names: &str) {
+/// Sets each of the space-separated `names` that the object lacks to null.
+fn add_nulls(object: &mut Value, names: &str) {
     if let Value::Object(members) = object {
         names.split(' ').for_each(|name| _ = members.entry(name).or_insert(Value::Null));
     }
@@ -13,15 +13,15 @@ fn add(object: &mut Value, names: &str) {
 
 /// Completes a `McpServerBasicInfo`.
 pub fn add_to_server(server: &mut Value) {
-    add(server, "protocol frontProtocol description repository packages icons websiteUrl");
-    add(server, "remoteServerConfig localServerConfig status capabilities");
-    add(&mut server["versionDetail"], "release_date");
+    add_nulls(server, "protocol frontProtocol description repository packages icons websiteUrl");
+    add_nulls(server, "remoteServerConfig localServerConfig status capabilities");
+    add_nulls(&mut server["versionDetail"], "release_date");
     let remote = &mut server["remoteServerConfig"];
     // nacos-mcp-router cannot build a URL from a null path.
-    document::fill(remote, "exportPath", "".into());
-    add(remote, "serviceRef frontEndpointConfigList");
+    document::set_if_empty(remote, "exportPath", "".into());
+    add_nulls(remote, "serviceRef frontEndpointConfigList");
     if let Some(reference) = remote.get_mut("serviceRef") {
-        add(reference, "namespaceId groupName serviceName transportProtocol");
+        add_nulls(reference, "namespaceId groupName serviceName transportProtocol");
     }
 }
 
@@ -29,12 +29,14 @@ pub fn add_to_server(server: &mut Value) {
 pub fn add_to_detail(server: &mut Value) {
     add_to_server(server);
     for name in ["backendEndpoints", "frontendEndpoints"] {
-        add(server, name);
-        items_mut(server, name).iter_mut().for_each(|it| add(it, "protocol path headers"));
+        add_nulls(server, name);
+        items_mut(server, name).iter_mut().for_each(|it| add_nulls(it, "protocol path headers"));
     }
 }
 
 /// Completes a `McpToolSpecification`.
 pub fn add_to_tools(tools: &mut Value) {
-    items_mut(tools, "tools").iter_mut().for_each(|it| add(it, "name description inputSchema"));
+    items_mut(tools, "tools")
+        .iter_mut()
+        .for_each(|it| add_nulls(it, "name description inputSchema"));
 }

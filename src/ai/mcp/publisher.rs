@@ -70,17 +70,17 @@ fn parse_index_entry(entry: &Instance) -> Option<(String, Service, Instance)> {
 }
 
 /// The service that lists the leases on an endpoint.
-fn leases(service: &Service, endpoint: &Instance) -> Service {
+fn lease_service(service: &Service, endpoint: &Instance) -> Service {
     let key = json!([service.namespace, service.group, service.name, endpoint.ip, endpoint.port]);
     let group = format!("{LEASE_GROUP_PREFIX}{}", service.namespace);
     Service::new(AI_CLIENTS_NAMESPACE, group, naming::sha256_hex(key.to_string().as_bytes()))
 }
 
-fn lease(index: &Service, entry: &Instance) -> Instance {
+fn lease_instance(index: &Service, entry: &Instance) -> Instance {
     Instance::new(naming::md5_hex(format!("{} {}", index.name, entry.ip).as_bytes()), entry.port)
 }
 
-fn liveness() -> Response {
+fn liveness_response() -> Response {
     Response::data(json!({
         "heartbeatIntervalMillis": 5_000,
         "unhealthyTimeoutMillis": 15_000,
@@ -99,10 +99,9 @@ async fn register(cx: &Context) -> Result<Response> {
         crate::metrics::limit_reached("mcp_client_endpoints");
         return Err(Error::invalid(format!("a client can have {ENDPOINTS_MAX} endpoints")));
     }
-    let (leases, mut lease) = (leases(&service, &endpoint), lease(&index, &entry));
+    let (leases, mut lease) = (lease_service(&service, &endpoint), lease_instance(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
-    // Add the lease first, so that a concurrent `release` either sees it or finishes before the
-    // endpoint is added.
+    // Lease first: a concurrent `release` then sees it or ends before the endpoint is added.
     add(cx, &leases, &lease).await?;
     if let Err(error) = add(cx, &service, &endpoint).await {
         if replaced.iter().all(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
@@ -114,7 +113,7 @@ async fn register(cx: &Context) -> Result<Response> {
     for old in replaced.iter().filter(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
         release(cx, &index, old).await?;
     }
-    Ok(liveness())
+    Ok(liveness_response())
 }
 
 async fn deregister(cx: &Context) -> Result<Response> {
@@ -130,7 +129,7 @@ async fn deregister(cx: &Context) -> Result<Response> {
 async fn release(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
     remove(cx, index, entry).await?;
     let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };
-    let (leases, local_lease) = (leases(&service, &endpoint), lease(index, entry));
+    let (leases, local_lease) = (lease_service(&service, &endpoint), lease_instance(index, entry));
     if !renew(cx, &leases, &local_lease).await? {
         return Ok(());
     }
@@ -167,7 +166,7 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
         if cx.in_namespace(&service.namespace).authorize(Write, &server).await.is_err() {
             continue;
         }
-        let (leases, lease) = (leases(&service, &endpoint), lease(&index, entry));
+        let (leases, lease) = (lease_service(&service, &endpoint), lease_instance(&index, entry));
         let is_renewed = renew(cx, &leases, &lease).await?
             && renew(cx, &service, &endpoint).await?
             && renew(cx, &index, entry).await?;
@@ -181,27 +180,31 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
         Error::not_found("the client's endpoints have expired; register them again")
             .with_code(Code::HttpClientNotFound)
     };
-    is_complete.then(liveness).ok_or_else(unknown)
+    is_complete.then(liveness_response).ok_or_else(unknown)
 }
 
 /// Sends a heartbeat for an instance. Returns false if the instance does not exist.
 async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
-    let call = Call::Heartbeat { name: name(service), address: address(instance), instance: None };
+    let call =
+        Call::Heartbeat { name: service_name(service), address: address(instance), instance: None };
     Ok(!matches!(cx.store().call_shard(call).await?, CallResult::UnknownInstance))
 }
 
 async fn add(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
-    let call = Call::Register { name: name(service), instance: instance.to_wire(true) };
+    let call = Call::Register { name: service_name(service), instance: instance.to_wire(true) };
     cx.store().call_shard(call).await.map(drop)
 }
 
 async fn remove(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
-    let call =
-        Call::Deregister { name: name(service), address: address(instance), ephemeral: true };
+    let call = Call::Deregister {
+        name: service_name(service),
+        address: address(instance),
+        ephemeral: true,
+    };
     cx.store().call_shard(call).await.map(drop)
 }
 
-fn name(service: &Service) -> Name {
+fn service_name(service: &Service) -> Name {
     let Service { namespace, group, name } = service.clone();
     Name { namespace, group, service: name }
 }

@@ -68,9 +68,8 @@ const RESOURCES: JsonType =
 const ENDPOINT: JsonType =
     Object(&[("type", Str), ("data", Object(&[("transportProtocol", Str)]))]);
 
-/// Members of a server specification that the registry computes. Clients that edit a response and
-/// send it back include them.
-const COMPUTED: &[&str] = &[
+/// Specification fields that the registry computes, but that clients may send back.
+const COMPUTED_FIELDS: &[&str] = &[
     "namespaceId",
     "id",
     "name",
@@ -99,7 +98,7 @@ pub struct Content {
 
 impl Content {
     pub fn new(mut server: Value, tools: Option<Value>, resources: Option<Value>) -> Self {
-        for name in COMPUTED {
+        for name in COMPUTED_FIELDS {
             document::remove(&mut server, name);
         }
         if let Some(detail) = server.get_mut("versionDetail") {

@@ -71,10 +71,9 @@ pub async fn save(cx: &Context, mut spec: Specification, mode: Mode) -> Result<R
     }
     endpoints::authorize_references(cx, &spec.name, &spec.content).await?;
     let new_id = match &spec.id {
-        // Drafts get a random ID, because they have no configs by which a duplicate ID could be
-        // detected.
+        // Drafts get a random ID, since they have no configs that would reveal a duplicate.
         Some(id) if !exists && matches!(mode, Mode::Create | Mode::Release) => check_id(cx, id)?,
-        _ => random_id(),
+        _ => random_uuid(),
     };
     let Specification { name, version, enabled, content, .. } = spec;
     let description = content.server["description"].as_str().unwrap_or_default().to_owned();
@@ -138,8 +137,7 @@ fn check_id(cx: &Context, id: &str) -> Result<String> {
     Ok(id.to_owned())
 }
 
-/// A UUID of version 4.
-fn random_id() -> String {
+fn random_uuid() -> String {
     let bits = (rand::random::<u128>() & !(0xf << 76 | 0x3 << 62)) | 0x4 << 76 | 0x2 << 62;
     let hex = format!("{bits:032x}");
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")

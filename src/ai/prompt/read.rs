@@ -1,14 +1,14 @@
 //! Prompt queries of the client and admin APIs.
 
 use super::{Content, KEY, Prompt};
-use crate::bundle::read::{attachment, md5, resolve, select};
+use crate::bundle::read::{attachment, md5, resolve_version, select_version};
 use crate::cache::Entry;
 use crate::lifecycle::{self, Resources};
 use crate::record::{Record, Version};
 use crate::{Context, Document, Error, Response, Result, search, work};
 use serde_json::{Value, json};
 
-async fn record(cx: &Context) -> Result<Record> {
+async fn requested_record(cx: &Context) -> Result<Record> {
     Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
@@ -27,8 +27,8 @@ async fn document(
 
 /// Returns the prompt for a client, or a not-modified error if the client's MD5 is current.
 pub async fn query(cx: &Context) -> Result<Document> {
-    let record = record(cx).await?;
-    let version = resolve(cx, &record)?;
+    let record = requested_record(cx).await?;
+    let version = resolve_version(cx, &record)?;
     if cx.param("md5") == Some(md5(version).as_str()) {
         return Err(Error::not_modified());
     }
@@ -67,22 +67,22 @@ fn version_summaries(record: &Record) -> Vec<Value> {
     record.versions.iter().rev().map(|version| version_summary(record, version)).collect()
 }
 
-fn page(cx: &Context, records: Vec<Record>) -> Result<Response> {
+fn page_response(cx: &Context, records: Vec<Record>) -> Result<Response> {
     let (page, total) = (cx.page(100)?, records.len());
     let items: Vec<_> = page.slice(records).iter().map(|record| summary(cx, record)).collect();
     Ok(Response::page(total, page, items))
 }
 
 pub async fn list(cx: &Context) -> Result<Response> {
-    page(cx, search::filter::<Prompt>(cx).await?)
+    page_response(cx, search::filter::<Prompt>(cx).await?)
 }
 
 pub async fn search(cx: &Context) -> Result<Response> {
-    page(cx, search::online::<Prompt>(cx, "query").await?)
+    page_response(cx, search::online::<Prompt>(cx, "query").await?)
 }
 
 pub async fn describe(cx: &Context) -> Result<Response> {
-    let record = record(cx).await?;
+    let record = requested_record(cx).await?;
     let mut meta = summary(cx, &record);
     meta["versions"] = record.versions.iter().rev().map(|each| each.version.as_str()).collect();
     meta["versionDetails"] = version_summaries(&record).into();
@@ -90,7 +90,7 @@ pub async fn describe(cx: &Context) -> Result<Response> {
 }
 
 pub async fn versions(cx: &Context) -> Result<Response> {
-    let (record, page) = (record(cx).await?, cx.page(100)?);
+    let (record, page) = (requested_record(cx).await?, cx.page(100)?);
     let items = page.slice(version_summaries(&record));
     Ok(Response::page(record.versions.len(), page, items))
 }
@@ -109,21 +109,21 @@ async fn detail_response(cx: &Context, record: &Record, version: &Version) -> Re
 }
 
 pub async fn version(cx: &Context) -> Result<Response> {
-    let record = record(cx).await?;
-    let version = select(&record, cx.param("version"))?;
+    let record = requested_record(cx).await?;
+    let version = select_version(&record, cx.param("version"))?;
     detail_response(cx, &record, version).await
 }
 
 pub async fn detail(cx: &Context) -> Result<Response> {
-    let record = record(cx).await?;
-    let version = resolve(cx, &record)?;
+    let record = requested_record(cx).await?;
+    let version = resolve_version(cx, &record)?;
     detail_response(cx, &record, version).await
 }
 
 /// A version as Markdown. The front matter has JSON values, which are also YAML.
 pub async fn download(cx: &Context) -> Result<Response> {
-    let record = record(cx).await?;
-    let version = select(&record, cx.param("version"))?;
+    let record = requested_record(cx).await?;
+    let version = select_version(&record, cx.param("version"))?;
     let detail = version_detail(cx, &record, version).await?;
     let keys =
         [KEY, "version", "status", "srcUser", "commitMsg", "md5", "gmtModified", "variables"];

@@ -1,8 +1,7 @@
-//! Creates and updates drafts, and serves the one-step routes that publish and label without a
-//! draft.
+//! Prompt writes: drafts, and the routes that publish and label without a draft.
 
 use super::{Content, KEY, Prompt, Variable};
-use crate::bundle::read::select;
+use crate::bundle::read::select_version;
 use crate::lifecycle::{ResourceType, Resources, parse_tags};
 use crate::metrics::limit_reached;
 use crate::naming::sha256_hex;
@@ -69,7 +68,7 @@ pub async fn create_draft(cx: &Context) -> Result<Response> {
         (_, None) => from_request(cx).await?,
         (None, base) => {
             let record = resources.get(cx.required(KEY)?).await?;
-            resources.content(&record, select(&record, base)?).await?
+            resources.content(&record, select_version(&record, base)?).await?
         }
     };
     let choose = |record: &mut Record| {
@@ -132,10 +131,10 @@ async fn set_label(cx: &Context, version: Option<&str>) -> Result<Response> {
     update(cx, change).await
 }
 
-pub async fn bind(cx: &Context) -> Result<Response> {
+pub async fn bind_label(cx: &Context) -> Result<Response> {
     set_label(cx, Some(cx.required("version")?)).await
 }
 
-pub async fn unbind(cx: &Context) -> Result<Response> {
+pub async fn unbind_label(cx: &Context) -> Result<Response> {
     set_label(cx, None).await
 }

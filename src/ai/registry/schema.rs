@@ -1,7 +1,7 @@
-//! Makes a `server.json` valid by the published schema. Nacos' format is more lenient, and a client
-//! that validates rejects a whole page for one invalid entry.
+//! Makes a `server.json` conform to the published schema. Nacos' format is more lenient, and a
+//! validating client rejects a whole page for one invalid entry.
 
-use crate::document::{self, fill, items_mut, text};
+use crate::document::{self, items_mut, set_if_empty, text};
 use serde_json::{Value, json};
 use url::Url;
 
@@ -64,15 +64,19 @@ pub fn rename_old_members(value: &mut Value) {
 
 /// Adds required members, and removes the optional parts that are invalid.
 pub fn conform(server: &mut Value) {
-    fill(server, "$schema", SCHEMA.into());
-    fill(server, "description", server["name"].clone());
+    set_if_empty(server, "$schema", SCHEMA.into());
+    set_if_empty(server, "description", server["name"].clone());
     let url = |value: &Value| Url::parse(value.as_str()?).ok();
     keep_if(server, "title", |title| text(title).is_some());
     keep_if(server, "websiteUrl", |website| url(website).is_some());
     keep_if(server, "repository", |repository| url(&repository["url"]).is_some());
     if let Some(repository) = server.get_mut("repository") {
         let host = url(&repository["url"]).and_then(|url| url.host_str().map(str::to_owned));
-        fill(repository, "source", host.unwrap_or_default().trim_end_matches(".com").into());
+        set_if_empty(
+            repository,
+            "source",
+            host.unwrap_or_default().trim_end_matches(".com").into(),
+        );
     }
     retain(server, "icons", |icon| url(&icon["src"]).is_some());
     for icon in items_mut(server, "icons") {
@@ -92,7 +96,7 @@ pub fn conform(server: &mut Value) {
 
 fn conform_package(package: &mut Value) {
     let name = document::remove(package, "name");
-    fill(package, "identifier", name);
+    set_if_empty(package, "identifier", name);
     keep_if(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
     keep_if(package, "registryBaseUrl", |url| text(url).is_some());
     keep_if(package, "fileSha256", |digest| text(digest).is_some());
@@ -100,7 +104,7 @@ fn conform_package(package: &mut Value) {
         digest.make_ascii_lowercase();
     }
     keep_if(package, "transport", |transport| text(&transport["type"]).is_some());
-    fill(package, "transport", json!({"type": "stdio"}));
+    set_if_empty(package, "transport", json!({"type": "stdio"}));
     conform_inputs(package, "environmentVariables");
     if let Some(transport) = package.get_mut("transport") {
         conform_inputs(transport, "headers");
@@ -111,10 +115,10 @@ fn conform_package(package: &mut Value) {
             let is_named = has_name(argument);
             keep_if(argument, "type", |kind| kind == "positional" || kind == "named" && is_named);
             let kind = if is_named { "named" } else { "positional" };
-            fill(argument, "type", kind.into());
+            set_if_empty(argument, "type", kind.into());
             // A positional argument needs a value or a hint, and secret values have been removed.
             if argument["type"] == "positional" && argument["value"].is_null() {
-                fill(argument, "valueHint", "value".into());
+                set_if_empty(argument, "valueHint", "value".into());
             }
         }
     }
@@ -159,7 +163,7 @@ fn retain(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
 }
 
 /// A name in the form `namespace/name`, which the schema requires.
-pub fn qualified(name: &str) -> String {
+pub fn qualified_name(name: &str) -> String {
     let is_valid = name.split_once('/').is_some_and(|(namespace, rest)| {
         !namespace.is_empty() && !namespace.contains('_') && !rest.is_empty() && !rest.contains('/')
     });
@@ -168,7 +172,7 @@ pub fn qualified(name: &str) -> String {
 
 /// Applies the schema rules that alter valid Nacos data: the name format and the length limits.
 pub fn restrict(server: &mut Value) {
-    server["name"] = qualified(server["name"].as_str().unwrap_or_default()).into();
+    server["name"] = qualified_name(server["name"].as_str().unwrap_or_default()).into();
     for name in ["description", "title"] {
         if let Some(Value::String(text)) = server.get_mut(name) {
             *text = document::truncate(text, TEXT_CHARS_MAX);

@@ -10,8 +10,7 @@ pub fn remove(server: &mut Value) {
     visit(server, false);
 }
 
-/// Removes secrets recursively. The variables of a secret input are part of its value, so they
-/// inherit `is_secret`.
+/// Removes secrets recursively. A secret input's variables inherit `is_secret`.
 fn visit(value: &mut Value, is_secret: bool) {
     let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
     let is_secret = is_secret || value["is_secret"] == true;

@@ -1,20 +1,20 @@
 //! Converts between Nacos' server specification and the community's `server.json`.
 
 use super::{schema, secrets};
-use crate::document::{self, compact, date, items, text};
+use crate::document::{self, format_date, items, text, without_nulls};
 use crate::mcp::spec::{Content, Specification};
 use crate::record::{Record, Version};
 use crate::{Error, Result};
 use nacre_transport::outbound::{Endpoint, authority};
 use serde_json::{Value, json};
 
-pub const OFFICIAL: &str = "io.modelcontextprotocol.registry/official";
+pub const OFFICIAL_META_KEY: &str = "io.modelcontextprotocol.registry/official";
 
 /// The status of a version that its publisher or a moderator has withdrawn.
 pub const DELETED: &str = "deleted";
 
 /// The members that both formats share.
-const SHARED: &[&str] =
+const COMMON_MEMBERS: &[&str] =
     &["$schema", "title", "description", "websiteUrl", "icons", "repository", "packages", "_meta"];
 
 /// Each transport's name in Nacos and in `server.json`.
@@ -24,8 +24,7 @@ fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
 }
 
-/// The last change time of an entry. Includes changes to its server, such as being enabled or
-/// getting a new latest version.
+/// When the version or its server last changed, such as by getting a new latest version.
 pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
@@ -39,7 +38,7 @@ pub fn entry(
     frontend: &[Value],
 ) -> Value {
     let mut server = json!({"name": record.name, "version": version.version, "description": ""});
-    document::merge(&mut server, document::pick(&content.server, SHARED));
+    document::merge(&mut server, document::pick(&content.server, COMMON_MEMBERS));
     let native = transport(&content.server["protocol"]);
     // Prefer frontend endpoints: the backend behind a translating gateway does not speak MCP.
     let (endpoints, default) = match frontend.is_empty() {
@@ -48,7 +47,9 @@ pub fn entry(
     };
     let remote = |endpoint: &Value| {
         let (_, kind) = transport(&endpoint["type"]).or(default)?;
-        Some(compact(json!({"type": kind, "url": url(endpoint)?, "headers": endpoint["headers"]})))
+        Some(without_nulls(
+            json!({"type": kind, "url": url(endpoint)?, "headers": endpoint["headers"]}),
+        ))
     };
     let remotes: Vec<_> = endpoints.iter().filter_map(remote).collect();
     if !remotes.is_empty() {
@@ -60,11 +61,11 @@ pub fn entry(
     let status = text(&content.server["status"]).filter(|it| ["deprecated", DELETED].contains(it));
     let official = json!({
         "status": status.unwrap_or("active"),
-        "publishedAt": date(version.publish_time),
-        "updatedAt": date(updated_ms(record, version)),
+        "publishedAt": format_date(version.publish_time),
+        "updatedAt": format_date(updated_ms(record, version)),
         "isLatest": crate::mcp::is_latest(record, version),
     });
-    json!({"server": server, "_meta": {OFFICIAL: official}})
+    json!({"server": server, "_meta": {OFFICIAL_META_KEY: official}})
 }
 
 fn url(endpoint: &Value) -> Option<String> {
@@ -90,7 +91,7 @@ pub fn specification(namespace: &str, mut server: Value) -> Result<Specification
     }
     schema::rename_old_members(&mut server);
     let version = server["versionDetail"]["version"].clone();
-    document::fill(&mut server, "version", version);
+    document::set_if_empty(&mut server, "version", version);
     // Members of Nacos' format must come from this conversion, not from the source.
     for name in ["id", "enabled", "versionDetail", "remoteServerConfig", "localServerConfig"] {
         document::remove(&mut server, name);
@@ -134,7 +135,7 @@ impl<'a> Remote<'a> {
     }
 
     fn front_endpoint(&self) -> Value {
-        compact(json!({
+        without_nulls(json!({
             "type": self.transport.1,
             "protocol": self.url.scheme,
             "endpointType": "DIRECT",

@@ -32,9 +32,8 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-/// The version to serve, if any. Skips invalid names, which earlier releases accepted but clients
-/// reject.
-fn exported(record: &Record) -> Option<&Version> {
+/// The version to serve. Skips invalid names, which older releases accepted but clients reject.
+fn served_version(record: &Record) -> Option<&Version> {
     let is_valid = Skill::check_name(&record.name).is_ok();
     record.resolve(None, None).filter(|_| record.scope == Scope::Public && is_valid)
 }
@@ -46,7 +45,7 @@ async fn entries(
     let cx = cx.in_namespace(cx.required("ns")?);
     let mut entries = Vec::new();
     for record in Resources::<Skill>::new(&cx).list().await? {
-        if let Some(version) = exported(&record) {
+        if let Some(version) = served_version(&record) {
             let mut summary = VersionSummary::from_version(version)?;
             summary.description = document::truncate(&summary.description, DESCRIPTION_CHARS_MAX);
             entries.push(entry(&record.name, version, summary));
@@ -89,7 +88,7 @@ async fn file(cx: &Context) -> Result<Response> {
     let cx = cx.in_namespace(cx.required("ns")?);
     let resources = Resources::<Skill>::new(&cx);
     let record = resources.get(name).await?;
-    let version = exported(&record).ok_or_else(|| Skill::not_found(name))?;
+    let version = served_version(&record).ok_or_else(|| Skill::not_found(name))?;
     let Some(path) = path else {
         let pack = |bundle: Bundle| registry_archive(&bundle.decode()?).map(Entry::from_bytes);
         let archive = resources.derived((&record, version), "archive", pack).await?;
@@ -122,7 +121,8 @@ async fn search(cx: &Context) -> Result<Response> {
     let host = cx.header("host").unwrap_or("localhost");
     let source = format!("{scheme}://{host}/registry/{}", utf8_percent_encode(namespace, RESERVED));
     let records = search::online::<Skill>(&cx.in_namespace(namespace), "q").await?;
-    let records = records.iter().filter(|record| exported(record).is_some()).take(limit as usize);
+    let records =
+        records.iter().filter(|record| served_version(record).is_some()).take(limit as usize);
     let item = |record: &Record| json!({"id": record.name, "name": record.name, "installs": 0, "source": source});
     Ok(Response::json(json!({"skills": records.map(item).collect::<Vec<_>>()})))
 }

@@ -128,14 +128,14 @@ impl Store {
         Ok(list.hosts)
     }
 
-    fn replicated(&self, service: &Service) -> Result<Option<Arc<Entry>>> {
+    fn replicated_entry(&self, service: &Service) -> Result<Option<Arc<Entry>>> {
         let key = service.to_name().required_key()?;
         Ok(self.tables.services().get(&key))
     }
 
     /// Whether a service is persistent and has this metadata key.
     fn is_fixed(&self, service: &Service, marker: &str) -> bool {
-        let entry = self.replicated(service).ok().flatten();
+        let entry = self.replicated_entry(service).ok().flatten();
         entry.as_ref().and_then(|entry| entry.explicit.as_ref()).is_some_and(|explicit| {
             let metadata = serde_json::from_str::<Value>(&explicit.settings.metadata);
             !explicit.ephemeral && metadata.is_ok_and(|metadata| metadata.get(marker).is_some())
@@ -144,20 +144,19 @@ impl Store {
 
     /// Whether a service has a persistent instance at this address.
     pub fn has_address(&self, service: &Service, host: &str, port: u16) -> bool {
-        let entry = self.replicated(service).ok().flatten();
+        let entry = self.replicated_entry(service).ok().flatten();
         entry.is_some_and(|entry| entry.instance(host, port.into()).is_some())
     }
 
     /// The address of a marked service that has exactly one persistent instance.
     pub fn sole_address(&self, service: &Service, marker: &str) -> Option<(String, u16)> {
-        let entry = self.replicated(service).ok()??;
+        let entry = self.replicated_entry(service).ok()??;
         let host = &entry.instances.first()?.host;
         let address = (host.ip().to_owned(), u16::try_from(host.port()).ok()?);
         (entry.instances.len() == 1 && self.is_fixed(service, marker)).then_some(address)
     }
 
-    /// Whether a service is persistent; `None` if it does not exist. Fails if it has ephemeral
-    /// instances.
+    /// Whether a service is persistent; `None` if absent. Fails if it has ephemeral instances.
     async fn is_persistent(&self, service: &Service) -> Result<Option<bool>> {
         match self
             .call_shard(Call::Service { name: service.to_name(), with_instances: false })
@@ -172,7 +171,7 @@ impl Store {
             Ok(CallResult::Service(detail)) => {
                 // Setting a cluster just after a removal leaves ephemeral settings, which reject
                 // registrations even if the owner core still lists the service as persistent.
-                let entry = self.replicated(service)?;
+                let entry = self.replicated_entry(service)?;
                 let explicit = entry.as_ref().and_then(|entry| entry.explicit.as_ref());
                 Ok(Some(detail.persistent && explicit.is_none_or(|it| !it.ephemeral)))
             }
@@ -239,7 +238,7 @@ impl Store {
 
     /// Whether a service has this marker and no instances.
     pub fn is_unused(&self, service: &Service, marker: &str) -> bool {
-        let entry = self.replicated(service).ok().flatten();
+        let entry = self.replicated_entry(service).ok().flatten();
         entry.is_some_and(|entry| entry.instances.is_empty()) && self.is_fixed(service, marker)
     }
 

@@ -28,7 +28,7 @@ const PRODUCT_SERVICE: &str = "nacos.as.default";
 const DEFAULT_LIST: &str = "serverlist";
 
 /// The default port for addresses that specify none.
-const PORT: u16 = 8_848;
+const DEFAULT_PORT: u16 = 8_848;
 
 /// Maximum addresses that one request may add or remove. Each is a separate disk write.
 const ADDRESSES_MAX: usize = 256;
@@ -113,15 +113,13 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-/// Whether the path is under the context path, in which case the `{product}` segment is really the
-/// context path.
+/// Whether the `{product}` segment of the path is really the context path.
 fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
     let suffix = input.path.strip_prefix(&*api.info.context_path);
     !api.info.context_path.is_empty() && suffix.is_some_and(|suffix| suffix.starts_with('/'))
 }
 
-/// `/serverlist`: the list of the default product and cluster, or else the members of this node's
-/// cluster.
+/// `/serverlist`: the default list, or else the members of this node's cluster.
 pub(super) async fn default_list(api: &Api, input: &Input<'_>) -> Outcome {
     let servers = match lookup_list(
         api,
@@ -180,12 +178,11 @@ async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> 
 /// POST of `/v1/as/nodes`.
 pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     let list_key = ListKey::from_input(input);
-    let addresses = match addresses(input)? {
+    let addresses = match parse_addresses(input)? {
         Ok(addresses) => addresses,
         Err(reply) => return Ok(reply),
     };
-    // Validate the cluster name first, so that no service is created for instances that would be
-    // rejected.
+    // Validate first, so that no service is created for instances that would be rejected.
     if !list_key.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         let cluster = response::echoed(list_key.cluster);
         let text = format!(
@@ -241,7 +238,7 @@ pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     if input.form.get("ips").is_some() && !product_exists(api, key).await? {
         return Err(key.no_product());
     }
-    let addresses = match addresses(input)? {
+    let addresses = match parse_addresses(input)? {
         Ok(addresses) => addresses,
         Err(reply) => return Ok(reply),
     };
@@ -255,13 +252,12 @@ pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::text(StatusCode::OK, text))
 }
 
-/// Parses `ips`. If it is blank, Nacos creates an empty list on POST and rejects a DELETE; here
-/// both are rejected.
+/// Parses `ips`. A blank value is rejected, whereas Nacos creates an empty list on POST.
 ///
 /// # Errors
 /// `ips` is blank, too long, or contains an invalid address. If it is missing, the inner error is
 /// the response of Nacos' web framework.
-fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, CallError> {
+fn parse_addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, CallError> {
     let Some(text) = input.form.get("ips") else {
         const MESSAGE: &str =
             "Required request parameter 'ips' for method parameter type String is not present";
@@ -275,7 +271,7 @@ fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, Cal
     }
     let (mut addresses, mut illegal) = (Vec::new(), Vec::new());
     for text in list::words(text) {
-        match address(text) {
+        match parse_address(text) {
             Some(address) => addresses.push(address),
             None => illegal.push(text),
         }
@@ -288,10 +284,10 @@ fn addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, Cal
 }
 
 /// Parses an address with or without a port; IPv6 with a port needs brackets.
-fn address(text: &str) -> Option<(IpAddr, u16)> {
+fn parse_address(text: &str) -> Option<(IpAddr, u16)> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     if let Ok(ip) = bare.parse() {
-        return Some((ip, PORT));
+        return Some((ip, DEFAULT_PORT));
     }
     let address: std::net::SocketAddr = text.parse().ok()?;
     (address.port() > 0).then(|| (address.ip(), address.port()))
@@ -319,7 +315,7 @@ mod tests {
             ("shop.example", None),
             ("10.0.0.1 10.0.0.2", None),
         ] {
-            let address = address(text).map(|(ip, port)| std::net::SocketAddr::new(ip, port));
+            let address = parse_address(text).map(|(ip, port)| std::net::SocketAddr::new(ip, port));
             assert_eq!(address.map(|address| address.to_string()).as_deref(), expected, "{text}");
         }
     }

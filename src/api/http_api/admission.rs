@@ -19,8 +19,7 @@ pub async fn reject(route: &Route, module: Module) -> Reply {
     response::rejection_reply(&unsupported(module.disabled_message()), route.version())
 }
 
-/// Rejects a request that exceeds the rate limit of its control point, after a second, as Nacos
-/// does.
+/// Rejects a request over its rate limit after a one-second delay, as Nacos does.
 pub async fn rate_limit(api: &Api, route: &Route) -> Option<Reply> {
     let now_ms = || api.authenticator.now().unix_ms;
     let over = api.info.limits.check(route.operation.point?, now_ms).err()?;

@@ -20,9 +20,8 @@ fn effect(route: &Route, method: &Method) -> Effect {
     route.operation.effect.unwrap_or(if is_read { Effect::Read } else { Effect::Durable })
 }
 
-/// Starts the audit record of a request after authorization. Returns `None` if the request is not
-/// audited.
-pub(super) fn request(
+/// Starts the audit record of a request after authorization; `None` if it is not audited.
+pub(super) fn start_record(
     api: &Api,
     (route, input): (&Route, &Input<'_>),
     peer: IpAddr,
@@ -48,7 +47,7 @@ pub(super) fn request(
 }
 
 /// Records a write that is denied before it is routed, because of its host or origin.
-pub(super) fn deny_site(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
+pub(super) fn record_origin_denial(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
     if audit::is_enabled()
         && let RouteMatch::Route(route) = api.routes.find(&head.method, head.uri.path())
         && !matches!(effect(route, &head.method), Effect::Read | Effect::Login)

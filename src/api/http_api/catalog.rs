@@ -22,7 +22,7 @@ use std::cmp::Ordering;
 /// Maximum services or instances of one page.
 const PAGE_SIZE_MAX: i64 = 500;
 
-/// `/catalog/services`, and v3's service list.
+/// Handles `/catalog/services` and v3's service list.
 pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let version = input.version;
     let mut name = Name {
@@ -44,18 +44,20 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let (mut count, mut services) = match api.call_shard(search).await? {
         CallResult::Services { count, services } => (count, services),
-        other => return Err(super::unexpected(&other)),
+        other => return Err(super::unexpected_result(&other)),
     };
     if skips_empty || has_unhealthy || pattern.is_some() {
         let size = usize::try_from(page_size).unwrap_or_default();
         let from =
             usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
         (count, services) = match pattern {
-            None => by_health(api, &name, case, has_unhealthy, (from, size)).await?,
+            None => list_by_health(api, &name, case, has_unhealthy, (from, size)).await?,
             Some(pattern) => {
                 let _searching = api.searches.acquire()?;
                 let candidates = match skips_empty || has_unhealthy {
-                    true => by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
+                    true => {
+                        list_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1
+                    }
                     false => service_pattern::candidates(api, &name).await?,
                 };
                 pattern.page(candidates, from, size).await?
@@ -96,7 +98,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
 /// strings in `name`, in search order. With `unhealthy`, lists only services with an unhealthy
 /// instance or no enabled one, starting with those that cannot serve traffic. Queries all owner
 /// cores, because the directory has no instance data.
-async fn by_health(
+async fn list_by_health(
     api: &Api,
     name: &Name,
     case: Case,
@@ -153,8 +155,7 @@ impl PartialOrd for ByName {
     }
 }
 
-/// Maximum concurrent requests to owners. Leaves room for other requests in the queues between
-/// cores.
+/// Maximum concurrent calls to owner cores, so that they do not fill the inter-core queues.
 const CONCURRENT_CALLS: usize = 64;
 
 /// The data of each service. Services that were removed meanwhile are left out.
@@ -175,8 +176,7 @@ async fn encode_services(
             let name = Name { namespace, group, service: service.service().to_owned() };
             api.call_shard(Call::Service { name, with_instances: form.has_hosts() })
         };
-        // All requests are sent before the first reply is awaited, so the replies arrive within a
-        // turn or two.
+        // Send all requests before awaiting any reply, so that they run concurrently.
         let pending: Vec<_> = services.iter().map(send).collect();
         for call in pending {
             match call.await {
@@ -203,7 +203,7 @@ fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> su
     response::versioned_json(version, Bytes::from(out))
 }
 
-/// `/catalog/service`.
+/// Handles `/catalog/service`.
 pub(super) async fn service(api: &Api, input: &Input<'_>) -> Outcome {
     let json = fetch(api, input, ServiceForm::Catalog).await?;
     Ok(response::versioned_json(input.version, json.into()))

@@ -46,7 +46,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/ns/client", Admin, READ)
         .route(Get, "/v3/admin/ns/client", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(published)
+    naming!(list_publications)
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -54,7 +54,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/ns/client/publish/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/publish/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(subscribed)
+    naming!(list_subscriptions)
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -78,7 +78,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/ns/client/service/subscriber/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/subscriber/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(|_, input| distro(input))
+    naming!(|_, input| responsible_server(input))
         .on("naming/switches")
         .exceeds_target()
         .search()
@@ -176,7 +176,7 @@ async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(detail)
 }
 
-async fn published(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+async fn list_publications(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
     let rows = match find::client(api, id, input.version).await? {
         ClientData::Connection(row) => find::publications(api, row.conn).await?,
@@ -226,7 +226,7 @@ async fn published(api: &Api, input: &Input<'_>) -> Result<Document, CallError> 
     Ok(Document::default().array(rows, move |row| Some(encode(&row))))
 }
 
-async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
     let rows = match find::client(api, id, input.version).await? {
         ClientData::Connection(row) => find::subscriptions(api, row.conn).await?,
@@ -280,7 +280,7 @@ async fn subscribed(api: &Api, input: &Input<'_>) -> Result<Document, CallError>
 }
 
 /// Reports this node as the responsible server for any client.
-pub(super) fn distro(input: &Input<'_>) -> Outcome {
+pub(super) fn responsible_server(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
     input.required_int("port")?;
     let body = json!({ "responsibleServer": input.local.to_string() });

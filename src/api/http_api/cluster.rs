@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 const RAFT_PORT_OFFSET: u16 = 1_000;
 
 /// The names of Nacos' Raft groups, which are a single group here.
-const GROUPS: [&str; 4] = [
+const RAFT_GROUPS: [&str; 4] = [
     "naming_persistent_service_v2",
     "naming_persistent_service",
     "naming_service_metadata",
@@ -63,13 +63,13 @@ pub(super) static OPERATIONS: &[Operation] = &[
         Admin,
         READ,
     ),
-    handler!(|_, input| lookup(input))
+    handler!(|_, input| switch_lookup(input))
         .v1_format(Format::RestResult)
         .takes(&["type!"])
         .legacy(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
         .legacy(Put, "/v2/core/cluster/lookup", Admin, WRITE)
         .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
-    handler!(|_, input| response::rest_failure(405, leave_message(input)))
+    handler!(|_, input| response::rest_failure(405, leave_disabled_message(input)))
         .v1_format(Format::RestResult)
         .takes(&["addresses"])
         .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
@@ -85,7 +85,7 @@ fn enveloped(input: &Input<'_>, data: &Value) -> Reply {
     }
 }
 
-fn leave_message(input: &Input<'_>) -> &'static str {
+fn leave_disabled_message(input: &Input<'_>) -> &'static str {
     match input.version {
         Version::V1 => "not allow to use temporarily",
         _ => "DELETE /v2/core/cluster/nodes API not allow to use temporarily.",
@@ -100,8 +100,7 @@ fn state(api: &Api) -> &'static str {
     }
 }
 
-/// The addresses of all members. A standalone node reports the address that the client connected
-/// to.
+/// The addresses of all members. A standalone node reports the one that the client connected to.
 pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
     members(api, input).into_iter().map(|node| node.address).collect()
 }
@@ -157,7 +156,7 @@ fn node_json(all: &[Node], at: usize) -> Value {
     let peers: Vec<String> = all.iter().map(|node| raft_address(&node.address)).collect();
     let group = json!({ "leader": leader, "raftGroupMember": peers });
     let groups: serde_json::Map<String, Value> =
-        GROUPS.iter().map(|name| ((*name).to_owned(), group.clone())).collect();
+        RAFT_GROUPS.iter().map(|name| ((*name).to_owned(), group.clone())).collect();
     json!({
         "ip": ip.trim_matches(['[', ']']),
         "port": port,
@@ -202,8 +201,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(enveloped(input, &nodes.into()))
 }
 
-/// All members, or only the healthy ones. Each has the fields of Nacos 1.0 to 1.2 besides those of
-/// later versions.
+/// Lists all or only the healthy members, with the fields of both Nacos 1.0-1.2 and later versions.
 fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
@@ -220,8 +218,7 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::json(StatusCode::OK, servers.to_string()))
 }
 
-/// Reports the leader as JSON inside a string, as Nacos 1.x does. The string is `null` if no leader
-/// is known.
+/// Reports the leader as JSON inside a string, as Nacos 1.x does; `"null"` if there is none.
 fn leader(api: &Api, input: &Input<'_>) -> Reply {
     let all = members(api, input);
     let leader = all.iter().find(|node| node.is_leader);
@@ -232,8 +229,7 @@ fn leader(api: &Api, input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
 }
 
-/// Validates a member update and discards it. Nacos ignores unknown nodes too, and known ones need
-/// no update.
+/// Validates and discards a member update: Nacos ignores unknown nodes, and known ones need none.
 fn update(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
         CallError::new(ErrorKind::Invalid, Code::ParameterMissing, "the body is not a member list")
@@ -245,7 +241,7 @@ fn update(input: &Input<'_>) -> Outcome {
     Ok(enveloped(input, &true.into()))
 }
 
-fn lookup(input: &Input<'_>) -> Outcome {
+fn switch_lookup(input: &Input<'_>) -> Outcome {
     const STANDALONE: &str = "member lookup is not available on a standalone node";
     let kind = input.get("type").ok_or_else(|| {
         CallError::new(

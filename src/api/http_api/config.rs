@@ -77,7 +77,7 @@ impl IntoOutcome for HandlerResult {
 
 /// Handles a client's read. The other v1 GET operations are boxed, to keep the future small.
 pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
-    let is_variant = read == ConfigRead::Get && is_variant(input);
+    let is_variant = read == ConfigRead::Get && selects_other_operation(input);
     let readiness = &api.info.readiness;
     if readiness.get() == State::Impaired && readiness.has_stale_store() && !is_variant {
         // HTTP clients do not check readiness, but they try the next server after a 503.
@@ -97,29 +97,28 @@ pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outc
 }
 
 /// Whether a v1 GET selects an operation other than reading the content.
-fn is_variant(input: &Input<'_>) -> bool {
+fn selects_other_operation(input: &Input<'_>) -> bool {
     let names = ["search", "show", "beta", "export", "exportV2"];
     input.form.iter().any(|(name, _)| names.contains(&name))
 }
 
-/// Dispatches the v1 operations of GET, which are selected by a parameter. They have their own
-/// compatibility label.
+/// Dispatches the v1 GET operations that a parameter selects, each behind a compatibility switch.
 async fn get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
     if is("search", "accurate") || is("search", "blur") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return search::list(api, input, is("search", "accurate")).await;
     }
     if is("show", "all") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return gray::detail(api, input);
     }
     if is("beta", "true") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return gray::beta(api, input);
     }
     if is("export", "true") || is("exportV2", "true") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         let form = if is("export", "true") { MetadataFormat::Old } else { MetadataFormat::New };
         return transfer::export(api, input, form).await;
     }
@@ -130,11 +129,11 @@ async fn get(api: &Api, input: &Input<'_>) -> HandlerResult {
 async fn post(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str| input.get(name) == Some("true");
     if is("import") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return transfer::import(api, input).await;
     }
     if is("clone") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return transfer::clone(api, input).await;
     }
     write::publish(api, input).await
@@ -143,11 +142,11 @@ async fn post(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Dispatches the v1 operations of DELETE, which are selected by a parameter.
 async fn delete(api: &Api, input: &Input<'_>) -> HandlerResult {
     if input.get("delType") == Some("ids") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return search::remove_ids(api, input).await;
     }
     if input.get("beta") == Some("true") {
-        check_switch(api, input)?;
+        check_compat_switch(api, input)?;
         return gray::stop_beta(api, input).await;
     }
     write::remove(api, input).await
@@ -155,14 +154,14 @@ async fn delete(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// Prefixes v1 errors with `caused:`, like Nacos' exception chain.
 fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
-    if version == Version::V1 && !rejection.plain && rejection.reason != ErrorKind::Busy {
+    if version == Version::V1 && !rejection.is_plain_text && rejection.reason != ErrorKind::Busy {
         rejection.text = format!("caused: {};", rejection.text).into();
     }
     rejection
 }
 
 /// Rejects the additional v1 operations if their compatibility switch is off.
-fn check_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
+fn check_compat_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
     match api.gone_response(Label::Console, input.path) {
         None => Ok(()),
         Some(reply) => Err(HandlerError::Response(Box::new(reply))),
@@ -192,7 +191,7 @@ impl<'a> NameParams<'a> {
         [Some(self.data_id), Some(self.group), self.tenant]
     }
 
-    fn publish(self, content: String) -> ConfigPublishRequest<'static> {
+    fn publish_request(self, content: String) -> ConfigPublishRequest<'static> {
         ConfigPublishRequest {
             data_id: Some(self.data_id.to_owned().into()),
             group: Some(self.group.to_owned().into()),
@@ -202,7 +201,7 @@ impl<'a> NameParams<'a> {
         }
     }
 
-    fn remove(self) -> ConfigRemoveRequest<'static> {
+    fn remove_request(self) -> ConfigRemoveRequest<'static> {
         ConfigRemoveRequest {
             data_id: Some(self.data_id.to_owned().into()),
             group: Some(self.group.to_owned().into()),
@@ -222,16 +221,16 @@ fn required<'a>(
         return Ok(value);
     }
     if input.version != Version::V1 {
-        return Err(input::missing(name, input.version).into());
+        return Err(input::missing_param(name, input.version).into());
     }
     match input.form.get(name) {
         Some(blank) => Ok(blank),
-        None => Err(not_present(input, name)),
+        None => Err(missing_parameter(input, name)),
     }
 }
 
 /// The error of Nacos' web framework for a missing parameter.
-fn not_present(input: &Input<'_>, name: &str) -> HandlerError {
+fn missing_parameter(input: &Input<'_>, name: &str) -> HandlerError {
     let text = format!(
         "Required request parameter '{name}' for method parameter type String is not present"
     );
@@ -252,8 +251,8 @@ fn author(input: &Input<'_>) -> WriteSource {
     }
 }
 
-/// `true` in the envelope of the version.
-fn done(version: Version) -> Reply {
+/// The response `true`, in the envelope of the API version.
+fn true_response(version: Version) -> Reply {
     response::versioned_json(version, bytes::Bytes::from_static(b"true"))
 }
 
@@ -265,7 +264,7 @@ fn commit_result(reply: CallResult) -> Result<(), CallError> {
             Err(validate::read::to_call_error(rejection))
         }
         CallResult::Proposed(Err(unready)) => Err(CallError::from(unready)),
-        other => Err(super::unexpected(&other)),
+        other => Err(super::unexpected_result(&other)),
     }
 }
 
@@ -274,7 +273,7 @@ fn config_not_found() -> CallError {
 }
 
 /// Adds the no-cache headers that Nacos sends with config content.
-fn uncached(reply: Reply) -> Reply {
+fn with_no_cache(reply: Reply) -> Reply {
     let reply = reply::with_header(reply, nacre_transport::http1::header::PRAGMA, "no-cache");
     reply::with_header(
         reply,

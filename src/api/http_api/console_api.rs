@@ -101,6 +101,6 @@ fn may_read(api: &Api, input: &Input<'_>, resource: &Resource<'_>) -> bool {
 }
 
 /// The rows of a node's reply; empty if it is malformed.
-fn rows(reply: &Value) -> &[Value] {
+fn reply_rows(reply: &Value) -> &[Value] {
     reply["rows"].as_array().map_or(&[], Vec::as_slice)
 }

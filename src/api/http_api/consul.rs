@@ -30,7 +30,6 @@ pub use reaper::remove_dead_instances;
 use request::Request;
 use std::sync::LazyLock;
 
-/// The settings of the Consul API, if it is enabled.
 #[derive(Debug)]
 pub struct ConsulSettings {
     /// How long a sidecar must be dead before its instance is removed.
@@ -50,7 +49,7 @@ pub struct Call<'a> {
     body: Incoming,
 }
 
-/// An operation of the naming module, whose handler checks the permission for each service.
+/// Defines a naming operation whose handler checks the permission for each service itself.
 macro_rules! consul {
     (|$call:pat_param| $body:expr) => {
         Operation::new(operation::Handler::Consul(|$call| Box::pin(async move { $body })))
@@ -59,18 +58,17 @@ macro_rules! consul {
     };
 }
 
-/// Paths that wait until the node has started, because a sidecar calls them only once, at its own
-/// startup.
+/// Requests to these paths wait for the node to start, because a sidecar sends them only once.
 const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
 
 static OPERATIONS: &[Operation] = &[
     consul!(|call| agent::describe(call.request)).takes(&["dc"]).route(Get, "/v1/agent/self", READ),
-    consul!(|call| store::register(call.request, call.settings, call.body).await.map(done))
+    consul!(|call| store::register(call.request, call.settings, call.body).await.map(empty_reply))
         .body_limit(store::BODY_BYTES_MAX)
         .point(Point::NamingInstanceRegister)
         .takes(&["{} dc"])
         .route(Put, "/v1/agent/service/register", WRITE),
-    consul!(|call| store::deregister(call.request, call.parameter).await.map(done))
+    consul!(|call| store::deregister(call.request, call.parameter).await.map(empty_reply))
         .point(Point::NamingInstanceDeregister)
         .takes(&["dc"])
         .route(Put, "/v1/agent/service/deregister/{id}", WRITE),
@@ -78,7 +76,7 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc passing:b cached:b tag filter index wait"])
         .route(Get, "/v1/health/service/{name}", READ),
-    consul!(|call| query::state(call.request).await)
+    consul!(|call| query::health_state(call.request).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc filter index wait"])
         .route(Get, "/v1/health/state/any", READ),
@@ -96,7 +94,7 @@ static OPERATIONS: &[Operation] = &[
 static ROUTES: LazyLock<Vec<Route>> =
     LazyLock::new(|| OPERATIONS.iter().flat_map(Operation::routes).collect());
 
-fn done((): ()) -> Reply {
+fn empty_reply((): ()) -> Reply {
     reply::text(StatusCode::OK, "")
 }
 
@@ -105,16 +103,15 @@ pub fn routes() -> impl Iterator<Item = &'static Route> {
     ROUTES.iter()
 }
 
-/// The index of a path's route, and its path parameter, not decoded.
-fn find(path: &str) -> Option<(usize, &str)> {
+/// Returns the index of the matching route, and the undecoded path parameter.
+fn find_route(path: &str) -> Option<(usize, &str)> {
     routes().enumerate().find_map(|(index, route)| match route.path.split_once('{') {
         Some((prefix, _)) => Some((index, path.strip_prefix(prefix).filter(|it| !it.is_empty())?)),
         None => (route.path == path).then_some((index, "")),
     })
 }
 
-/// Handles a request that no Nacos route matches. Sets `number` to the route's index in the
-/// metrics.
+/// Handles a request that no Nacos route matches. Sets `number` to the route's metrics index.
 pub(super) async fn serve(
     api: &Api,
     conn: ConnectionInfo,
@@ -130,7 +127,7 @@ pub(super) async fn serve(
         let text = "the Consul API is disabled; set nacre.consul.enabled=true";
         return reply::text(StatusCode::NOT_FOUND, text);
     };
-    let Some((index, parameter)) = find(path) else { return agent::unsupported() };
+    let Some((index, parameter)) = find_route(path) else { return agent::unsupported() };
     *number = super::rows().len() + index;
     let route = &ROUTES[index];
     let methods: &[Method] =
@@ -154,8 +151,7 @@ pub(super) async fn serve(
         Ok(reply) => memory::within_budget(reply, &head.method, route),
         Err(rejection) => {
             if rejection.reason == ErrorKind::Busy {
-                // Delay the rejection, because Dapr's watcher retries a failed blocking query
-                // immediately.
+                // Delay the rejection, because Dapr retries a failed blocking query immediately.
                 pause(REJECT_DELAY).await;
             }
             response::rejection_reply(&rejection, Version::V1)

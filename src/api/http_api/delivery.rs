@@ -19,9 +19,9 @@ const ROWS_MAX: usize = 100;
 #[derive(Default)]
 struct Delivery {
     clients: usize,
-    newest: usize,
+    up_to_date: usize,
     slowest_ms: u64,
-    polls: usize,
+    long_polls: usize,
     /// The config's MD5 on this node, or empty if it does not exist. A lagging follower compares
     /// its listeners with an old version.
     md5: Option<String>,
@@ -77,7 +77,7 @@ async fn gather(
                 return Err(unexpected_reply());
             };
             if from == 0 {
-                all.polls += trace.polls;
+                all.long_polls += trace.polls;
             }
             next = trace.next;
             for client in &trace.subscribers {
@@ -91,7 +91,7 @@ async fn gather(
 impl Delivery {
     fn add(&mut self, client: &SubscriberTrace, has_newest: bool) {
         self.clients += 1;
-        self.newest += usize::from(has_newest);
+        self.up_to_date += usize::from(has_newest);
         let last = client.pushes.last();
         let acknowledged = last.filter(|push| push.outcome == Pushed::Acknowledged);
         self.slowest_ms = self.slowest_ms.max(acknowledged.map_or(0, |push| push.after_ms));
@@ -122,8 +122,15 @@ fn state(client: &SubscriberTrace) -> &'static str {
 }
 
 fn delivery_response(delivery: Delivery) -> super::Reply {
-    let Delivery { clients, newest, slowest_ms, polls, md5, outdated: behind, current: others } =
-        delivery;
+    let Delivery {
+        clients,
+        up_to_date: newest,
+        slowest_ms,
+        long_polls: polls,
+        md5,
+        outdated: behind,
+        current: others,
+    } = delivery;
     let rows: Vec<Value> = behind.into_iter().chain(others).take(ROWS_MAX).collect();
     let all = json!({
         "clients": clients,

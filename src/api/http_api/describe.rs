@@ -1,5 +1,4 @@
-//! Describes the API, generated from the route table: `PATHS.md` for people, an OpenAPI document
-//! for programs (`/nacos/openapi.json`).
+//! Generates `PATHS.md` and the OpenAPI document (`/nacos/openapi.json`) from the route table.
 //!
 //! An operation lists its parameters in a short notation, one word each: `name!` is required, `:i`
 //! an integer, `:n` a number, `:b` a boolean, `@name` a header, `&name` a form field that may be

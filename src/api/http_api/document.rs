@@ -1,5 +1,4 @@
-//! JSON responses whose size grows with the data. They are encoded one chunk at a time, while they
-//! are sent.
+//! Large JSON responses, encoded one chunk at a time while they are sent.
 
 use super::unsent::UnsentBytes;
 use super::{CallError, Outcome};
@@ -11,8 +10,8 @@ use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, header, limits
 use serde_json::Value;
 use std::collections::VecDeque;
 
-/// The size at which a chunk ends: a few tenths of a millisecond of work. A response of one chunk,
-/// or of JSON text only, has a `Content-Length`.
+/// Target chunk size: a few tenths of a millisecond of encoding. Only a response that fits in one
+/// chunk or is fully pre-encoded has a `Content-Length`.
 const CHUNK_BYTES: usize = 32 << 10;
 
 /// Bytes that the connection and the compressor buffer for a client that does not read.
@@ -48,12 +47,12 @@ pub(super) struct Document {
     parts: VecDeque<Part>,
     /// The estimated memory of the parts.
     held_bytes: usize,
-    /// Elements of arrays may be larger than a chunk, so they are encoded in parts too.
+    /// True if array elements may exceed a chunk, and so are also encoded incrementally.
     has_large_items: bool,
 }
 
 impl Document {
-    /// Appends JSON text as it is.
+    /// Appends pre-encoded JSON text.
     pub fn text(mut self, text: impl Into<Bytes>) -> Self {
         let text = text.into();
         self.held_bytes += text.len();
@@ -90,11 +89,11 @@ impl Document {
 
     /// Wraps the document in a successful `Result`.
     pub fn in_envelope(self) -> Self {
-        self.after(r#"{"code":0,"message":"success","data":"#).text("}")
+        self.prepend(r#"{"code":0,"message":"success","data":"#).text("}")
     }
 
-    /// Prepends JSON text as it is.
-    pub fn after(mut self, text: &'static str) -> Self {
+    /// Prepends pre-encoded JSON text.
+    pub fn prepend(mut self, text: &'static str) -> Self {
         self.parts.push_front(Part::Text(text.into()));
         self
     }
@@ -128,11 +127,10 @@ impl Document {
         if let Some(length) = length {
             reply.headers_mut().insert(header::CONTENT_LENGTH, length.into());
         }
-        Ok(gzip::compressible(reply))
+        Ok(gzip::mark_compressible(reply))
     }
 
-    /// Encodes the whole document, yielding between chunks. Fails with 503 if there is no memory
-    /// for it.
+    /// Encodes the whole document, yielding between chunks. Fails with 503 if memory is short.
     pub async fn into_bytes(mut self) -> Result<Bytes, CallError> {
         let (mut out, mut unsent) = (Vec::new(), UnsentBytes::default());
         while !self.parts.is_empty() {

@@ -4,14 +4,14 @@
 use bytes::Bytes;
 use std::borrow::Cow;
 
-const UTF_8: &[u8] = &[0xEF, 0xBB, 0xBF];
-const UTF_16_LE: &[u8] = &[0xFF, 0xFE];
-const UTF_16_BE: &[u8] = &[0xFE, 0xFF];
+const UTF_8_BOM: &[u8] = &[0xEF, 0xBB, 0xBF];
+const UTF_16_LE_BOM: &[u8] = &[0xFF, 0xFE];
+const UTF_16_BE_BOM: &[u8] = &[0xFE, 0xFF];
 
 /// Converts text to UTF-8 without a byte-order mark. Bytes that do not match their mark are
 /// returned unchanged, and are then invalid UTF-8.
 pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
-    if let Some(rest) = bytes.strip_prefix(UTF_8) {
+    if let Some(rest) = bytes.strip_prefix(UTF_8_BOM) {
         return Cow::Borrowed(rest);
     }
     let units = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
@@ -19,7 +19,7 @@ pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
         let text = char::decode_utf16(pairs.iter().copied().map(unit));
         odd.is_empty().then(|| text.collect::<Result<String, _>>().ok()).flatten()
     };
-    let text = match (bytes.strip_prefix(UTF_16_LE), bytes.strip_prefix(UTF_16_BE)) {
+    let text = match (bytes.strip_prefix(UTF_16_LE_BOM), bytes.strip_prefix(UTF_16_BE_BOM)) {
         (Some(rest), _) => units(rest, u16::from_le_bytes),
         (_, Some(rest)) => units(rest, u16::from_be_bytes),
         _ => None,
@@ -49,16 +49,16 @@ pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
         Cow::Owned(bytes) => String::from_utf8(bytes).map(Cow::Owned).map_err(|e| e.utf8_error()),
     };
     let text = text.map_err(|error| TextError::Utf8 {
-        line: line(&decode_bom(bytes)[..error.valid_up_to()]),
+        line: line_number(&decode_bom(bytes)[..error.valid_up_to()]),
     })?;
     match text.find('\0') {
-        Some(at) => Err(TextError::Nul { line: line(&text.as_bytes()[..at]) }),
+        Some(at) => Err(TextError::Nul { line: line_number(&text.as_bytes()[..at]) }),
         None => Ok(text),
     }
 }
 
 /// The number of the line that follows these bytes, for any kind of line break.
-fn line(before: &[u8]) -> usize {
+fn line_number(before: &[u8]) -> usize {
     let ends = |end| before.iter().filter(|byte| **byte == end).count();
     ends(b'\n').max(ends(b'\r')) + 1
 }
@@ -76,9 +76,9 @@ mod tests {
         let text = "a: \u{4f60}\n\u{1f600}";
         for bytes in [
             text.as_bytes().to_vec(),
-            [UTF_8, text.as_bytes()].concat(),
-            utf_16(text, UTF_16_LE, u16::to_le_bytes),
-            utf_16(text, UTF_16_BE, u16::to_be_bytes),
+            [UTF_8_BOM, text.as_bytes()].concat(),
+            utf_16(text, UTF_16_LE_BOM, u16::to_le_bytes),
+            utf_16(text, UTF_16_BE_BOM, u16::to_be_bytes),
         ] {
             assert_eq!(super::text(&bytes).as_deref(), Ok(text), "{bytes:?}");
         }

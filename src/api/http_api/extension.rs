@@ -1,5 +1,4 @@
-//! The routes of the AI registry, which a crate above this one adds at startup. They pass the
-//! same checks as the built-in routes.
+//! Lets the AI registry crate add routes at startup. They pass the same checks as built-in ones.
 
 pub use super::encoding::{decode_bom, text};
 pub use super::input::Input;
@@ -23,9 +22,9 @@ use std::sync::{Arc, OnceLock};
 pub const FORM_BYTES_MAX: usize = super::FORM_BYTES_MAX;
 pub const CONTENT_BYTES_MAX: usize = super::CONTENT_BYTES_MAX;
 
-static INSTALLED: OnceLock<Installed> = OnceLock::new();
+static INSTALLED: OnceLock<InstalledRoutes> = OnceLock::new();
 
-struct Installed {
+struct InstalledRoutes {
     /// The built-in routes, followed by the added ones.
     rows: Vec<Route>,
     registry_rows: Vec<Route>,
@@ -63,7 +62,10 @@ impl Backend {
 /// Adds routes to the main and console ports, and sets those of the registry port. Call it before
 /// the first [`Api`] is created. Only the first call has an effect.
 pub fn install(rows: Vec<Route>, registry_rows: Vec<Route>) {
-    INSTALLED.get_or_init(|| Installed { rows: [&table::ROWS[..], &rows].concat(), registry_rows });
+    INSTALLED.get_or_init(|| InstalledRoutes {
+        rows: [&table::ROWS[..], &rows].concat(),
+        registry_rows,
+    });
 }
 
 /// Every route of the main port, with the permission that it requires.
@@ -72,7 +74,7 @@ pub fn rows() -> &'static [Route] {
 }
 
 /// The index of a route in [`rows`]; `usize::MAX` for one of the registry port.
-pub(super) fn number_of(route: &'static Route) -> usize {
+pub(super) fn route_index(route: &'static Route) -> usize {
     let (rows, address) = (rows().as_ptr_range(), std::ptr::from_ref(route));
     match rows.contains(&address) {
         true => (address.addr() - rows.start.addr()) / size_of::<Route>(),

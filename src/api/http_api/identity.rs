@@ -41,8 +41,7 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let mut login = issue().await.map_err(denial_rejection)?;
     if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
         create_ldap_user(api, &login.user).await;
-        // Log in again, because the token must be bound to the new user row. The password is now
-        // cached.
+        // Log in again to bind the token to the new user row. The password is cached by now.
         login = issue().await.map_err(denial_rejection)?;
         if !login.is_stored {
             check_case_conflict(api, &login.user)?;
@@ -85,8 +84,7 @@ pub(super) fn login_reply(login: &Login) -> Reply {
 /// Creates a local user at an LDAP user's first login, without password and roles, so that an
 /// administrator can assign roles.
 async fn create_ldap_user(api: &Api, user: &str) {
-    // No password matches this hash. It is random, so that the tokens of a deleted user stay
-    // revoked.
+    // No password matches this hash. It is random so that a deleted user's tokens stay revoked.
     let placeholder = format!("!{:032x}", rand::random::<u128>());
     let change = IdentityChange::CreateUser { name: user, hash: Secret(&placeholder) };
     if change.check().is_ok() {
@@ -133,8 +131,7 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
     }
 }
 
-/// The response if an administrator already exists: as in Nacos, status 200 with the error code in
-/// the body, or 409 in v1.
+/// The response if an administrator exists. As in Nacos: 409 in v1, else 200 with 409 in the body.
 fn admin_exists(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
     nacre_node::audit::mark_failed();
@@ -159,14 +156,14 @@ pub(super) async fn users(api: &Api, input: &Input<'_>) -> Outcome {
             require_local_user(api, name)?;
             let hash = hash(api, input.required("password")?).await?;
             propose(api, IdentityChange::CreateUser { name, hash: Secret(&hash) }).await?;
-            Ok(done(input, "create user ok!"))
+            Ok(success_reply(input, "create user ok!"))
         }
         Method::PUT => set_password(api, input).await,
         Method::DELETE => {
             let change = IdentityChange::DeleteUser { name: name()? };
             check_names(&change)?;
             propose(api, change).await?;
-            Ok(done(input, "delete user ok!"))
+            Ok(success_reply(input, "delete user ok!"))
         }
         _ => Err(unsupported_method()),
     }
@@ -185,12 +182,11 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     require_local_user(api, name)?;
     let hash = hash(api, input.required("newPassword")?).await?;
     if let Some(claims) = &input.claims {
-        // Recheck the caller, so that a request that was hashing during a password reset cannot
-        // undo the reset.
+        // Recheck the caller, so that a password reset during hashing cannot be undone.
         api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
     }
     propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
-    Ok(done(input, "update user ok!"))
+    Ok(success_reply(input, "update user ok!"))
 }
 
 /// Rejects users whose password is managed externally.
@@ -215,7 +211,7 @@ pub(super) fn user_list(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) fn user_search(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("username")?;
     let all = api.authenticator.identities().load_full();
-    Ok(names(input, all.users().map(|(name, _)| name).filter(|name| name.contains(part))))
+    Ok(names_reply(input, all.users().map(|(name, _)| name).filter(|name| name.contains(part))))
 }
 
 /// `/auth/role`, `/auth/roles`.
@@ -227,14 +223,17 @@ pub(super) async fn roles(api: &Api, input: &Input<'_>) -> Outcome {
             let change = IdentityChange::AddRole { role, user };
             check_names(&change)?;
             propose(api, change).await?;
-            Ok(done(input, "add role ok!"))
+            Ok(success_reply(input, "add role ok!"))
         }
         Method::DELETE => {
             let (role, user) = (input.required("role")?, input.get("username"));
             let change = IdentityChange::RemoveRole { role, user: user.unwrap_or_default() };
             check_names(&change)?;
             propose(api, change).await?;
-            Ok(done(input, &format!("delete role of user {} ok!", user.unwrap_or_default())))
+            Ok(success_reply(
+                input,
+                &format!("delete role of user {} ok!", user.unwrap_or_default()),
+            ))
         }
         _ => Err(unsupported_method()),
     }
@@ -256,7 +255,7 @@ pub(super) fn role_search(api: &Api, input: &Input<'_>) -> Outcome {
     roles.retain(|role| role.contains(part));
     roles.sort_unstable();
     roles.dedup();
-    Ok(names(input, roles.into_iter()))
+    Ok(names_reply(input, roles.into_iter()))
 }
 
 /// `/auth/permission`, `/auth/permissions`.
@@ -292,7 +291,7 @@ pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
         ensure_role(api, role).await?;
     }
     propose(api, change).await?;
-    Ok(done(input, text))
+    Ok(success_reply(input, text))
 }
 
 /// Creates a role for OIDC users if it is missing. As in Nacos, only roles that some user has can
@@ -305,8 +304,7 @@ async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
         return Ok(());
     }
     if all.user(name).is_none() {
-        // Ignore errors: another request may have created the placeholder. If it is missing, the
-        // next step fails.
+        // Ignore errors: another request may have created the user. If not, the next step fails.
         let _ = propose(api, IdentityChange::CreateUser { name, hash: Secret("") }).await;
     }
     propose(api, IdentityChange::AddRole { role, user: name }).await
@@ -329,8 +327,8 @@ struct ListFilter {
     text: String,
     /// `search=blur`: the text may occur anywhere in the name. Asterisks around it are ignored.
     is_substring: bool,
-    number: usize,
-    size: usize,
+    page_no: usize,
+    page_size: usize,
 }
 
 impl ListFilter {
@@ -338,7 +336,7 @@ impl ListFilter {
         let number = input.required_int("pageNo")?.max(1) as usize;
         let size = input.required_int("pageSize")?.clamp(1, PAGE_ENTRIES_MAX as i64) as usize;
         let part = input.get("search") == Some("blur");
-        Ok(Self { text: input.text(name), is_substring: part, number, size })
+        Ok(Self { text: input.text(name), is_substring: part, page_no: number, page_size: size })
     }
 
     fn matches(&self, name: &str) -> bool {
@@ -353,24 +351,24 @@ impl ListFilter {
 fn page(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item = Value>) -> Reply {
     let rows: Vec<Value> = rows.collect();
     let total = rows.len();
-    let from = (filter.number - 1).saturating_mul(filter.size);
-    let items: Vec<Value> = rows.into_iter().skip(from).take(filter.size).collect();
+    let from = (filter.page_no - 1).saturating_mul(filter.page_size);
+    let items: Vec<Value> = rows.into_iter().skip(from).take(filter.page_size).collect();
     let page = json!({
         "totalCount": total,
-        "pageNumber": filter.number,
-        "pagesAvailable": total.div_ceil(filter.size),
+        "pageNumber": filter.page_no,
+        "pagesAvailable": total.div_ceil(filter.page_size),
         "pageItems": items,
     });
     response::versioned_json(input.version, page.to_string().into())
 }
 
-fn names<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> Reply {
+fn names_reply<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> Reply {
     let names: Vec<&str> = names.take(PAGE_ENTRIES_MAX).collect();
     response::versioned_json(input.version, json!(names).to_string().into())
 }
 
-/// Wraps the text in the envelope of the version.
-fn done(input: &Input<'_>, text: &str) -> Reply {
+/// Wraps a success message in the envelope of the API version.
+fn success_reply(input: &Input<'_>, text: &str) -> Reply {
     let text = Value::from(text).to_string();
     match input.version {
         Version::V1 => response::rest_result(text.as_bytes()),
@@ -392,8 +390,11 @@ fn check_names(change: &IdentityChange<'_>) -> Result<(), CallError> {
 
 async fn hash(api: &Api, password: &str) -> Result<String, CallError> {
     password::check(password).map_err(|error| CallError::invalid(error.to_string()))?;
-    let hashed =
-        api.authenticator.hash(Password(password.to_owned())).await.map_err(denial_rejection)?;
+    let hashed = api
+        .authenticator
+        .hash_password(Password(password.to_owned()))
+        .await
+        .map_err(denial_rejection)?;
     hashed.ok_or_else(|| CallError::invalid("password is illegal"))
 }
 
@@ -402,7 +403,7 @@ async fn propose(api: &Api, change: IdentityChange<'_>) -> Result<(), CallError>
     let submit = async |command| match api.call_shard(Call::Propose(command)).await? {
         CallResult::Proposed(Ok(answer)) => Ok(answer),
         CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
-        other => Err(super::unexpected(&other)),
+        other => Err(super::unexpected_result(&other)),
     };
     match Box::pin(crate::ownership::commit(&api.tables, change, &submit)).await? {
         answer::CommandReply::Done { .. } | answer::CommandReply::Lock(_) => Ok(()),

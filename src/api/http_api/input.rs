@@ -1,7 +1,6 @@
 //! The parameters of one request, interpreted as in Nacos (`http-api.md` 1.6).
 //!
-//! Blank parameters count as absent, because real clients also send the parameters that they do not
-//! set.
+//! Blank parameters count as absent, because real clients also send unset parameters.
 
 use super::route::Version;
 use nacre_auth::Credentials;
@@ -47,8 +46,7 @@ pub struct Input<'a> {
     pub forwarded: bool,
     /// The authenticated user, if the route requires one.
     pub claims: Option<Rc<Claims>>,
-    /// The namespaces that the policy service allows, for operations that access more than the
-    /// resource they name.
+    /// Namespaces allowed by the policy service, for operations that span more than one resource.
     pub namespace_access: NamespaceAccess,
 }
 
@@ -116,23 +114,22 @@ impl Input<'_> {
     }
 
     pub fn required(&self, name: &str) -> Result<&str, CallError> {
-        self.get(name).ok_or_else(|| missing(name, self.version))
+        self.get(name).ok_or_else(|| missing_param(name, self.version))
     }
 
     /// An integer, or `default` if it is absent.
     pub fn integer(&self, name: &str, default: i64) -> Result<i64, CallError> {
-        self.get(name).map_or(Ok(default), |text| number(text.trim()))
+        self.get(name).map_or(Ok(default), |text| parse_int(text.trim()))
     }
 
     pub fn required_int(&self, name: &str) -> Result<i64, CallError> {
-        number(self.required(name)?.trim())
+        parse_int(self.required(name)?.trim())
     }
 
     /// `pageNo` and `pageSize`, the latter limited to `size_max`.
     ///
     /// # Errors
-    /// Either value is below 1. This applies only to v3, because other versions have no format for
-    /// the error.
+    /// Either value is below 1. Only in v3, because other versions have no format for this error.
     pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
             (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
@@ -163,8 +160,7 @@ impl Input<'_> {
         }
     }
 
-    /// The name of a service. In v1 `serviceName` may be `group@@service`, which overrides
-    /// `groupName`.
+    /// The service name. In v1, `serviceName` may be `group@@service`, which overrides `groupName`.
     pub fn name(&self) -> Result<Name, CallError> {
         self.parse_name(self.version == Version::V1)
     }
@@ -217,7 +213,7 @@ impl Input<'_> {
     }
 }
 
-pub fn missing(name: &str, version: Version) -> CallError {
+pub fn missing_param(name: &str, version: Version) -> CallError {
     let text = match version {
         Version::V1 => format!("Param '{name}' is required."),
         Version::V2 | Version::V3 => {
@@ -227,7 +223,7 @@ pub fn missing(name: &str, version: Version) -> CallError {
     CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text)
 }
 
-fn number(text: &str) -> Result<i64, CallError> {
+fn parse_int(text: &str) -> Result<i64, CallError> {
     text.parse::<i32>().map(i64::from).map_err(|_| invalid_number(text))
 }
 

@@ -88,9 +88,9 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     api.info.readiness.check_lists()?;
     let (name, address) = (input.name()?, input.address()?);
-    let (service, host) = match api.call_shard(Call::Detail { name, address }).await? {
+    let (service, host) = match api.call_shard(Call::GetInstance { name, address }).await? {
         CallResult::Instance { service, host } => (service, host),
-        other => return Err(super::unexpected(&other)),
+        other => return Err(super::unexpected_result(&other)),
     };
     let (grouped, mut out) = (GroupedName::new(&service), Vec::new());
     match input.version {
@@ -124,7 +124,7 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     let port = input.integer("udpPort", 0)?;
     let port = u16::try_from(port).map_err(|_| {
         let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
-        CallError { plain: true, ..CallError::invalid(text) }
+        CallError { is_plain_text: true, ..CallError::invalid(text) }
     })?;
     let wants_udp = port > 0 && validate::call::accepts_datagrams(input.agent);
     let user = input.claims.as_ref().map(|claims| Box::new(claims.user.clone()));
@@ -133,7 +133,7 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     Ok(wants_udp.then(|| Poller { to, user, agent: agent.into() }))
 }
 
-/// v3 client: the hosts only, of the default cluster unless another is given.
+/// v3 client API: lists only the hosts, of the default cluster unless another is given.
 pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
     api.info.readiness.check_lists()?;
     let name = input.name()?;
@@ -144,8 +144,7 @@ pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, hosts))
 }
 
-/// v3 administrator: includes disabled instances, of the default cluster unless another is given.
-/// An unknown service or cluster is a 404.
+/// v3 admin API: like [`hosts`], plus disabled instances. An unknown service or cluster is a 404.
 pub(super) async fn all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
@@ -199,8 +198,7 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
         }
     };
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
-    // The heartbeat is recorded, but the quorum cannot see it. An error makes the SDK repeat it on
-    // its next server.
+    // The heartbeat is recorded but invisible to the quorum. An error makes the SDK fail over.
     let is_hidden = || api.info.members.health().is_some_and(|health| health.hides_heartbeats);
     if matches!(reply, CallResult::Heartbeat { .. }) && is_sdk(input.agent) && is_hidden() {
         return Err(CallError::busy("this node has no quorum; use another node"));
@@ -248,7 +246,7 @@ pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) 
     let call = Call::InstanceRefs { name: name.clone(), addresses: requested, ephemeral };
     let addresses = match api.call_shard(call).await? {
         CallResult::InstanceRefs(addresses) => addresses,
-        other => return Err(super::unexpected(&other)),
+        other => return Err(super::unexpected_result(&other)),
     };
     let mut out = b"{\"updated\":[".to_vec();
     for (at, (address, ephemeral)) in addresses.iter().enumerate() {
@@ -288,7 +286,7 @@ pub(super) fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, Ca
 
 /// Sets the health of persistent instances that have no health checks (`naming.md` 10). v1 also
 /// accepts `valid`.
-pub(super) async fn health(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn set_health(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy = match input.flag("healthy")? {
         None => input.flag("valid")?,
         value => value,
@@ -301,9 +299,8 @@ pub(super) async fn health(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::done(input.version))
 }
 
-/// v3's partial update. Absent metadata is unchanged, but an absent weight or enabled is reset to
-/// its default.
-pub(super) async fn partial(api: &Api, input: &Input<'_>) -> Outcome {
+/// v3's partial update. Absent metadata is kept; absent weight and enabled revert to defaults.
+pub(super) async fn partial_update(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let Instance { weight, enabled, .. } = instance(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: input.metadata()? };

@@ -4,10 +4,10 @@ use super::client::connections;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, CallError, Outcome, Reply, response, unexpected};
+use super::{Api, CallError, Outcome, Reply, response, unexpected_result};
 use nacre_node::telemetry::counter::{CONNECTIONS, Gauge};
 use nacre_node::telemetry::members::MemberStatus;
-use nacre_node::telemetry::process::Process;
+use nacre_node::telemetry::process::ProcessStats;
 use nacre_shards::key::{ConnKey, Core};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
@@ -20,20 +20,19 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Maximum connections per response, at about a kilobyte each. Above this the request is rejected,
-/// and the error names a paginated command.
+/// Maximum connections per response, at about a kilobyte each. Larger lists are rejected.
 const CONNECTIONS_MAX: usize = 10_000;
 
 /// Prefix of labels that describe the application.
 const APP_LABEL: &str = "app_";
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    handler!(current)
+    handler!(list_connections)
         .search()
         .v2_format(Format::Json)
         .legacy(Get, "/v2/core/loader/current", Admin, READ)
         .route(Get, "/v3/admin/core/loader/current", READ_ADMIN),
-    handler!(|api, input| bare_before_v3(input, &cluster(api, input)))
+    handler!(|api, input| json_response(input, &cluster_load(api, input)))
         .search()
         .v2_format(Format::Json)
         .legacy(Get, "/v2/core/loader/cluster", Admin, READ)
@@ -70,7 +69,7 @@ fn smart_reload(input: &Input<'_>) -> Outcome {
     Ok(done(input, "Ok"))
 }
 
-fn bare_before_v3(input: &Input<'_>, json: &Value) -> Reply {
+fn json_response(input: &Input<'_>, json: &Value) -> Reply {
     match input.version {
         Version::V3 => response::result(json.to_string().as_bytes()),
         Version::V1 | Version::V2 => reply::json(StatusCode::OK, json.to_string()),
@@ -84,7 +83,7 @@ fn done(input: &Input<'_>, text: &'static str) -> Reply {
     }
 }
 
-async fn current(api: &Api, input: &Input<'_>) -> Outcome {
+async fn list_connections(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = Map::new();
     connections(api, None, |row| {
         let local_port = api.info.ports.grpc;
@@ -100,7 +99,7 @@ async fn current(api: &Api, input: &Input<'_>) -> Outcome {
         Err(CallError::invalid(text))
     })
     .await?;
-    Ok(bare_before_v3(input, &all.into()))
+    Ok(json_response(input, &all.into()))
 }
 
 /// The JSON of Nacos' `Connection`.
@@ -151,14 +150,13 @@ fn connection_json(row: &ConnectionRow, local_port: u16) -> Value {
     })
 }
 
-fn cluster(api: &Api, input: &Input<'_>) -> Value {
+fn cluster_load(api: &Api, input: &Input<'_>) -> Value {
     let count = |gauges: &[Gauge]| -> u64 {
         gauges.iter().map(|gauge| api.info.metrics.gauge(*gauge)).sum()
     };
-    // Only SDKs connect to this port; `sdk` leaves out connections that have not identified
-    // themselves yet.
+    // Only SDKs use this port; `sdk` excludes connections that are not yet identified.
     let (all, sdk) = (count(&CONNECTIONS), count(&CONNECTIONS[..5]));
-    let process = Process::read();
+    let process = ProcessStats::read();
     let mut detail = vec![json!({
         "address": input.local.to_string(),
         "sdkConCount": sdk,
@@ -189,7 +187,7 @@ fn cluster(api: &Api, input: &Input<'_>) -> Value {
 }
 
 /// The redirect address; `None` lets the clients choose another server.
-fn redirect(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> {
+fn redirect_address(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> {
     let Some(address) = input.get("redirectAddress") else { return Ok(None) };
     let invalid = || CallError::invalid("Param 'redirectAddress' is illegal, it should be ip:port");
     let (ip, port) = address.trim().rsplit_once(':').ok_or_else(invalid)?;
@@ -205,7 +203,7 @@ async fn reload(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let keep = input.required_int("count")?;
     let keep = usize::try_from(keep)
         .map_err(|_| CallError::invalid(format!("'count' must not be negative: {keep}")))?;
-    let to = redirect(input)?;
+    let to = redirect_address(input)?;
     let mut conns = Vec::new();
     connections(api, None, |row| {
         if row.source == Source::Sdk {
@@ -219,7 +217,7 @@ async fn reload(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
 
 async fn reload_one(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let id = input.required("connectionId")?;
-    let to = redirect(input)?;
+    let to = redirect_address(input)?;
     let mut conns = Vec::new();
     connections(api, Some(id), |row| {
         conns.push(row.conn);
@@ -244,7 +242,7 @@ async fn reset_connections(
                 Box::new(Reset { clients: ResetScope::Listed(conns.to_vec()), to: to.clone() });
             match api.call_shard(Call::Reset { core, reset }).await? {
                 CallResult::Done => {}
-                other => return Err(unexpected(&other)),
+                other => return Err(unexpected_result(&other)),
             }
         }
     }

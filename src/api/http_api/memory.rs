@@ -17,7 +17,7 @@ use nacre_runtime::heap::{self, RequestError, Reservation};
 use nacre_shards::message::result::ErrorKind;
 
 /// Parameters with config content, which are not parsed on a core.
-const CONTENTS: [&str; 2] = ["content", "before"];
+const CONTENT_PARAMS: [&str; 2] = ["content", "before"];
 
 pub(super) fn rejection(error: RequestError) -> CallError {
     let (reason, code) = match error {
@@ -33,12 +33,12 @@ pub(super) fn can_never_fit(head: &Parts) -> bool {
     declared.is_some_and(heap::is_request_too_large)
 }
 
-/// Rejects a parameter with so many elements that parsing them would hold the core. `instances` is
+/// Rejects a parameter with so many elements that parsing would stall the core. `instances` is
 /// exempt: it may list all instances of a service.
 pub(super) fn check_elements(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let is_too_long = |(name, value): &(&str, &str)| {
         value.len() > heap::UNCHECKED_BYTES
-            && !CONTENTS.contains(name)
+            && !CONTENT_PARAMS.contains(name)
             && *name != "instances"
             && value.matches(',').nth(ELEMENTS_MAX).is_some()
     };
@@ -59,8 +59,7 @@ pub(super) fn check_collected(rows: usize) -> Result<(), CallError> {
     if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(exhausted()) }
 }
 
-/// Runs work that parses JSON of this size into a tree: on the core if it is small, otherwise as a
-/// job with reserved memory.
+/// Runs work that parses `bytes` of JSON: inline if small, else as a job with reserved memory.
 pub(super) async fn parse_json<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
@@ -74,9 +73,8 @@ pub(super) async fn parse_json<T: Send + 'static>(
     jobs::run("search", work).await?
 }
 
-/// Runs a handler if there is memory to parse its parameters, which may be lists or JSON. The
-/// reservation is released after the handler's first poll, when the allocator counts what it has
-/// parsed.
+/// Runs a handler if there is memory to parse its list or JSON parameters. The reservation ends
+/// after the first poll, by which time the allocator has counted the parsed data.
 pub(super) async fn with_parse_budget<'a>(
     operation: &Operation,
     input: &Input<'_>,
@@ -84,7 +82,7 @@ pub(super) async fn with_parse_budget<'a>(
 ) -> Outcome {
     let mut bytes = 0;
     if input.body.len() > heap::UNCHECKED_BYTES {
-        let values = input.form.iter().filter(|(name, _)| !CONTENTS.contains(name));
+        let values = input.form.iter().filter(|(name, _)| !CONTENT_PARAMS.contains(name));
         let is_json = matches!(input.body.trim_ascii_start().first(), Some(b'[' | b'{'));
         let json = (is_json && !operation.has_content).then_some(input.body);
         let inputs = values.map(|(_, value)| value.as_bytes()).chain(json);

@@ -4,7 +4,7 @@
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
-use super::{Api, CallError, Outcome, response, unexpected};
+use super::{Api, CallError, Outcome, response, unexpected_result};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::answer as durable;
@@ -35,13 +35,13 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
         .legacy(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
-    handler!(|api, input| list_response(input.version, &visible(api, input).await?))
+    handler!(|api, input| list_response(input.version, &masked_list(api, input).await?))
         .on("console/namespaces")
         .exceeds_target()
         .legacy(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
         .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
         .with_resource("/v3/admin/core/namespace"),
-    handler!(readable).authenticated().exceeds_target().route(
+    handler!(list_readable).authenticated().exceeds_target().route(
         Get,
         "/v3/console/core/namespace/list",
         READ_CONSOLE,
@@ -96,11 +96,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
 ];
 
 /// For the console: the namespaces in which the user may read something.
-async fn readable(api: &Api, input: &Input<'_>) -> Outcome {
-    let mut all = visible(api, input).await?;
+async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
+    let mut all = masked_list(api, input).await?;
     all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
     if let Some(claims) = &input.claims {
-        let granted = api.authenticator.identities().load().granted(&claims.user);
+        let granted = api.authenticator.identities().load().permissions_of(&claims.user);
         all.retain(|(id, ..)| granted.may_read_in(id));
     }
     Ok(list_response(input.version, &all))
@@ -108,11 +108,11 @@ async fn readable(api: &Api, input: &Input<'_>) -> Outcome {
 
 async fn get(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.required("namespaceId")?;
-    detail(&visible(api, input).await?, id, input.version)
+    detail(&masked_list(api, input).await?, id, input.version)
 }
 
 async fn exists(api: &Api, id: &str) -> Result<bool, CallError> {
-    Ok(contains_id(&all(api).await?, id))
+    Ok(contains_id(&all_namespaces(api).await?, id))
 }
 
 /// Returns 1 if the namespace exists, and 0 if it does not or the ID is blank.
@@ -140,16 +140,16 @@ fn list_response(version: Version, all: &NamespaceList) -> Reply {
 async fn v1_get(api: &Api, input: &Input<'_>) -> Outcome {
     if input.get("checkNamespaceIdExist") == Some("true") {
         let is_present = match input.get("customNamespaceId") {
-            Some(id) => contains_id(&all(api).await?, id),
+            Some(id) => contains_id(&all_namespaces(api).await?, id),
             None => false,
         };
         return Ok(reply::json(StatusCode::OK, is_present.to_string()));
     }
     if input.get("show") == Some("all") {
         let id = input.get("namespaceId").unwrap_or_default();
-        return detail(&visible(api, input).await?, id, input.version);
+        return detail(&masked_list(api, input).await?, id, input.version);
     }
-    Ok(list_response(input.version, &visible(api, input).await?))
+    Ok(list_response(input.version, &masked_list(api, input).await?))
 }
 
 /// In 1.x and 2.x the default namespace was the empty string.
@@ -184,7 +184,7 @@ fn namespace_json((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Va
     })
 }
 
-pub(super) async fn all(api: &Api) -> Result<NamespaceList, CallError> {
+pub(super) async fn all_namespaces(api: &Api) -> Result<NamespaceList, CallError> {
     match api.call_shard(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
         CallResult::StateReply(reply) => match *reply {
             StateReply::Namespaces(all) => Ok(all),
@@ -194,15 +194,15 @@ pub(super) async fn all(api: &Api) -> Result<NamespaceList, CallError> {
                 "internal error: unexpected response type",
             )),
         },
-        other => Err(unexpected(&other)),
+        other => Err(unexpected_result(&other)),
     }
 }
 
-/// Like [`all`], with a config count of 0 where the user may not read every config.
-async fn visible(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
-    let mut all = all(api).await?;
+/// Like [`all_namespaces`], with a config count of 0 where the user may not read every config.
+async fn masked_list(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
+    let mut all = all_namespaces(api).await?;
     let Some(claims) = &input.claims else { return Ok(all) };
-    let granted = api.authenticator.identities().load().granted(&claims.user);
+    let granted = api.authenticator.identities().load().permissions_of(&claims.user);
     for (namespace, _, configs) in &mut all {
         let all_configs =
             Resource::Item { namespace, group: "", kind: ResourceKind::Config, name: "" };
@@ -290,19 +290,18 @@ fn commit_result(reply: CallResult) -> Result<(), CallError> {
             Err(validate::read::to_call_error(rejection))
         }
         CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
-        other => Err(unexpected(&other)),
+        other => Err(unexpected_result(&other)),
     }
 }
 
-/// Responds with `true`. In v1 a rejected change gives `false`, except for missing parameters and
-/// an unavailable store.
+/// Responds with `true`. In v1, errors give `false`, except missing parameters and `Busy`.
 fn write_response(input: &Input<'_>, outcome: Result<(), CallError>) -> Outcome {
     let bare = |text: &'static str| -> Reply { reply::json(StatusCode::OK, text) };
     match (outcome, input.version) {
         (Ok(()), Version::V1) => Ok(bare("true")),
         (Ok(()), _) => Ok(response::result(b"true")),
         (Err(rejection), Version::V1)
-            if rejection.reason != ErrorKind::Busy && !is_missing(&rejection) =>
+            if rejection.reason != ErrorKind::Busy && !is_missing_param(&rejection) =>
         {
             Ok(bare("false"))
         }
@@ -310,7 +309,7 @@ fn write_response(input: &Input<'_>, outcome: Result<(), CallError>) -> Outcome 
     }
 }
 
-fn is_missing(error: &CallError) -> bool {
+fn is_missing_param(error: &CallError) -> bool {
     error.code == Code::ParameterMissing
 }
 

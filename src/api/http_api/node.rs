@@ -10,15 +10,14 @@ use nacre_auth::Policy;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::exposition::{self, Format, Page};
 use nacre_node::telemetry::health::{self, Probe, ResponseFormat, State};
-use nacre_node::telemetry::process::{self, Process};
+use nacre_node::telemetry::process::{self, ProcessStats};
 use nacre_transport::http1::{StatusCode, reply};
 
 pub(super) fn health(info: &NodeInfo, probe: Probe, format: ResponseFormat) -> Reply {
     health::respond(probe, format, info.readiness.get())
 }
 
-/// The discovery page of Spring Boot Actuator. The links have no scheme and host, which a proxy may
-/// change.
+/// Spring Boot Actuator's discovery page. Links omit scheme and host, which a proxy may change.
 pub(super) fn actuator_links(input: &Input<'_>) -> Reply {
     let base = input.path.trim_end_matches('/');
     let link = |path: &str| {
@@ -105,7 +104,7 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
             (gauge(Gauge::HeartbeatInstances), gauge(Gauge::ConnectionsNaming));
         let instances = gauge(Gauge::Instances);
         let persistent = client::persistent_clients(api).await?;
-        let process = Process::read();
+        let process = ProcessStats::read();
         for (key, value) in [
             ("serviceCount", gauge(Gauge::Services)),
             ("instanceCount", instances),
@@ -121,7 +120,7 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
         }
         metrics["cpu"] = process.system_cpu_usage.into();
         metrics["load"] = process.load_average_1m.into();
-        metrics["mem"] = process::memory_share().into();
+        metrics["mem"] = process::memory_usage_ratio().into();
     }
     let json = Bytes::from(metrics.to_string());
     Ok(match input.version {

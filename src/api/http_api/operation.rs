@@ -21,8 +21,7 @@ pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> Pending<'a> + 
 pub enum Handler {
     /// Runs in the request's own future, without an allocation.
     Inline(Inline),
-    /// Runs in a boxed future, so that it does not enlarge the future of every request, such as a
-    /// held long poll.
+    /// Runs in a boxed future, so as not to enlarge every request's future, including long polls.
     Boxed(&'static BoxedHandler),
     Consul(ConsulHandler),
     /// Responds with 501 and this reason.
@@ -147,16 +146,14 @@ pub struct Operation {
     pub is_enabled: fn(&NodeInfo) -> bool,
     /// The rate limit point of the operation (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
-    /// The latency histogram. Only client requests have one, because one per route would take
-    /// megabytes per core.
+    /// Set only for client requests: a latency histogram per route would take megabytes per core.
     pub histogram: Option<HttpRequest>,
     pub body_bytes_max: usize,
     /// Whether the request body contains config content.
     pub has_content: bool,
     /// Whether another thread parses the parameters, which may then have any number of elements.
     pub parses_off_core: bool,
-    /// Whether the operation waits for the read barrier, because it reads this node's copy of
-    /// configs, history or quotas.
+    /// Whether it reads local configs, history or quotas, and so waits for the read barrier.
     pub reads_configs: bool,
     /// Whether the operation counts against the limit of concurrent searches.
     pub is_search: bool,
@@ -264,8 +261,7 @@ impl Operation {
         self
     }
 
-    /// Makes the most recently added route require the permission for `resource` instead of the
-    /// operation's target.
+    /// Makes the last added route require the permission for `resource` instead of the target.
     pub const fn with_resource(mut self, resource: &'static str) -> Self {
         if let Some(binding) = &mut self.bindings[self.binding_count - 1] {
             binding.resource = Some(resource);
@@ -294,8 +290,7 @@ impl fmt::Debug for Operation {
     }
 }
 
-/// A handler's return value. A JSON value or document is sent in an envelope, and streamed if it is
-/// long.
+/// A handler's return value. JSON is sent in an envelope, and streamed if it is long.
 pub(super) trait IntoOutcome {
     fn into_outcome(self, input: &Input<'_>) -> Outcome;
 }

@@ -25,7 +25,7 @@ const PUSH_CACHE_MS: i64 = 10_000;
 
 /// All switches with their current values on this node.
 pub(super) fn switches(api: &Api, input: &Input<'_>) -> Outcome {
-    let all = domain(&api.tables.switches().load());
+    let all = switch_domain(&api.tables.switches().load());
     Ok(response::versioned_json(input.version, all.to_string().into()))
 }
 
@@ -33,13 +33,14 @@ pub(super) fn switches(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     let entry = input.required("entry")?;
     // For some switches, a blank value clears them.
-    let value =
-        input.form.get("value").ok_or_else(|| super::input::missing("value", input.version))?;
+    let value = input
+        .form
+        .get("value")
+        .ok_or_else(|| super::input::missing_param("value", input.version))?;
     if input.flag("debug")?.unwrap_or(false) {
         api.tables.switches().set_local(entry, value).map_err(CallError::invalid)?;
     } else if entry != BASELINES_ENTRY {
-        // `BASELINES_ENTRY` is skipped: it has no effect in Nacos, and nacre stores its own data in
-        // it.
+        // `BASELINES_ENTRY` has no effect in Nacos, and nacre stores its own data in it.
         propose(api, entry, value).await?;
     }
     let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
@@ -64,12 +65,12 @@ async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
             Err(CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, rejection.text))
         }
         CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
-        other => Err(super::unexpected(&other)),
+        other => Err(super::unexpected_result(&other)),
     }
 }
 
 /// The JSON of Nacos' `SwitchDomain`.
-fn domain(switches: &Switches) -> Value {
+fn switch_domain(switches: &Switches) -> Value {
     let interval = |interval: CheckInterval| json!({ "max": interval.max_ms, "min": interval.min_ms, "factor": interval.factor });
     let limited: serde_json::Map<String, Value> =
         switches.limited_urls.iter().map(|(url, code)| (url.to_string(), json!(code))).collect();
@@ -118,8 +119,7 @@ fn domain(switches: &Switches) -> Value {
 }
 
 /// Applies the switches `limitedUrlMap` and `overriddenServerStatus` to a v1 naming request.
-/// Returns `None` if the request may continue. The switches' own paths are exempt, so that a change
-/// can be reverted.
+/// `None` if it may continue. The switches' own paths are exempt, so a change can be reverted.
 pub(super) fn forced_response(
     switches: &Switches,
     (method, path, query): (&Method, &str, Option<&str>),
@@ -166,7 +166,8 @@ mod tests {
 
     #[test]
     fn switch_domain_has_the_fields_of_nacos() {
-        let all = domain(&switches_with(&[("masters", "a,b"), ("pushVersion", "csharp:1.2.3")]));
+        let all =
+            switch_domain(&switches_with(&[("masters", "a,b"), ("pushVersion", "csharp:1.2.3")]));
         assert_eq!(all["distroThreshold"].to_string(), "0.7");
         assert_eq!(
             (&all["defaultPushCacheMillis"], &all["checkTimes"]),

@@ -1,6 +1,5 @@
-//! Operators' commands other than switches: log levels, the Raft group, push statistics, and
-//! commands that only apply to Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md`
-//! 7).
+//! Operators' commands other than switches: log levels, Raft, push statistics, and stubs for
+//! Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md` 7).
 
 use super::cluster::raft_address;
 use super::input::Input;
@@ -41,7 +40,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Put, "/v1/core/ops/log", Admin, WRITE)
         .legacy(Put, "/v2/core/ops/log", Admin, WRITE)
         .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
-    handler!(raft)
+    handler!(raft_command)
         .v1_format(Format::RestResult)
         .v2_format(Format::RestResult)
         .takes(&["{}"])
@@ -95,7 +94,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .v1_format(Format::RestResult)
         .legacy(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
         .route(Get, "/v3/console/server/guide", NO_PERMISSION),
-    handler!(|_, input| label(input)).v1_format(Format::Text).takes(&["entry! label!"]).route(
+    handler!(|_, input| cmdb_label(input)).v1_format(Format::Text).takes(&["entry! label!"]).route(
         Any,
         "/v1/cmdb/ops/label",
         NO_PERMISSION,
@@ -125,7 +124,7 @@ fn announcement(input: &Input<'_>) -> Outcome {
 }
 
 /// Stub for the CMDB label of an address. The response is always empty.
-fn label(input: &Input<'_>) -> Outcome {
+fn cmdb_label(input: &Input<'_>) -> Outcome {
     input.required("entry")?;
     input.required("label")?;
     Ok(reply::text(StatusCode::OK, ""))
@@ -157,7 +156,7 @@ fn set_level(input: &Input<'_>) -> Outcome {
     };
     let param = |name, param: Option<String>| {
         let param = param.or_else(|| input.get(name).map(str::to_owned));
-        param.ok_or_else(|| super::input::missing(name, input.version))
+        param.ok_or_else(|| super::input::missing_param(name, input.version))
     };
     let (name, level) = (param("logName", body.log_name)?, param("logLevel", body.log_level)?);
     audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
@@ -190,7 +189,7 @@ struct Command {
     value: Option<String>,
 }
 
-async fn raft(api: &Api, input: &Input<'_>) -> Outcome {
+async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     const GROUPS: [&str; 6] = [
         "naming_persistent_service_v2",
         "naming_persistent_service",

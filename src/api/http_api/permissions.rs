@@ -65,9 +65,8 @@ pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
     (input.source, Protocol::Http)
 }
 
-/// Asks the policy service which namespaces are allowed for a request that accesses more resources
-/// than its parameters name. Without this, a handler sees none of the resources that the policy
-/// service controls.
+/// Queries the policy service for the allowed namespaces, if a request accesses more resources
+/// than it names. Without this, a handler sees none of the resources that the service controls.
 ///
 /// # Errors
 /// Too many checks are pending at the policy service.
@@ -139,8 +138,7 @@ fn required_auth(route: &Route, method: &Method) -> RequiredAuth {
         _ if is_management(route) => RequiredAuth::Permission(Scope::Admin, action_of(method)),
         (Requirement::Authentication, Some((_, scope))) => RequiredAuth::Login(scope),
         (_, Some((action, scope))) => RequiredAuth::Permission(scope, action),
-        // Nacos requires nothing here. This server requires a login to read, and a permission to
-        // write.
+        // Nacos requires nothing here; nacre requires a login to read, a permission to write.
         (_, None) => match action_of(method) {
             Action::Read => RequiredAuth::Login(Scope::Clients),
             Action::Write => RequiredAuth::Permission(Scope::Admin, Action::Write),

@@ -22,7 +22,8 @@ const EXCLUSIVE: &str = "EXCLUSIVE";
 const AUTH: PluginType = PluginType { name: "auth", execution_mode: EXCLUSIVE, is_critical: true };
 const DIALECT: PluginType = PluginType { name: "datasource-dialect", ..AUTH };
 const CONTROL: PluginType = PluginType { name: "control", is_critical: false, ..AUTH };
-const CHANGE: PluginType = PluginType { name: "config-change", execution_mode: "CHAIN", ..CONTROL };
+const CONFIG_CHANGE: PluginType =
+    PluginType { name: "config-change", execution_mode: "CHAIN", ..CONTROL };
 const CIPHER: PluginType = PluginType { name: "encryption", execution_mode: "ROUTED", ..CONTROL };
 
 /// A built-in plugin and its state on this node.
@@ -70,9 +71,9 @@ fn plugins(api: &Api) -> Vec<Plugin> {
         (AUTH, "oidc", PROVIDER, provider == "oidc"),
         (DIALECT, "mysql", PLATFORM, database == Some("mysql")),
         (DIALECT, "postgresql", PLATFORM, database == Some("postgresql")),
-        (CHANGE, "webhook", WEBHOOK, has_configs && hooks.webhook.is_some()),
-        (CHANGE, "whitelist", ALLOWLIST, has_configs && hooks.imported_types.is_some()),
-        (CHANGE, "fileformatcheck", FORMAT, has_configs && hooks.formats),
+        (CONFIG_CHANGE, "webhook", WEBHOOK, has_configs && hooks.webhook.is_some()),
+        (CONFIG_CHANGE, "whitelist", ALLOWLIST, has_configs && hooks.imported_types.is_some()),
+        (CONFIG_CHANGE, "fileformatcheck", FORMAT, has_configs && hooks.formats),
         (CIPHER, "aes", "nacre.config.encryption", has_configs && hooks.encryption),
         (CONTROL, "nacos", "nacos.plugin.control.manager.type", hooks.rules.is_some()),
     ];
@@ -129,7 +130,7 @@ fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 /// Whether a plugin is enabled, for each member.
 async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = find(api, input)?.id();
-    let members = members(api, input).await?.into_iter();
+    let members = member_states(api, input).await?.into_iter();
     let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
     Ok(Value::Object(states.collect::<Map<_, _>>()))
 }
@@ -144,7 +145,7 @@ fn set_config(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (type_filter, members) = (input.get("pluginType"), members(api, input).await?);
+    let (type_filter, members) = (input.get("pluginType"), member_states(api, input).await?);
     let matches = |plugin: &Plugin| type_filter.is_none_or(|name| name == plugin.plugin_type.name);
     let rows = plugins(api).into_iter().filter(matches).map(|plugin| {
         let (id, mut row) = (plugin.id(), plugin.summary());
@@ -158,7 +159,8 @@ async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 
 /// Succeeds only if the plugin already has the requested state.
 fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let enabled = input.flag("enabled")?.ok_or_else(|| input::missing("enabled", input.version))?;
+    let enabled =
+        input.flag("enabled")?.ok_or_else(|| input::missing_param("enabled", input.version))?;
     let plugin = find(api, input)?;
     if enabled != plugin.is_enabled {
         return Err(CallError::invalid(format!(
@@ -179,7 +181,7 @@ fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
 }
 
 /// The address and the [`states`] of each member; null for a member that does not respond.
-async fn members(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, CallError> {
+async fn member_states(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, CallError> {
     if api.info.members.snapshot().is_empty() {
         return Ok(vec![(input.local.to_string(), states(api))]);
     }

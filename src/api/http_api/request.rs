@@ -13,7 +13,7 @@ pub(super) const X_FORWARDED_FOR: header::HeaderName =
 pub(super) const X_REAL_IP: header::HeaderName = header::HeaderName::from_static("x-real-ip");
 
 /// Headers which show that a proxy has forwarded the request.
-pub(super) static FORWARDED: [header::HeaderName; 3] =
+pub(super) static PROXY_HEADERS: [header::HeaderName; 3] =
     [X_FORWARDED_FOR, X_REAL_IP, header::FORWARDED];
 
 pub(super) fn header_str(head: &Parts, name: header::HeaderName) -> Option<&str> {
@@ -66,8 +66,7 @@ fn short_parameters<'a>(
     form.add(head.uri.query().unwrap_or_default().as_bytes())?;
     let kind = content_type.split(';').next().unwrap_or_default().trim();
     if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        // Strip the trailing line break of a form that was saved in a file, unless it may be part
-        // of a config's content.
+        // Strip a form file's trailing line break, unless it may be part of config content.
         let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
         let end = match route.operation.has_content {
             true => body.len(),

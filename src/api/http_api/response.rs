@@ -114,11 +114,10 @@ pub fn status_of(reason: ErrorKind) -> StatusCode {
     StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
 }
 
-/// Formats an error for the API version: plain text in v1 and for parameter check errors, otherwise
-/// an envelope.
+/// Formats an error: plain text in v1 and for parameter check errors, otherwise an envelope.
 pub fn rejection_reply(error: &CallError, version: Version) -> Reply {
     let status = status_of(error.reason);
-    if error.plain {
+    if error.is_plain_text {
         return reply::text(status, format!("{}\r\n", error.text));
     }
     match version {
@@ -164,7 +163,7 @@ mod tests {
         assert_eq!(reply.status(), 400);
         let expected = r#"{"code":21001,"message":"weight error","data":"too heavy"}"#;
         assert_eq!(body(&reply), serde_json::from_str::<Value>(expected).unwrap());
-        let checked = CallError { plain: true, ..weight };
+        let checked = CallError { is_plain_text: true, ..weight };
         assert_eq!(rejection_reply(&checked, Version::V3).body().bytes(), b"too heavy\r\n");
         let busy = CallError::busy("busy");
         assert_eq!(body(&rejection_reply(&busy, Version::V2))["code"], 30_000);

@@ -126,13 +126,13 @@ impl Route {
 
     /// The parameters in a path that matched this route, not decoded.
     pub fn path_params<'p>(&self, path: &'p str) -> Vec<(&'static str, &'p str)> {
-        if !has_params(self.path) || self.path.contains(REST) {
+        if !has_params(self.path) || self.path.contains(WILDCARD) {
             return Vec::new();
         }
         let path = path.strip_suffix('/').unwrap_or(path);
         // Compared from the end, because the path begins with the context path.
         let parts = self.path.rsplit('/').zip(path.rsplit('/'));
-        parts.filter_map(|(pattern, text)| Some((braced(pattern)?, text))).collect()
+        parts.filter_map(|(pattern, text)| Some((param_name(pattern)?, text))).collect()
     }
 
     /// Whether the console's own port serves this route, too (`http-api.md` 1.1).
@@ -151,7 +151,7 @@ impl Route {
 
     /// Whether the route also works without the context path. This applies to what 3.x has on the
     /// console's own port, whose context path is empty, and to the usual health and metrics paths.
-    fn is_bare(&self) -> bool {
+    fn is_served_without_prefix(&self) -> bool {
         const BARE: [&str; 7] = [
             "/v1/console/",
             "/v2/console/",
@@ -166,15 +166,15 @@ impl Route {
 }
 
 /// Prefix of a segment that matches the rest of the path.
-pub const REST: &str = "{*";
+pub const WILDCARD: &str = "{*";
 
 /// The parameter name of a segment in braces.
-fn braced(part: &'static str) -> Option<&'static str> {
+fn param_name(part: &'static str) -> Option<&'static str> {
     part.strip_prefix('{')?.strip_suffix('}')
 }
 
 fn has_params(path: &'static str) -> bool {
-    path.split('/').any(|part| braced(part).is_some())
+    path.split('/').any(|part| param_name(part).is_some())
 }
 
 fn matches_pattern(row: &'static str, path: &str) -> bool {
@@ -182,8 +182,8 @@ fn matches_pattern(row: &'static str, path: &str) -> bool {
     loop {
         match (parts.next(), texts.next()) {
             (None, None) => return true,
-            (Some(part), Some(text)) if part.starts_with(REST) => return !text.is_empty(),
-            (Some(part), Some(text)) => match braced(part) {
+            (Some(part), Some(text)) if part.starts_with(WILDCARD) => return !text.is_empty(),
+            (Some(part), Some(text)) => match param_name(part) {
                 Some(_) if !text.is_empty() => {}
                 None if part == text => {}
                 _ => return false,
@@ -252,7 +252,7 @@ impl Routes {
         let below = below.and_then(|below| self.lookup(below));
         let bare = || {
             let rows = self.by_path.get(path)?;
-            rows.iter().all(|at| self.rows[*at].is_bare()).then_some(rows)
+            rows.iter().all(|at| self.rows[*at].is_served_without_prefix()).then_some(rows)
         };
         let fits_root = |at: &usize| matches_pattern(self.rows[*at].path, path);
         let at_root = || Some(&self.at_root).filter(|rows| rows.iter().any(fits_root));
@@ -267,7 +267,7 @@ impl Routes {
 }
 
 /// The value of the `Allow` header for a path.
-pub fn allow(rows: &[Route], at: &[usize]) -> String {
+pub fn allow_header(rows: &[Route], at: &[usize]) -> String {
     let mut allowed: Vec<&str> = at.iter().map(|at| rows[*at].verb.allowed()).collect();
     allowed.dedup();
     allowed.push("OPTIONS");

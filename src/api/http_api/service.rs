@@ -36,7 +36,7 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
         input.required("protectThreshold")?;
     }
     let settings = settings(input)?;
-    api.call_write(Call::Change { name, settings }).await?;
+    api.call_write(Call::Update { name, settings }).await?;
     Ok(response::done(input.version))
 }
 
@@ -74,7 +74,7 @@ pub(super) async fn fetch(
             hide_passwords(api, input, &mut service);
             Ok(form.write(&service))
         }
-        other => Err(super::unexpected(&other)),
+        other => Err(super::unexpected_result(&other)),
     }
 }
 
@@ -128,7 +128,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
             let document = document.array(services, |it| Some(it.service().into())).text("}");
             document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)
         }
-        other => Err(super::unexpected(&other)),
+        other => Err(super::unexpected_result(&other)),
     }
 }
 
@@ -146,8 +146,7 @@ fn metadata(input: &Input<'_>) -> Result<String, CallError> {
     Ok(input.metadata()?.as_ref().map(pairs_json).unwrap_or_default())
 }
 
-/// The `selector` parameter in the format of responses; empty if there is none. v1 clients encode
-/// it twice.
+/// The `selector` parameter in response format, or empty. v1 clients URL-encode it twice.
 fn selector(input: &Input<'_>) -> Result<String, CallError> {
     let Some(text) = input.get("selector") else { return Ok(String::new()) };
     let decoded = nacre_transport::http1::form::decode(text.as_bytes());

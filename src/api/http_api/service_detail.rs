@@ -31,8 +31,8 @@ impl ServiceForm {
 
     pub fn write(self, service: &ServiceDetail) -> Vec<u8> {
         match self {
-            Self::List => list(service),
-            Self::Map | Self::Full => map(service, self == Self::Full),
+            Self::List => list_json(service),
+            Self::Map | Self::Full => map_json(service, self == Self::Full),
             Self::Summary | Self::ConsoleSummary => summary(service, self == Self::ConsoleSummary),
             Self::Catalog => catalog(service),
             Self::Hosts => with_hosts(service),
@@ -49,7 +49,10 @@ fn put(out: &mut Vec<u8>, key: &str, value: &str) {
 fn put_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
     let settings = service.settings.as_ref();
     out.extend_from_slice(b",\"protectThreshold\":");
-    json::write_f64(out, settings.map_or(0.0, |settings| shortest(settings.protect_threshold)));
+    json::write_f64(
+        out,
+        settings.map_or(0.0, |settings| widen_decimal(settings.protect_threshold)),
+    );
     out.extend_from_slice(b",\"metadata\":");
     out.extend_from_slice(settings.map_or("{}", |settings| &settings.metadata).as_bytes());
     out.extend_from_slice(b",\"selector\":");
@@ -57,7 +60,7 @@ fn put_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
 }
 
 /// The double with the same decimal text as this float: 0.8, not 0.800000011920929.
-fn shortest(value: f32) -> f64 {
+fn widen_decimal(value: f32) -> f64 {
     value.to_string().parse().unwrap_or(0.0)
 }
 
@@ -81,7 +84,7 @@ fn put_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
     out.push(b']');
 }
 
-fn list(service: &ServiceDetail) -> Vec<u8> {
+fn list_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"namespaceId\":", service.key.namespace());
     put(&mut out, ",\"groupName\":", service.key.group());
@@ -97,7 +100,7 @@ fn list(service: &ServiceDetail) -> Vec<u8> {
     out
 }
 
-fn map(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
+fn map_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let namespace = if with_hosts_list { "{\"namespaceId\":" } else { "{\"namespace\":" };
     put(&mut out, namespace, service.key.namespace());
@@ -126,8 +129,7 @@ fn map(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     out
 }
 
-/// Encodes a list item. `triggerFlag` means that the protection threshold is reached, so all
-/// instances are returned as healthy.
+/// Encodes a list item. `triggerFlag`: the protection threshold is reached.
 fn summary(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"name\":", service.key.service());

@@ -1,7 +1,6 @@
-//! Searches services by regular expression. The work depends on the pattern, so it runs as a job
-//! and not on the directory's core.
+//! Searches services by regular expression, in a job because the cost depends on the pattern.
 
-use super::{Api, CallError, unexpected};
+use super::{Api, CallError, unexpected_result};
 use nacre_node::jobs::{self, Deadline};
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, Case, Name};
@@ -18,8 +17,8 @@ const NESTING_MAX: u32 = 16;
 
 /// A search whose group or name has the syntax of a regular expression.
 pub struct ServicePattern {
-    /// The group and the name.
-    texts: [String; 2],
+    /// The patterns for the group and the name.
+    patterns: [String; 2],
     case: Case,
 }
 
@@ -28,11 +27,10 @@ impl ServicePattern {
     pub fn take(name: &mut Name, case: Case) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
-        has_syntax.then(|| Self { texts: texts.map(std::mem::take), case })
+        has_syntax.then(|| Self { patterns: texts.map(std::mem::take), case })
     }
 
-    /// The count and one page of the services whose group and name each match their pattern, as a
-    /// substring or as a regular expression.
+    /// The count and one page of the services that match both patterns, as substring or regex.
     pub async fn page(
         self,
         mut services: Vec<ServiceKey>,
@@ -40,9 +38,9 @@ impl ServicePattern {
         size: usize,
     ) -> Result<(usize, Vec<ServiceKey>), CallError> {
         let filter = move |deadline: Deadline| {
-            let regexes = self.texts.each_ref().map(|text| compile(text, self.case));
+            let regexes = self.patterns.each_ref().map(|text| compile(text, self.case));
             let matches = |part: usize, name: &str| {
-                self.case.contains(name, &self.texts[part])
+                self.case.contains(name, &self.patterns[part])
                     || regexes[part].as_ref().is_some_and(|regex| regex.is_match(name.as_bytes()))
             };
             services.retain(|key| {
@@ -77,7 +75,7 @@ pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, CallE
         match api.call_shard(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
             CallResult::Services { services, .. } if services.is_empty() => break,
             CallResult::Services { services, .. } => all.extend(services),
-            other => return Err(unexpected(&other)),
+            other => return Err(unexpected_result(&other)),
         }
     }
     Ok(all)

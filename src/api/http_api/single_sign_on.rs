@@ -9,7 +9,7 @@ use super::input::Input;
 use super::{Api, CallError, Outcome};
 use nacre_auth::oidc::attempt::LoginAttempt;
 use nacre_auth::oidc::client::CodeGrant;
-use nacre_auth::oidc::{Oidc, encoded};
+use nacre_auth::oidc::{Oidc, url_encode};
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
 use nacre_shards::message::result::ErrorKind;
@@ -32,7 +32,7 @@ pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
     let metadata = api.authenticator.provider_metadata().await.map_err(denial_rejection)?;
     let attempt = LoginAttempt::begin();
     let rules = &oidc.settings;
-    let mut address = metadata.authorization.clone();
+    let mut address = metadata.authorization_url.clone();
     let mut separator = if address.contains('?') { '&' } else { '?' };
     for (name, value) in [
         ("response_type", "code"),
@@ -44,7 +44,7 @@ pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
         ("code_challenge", &attempt.challenge()),
         ("code_challenge_method", "S256"),
     ] {
-        address.push_str(&format!("{separator}{name}={}", encoded(value)));
+        address.push_str(&format!("{separator}{name}={}", url_encode(value)));
         separator = '&';
     }
     Ok(with_cookie(redirect(&address), oidc, &attempt.cookie(), LOGIN_TIMEOUT_S))
@@ -57,7 +57,7 @@ pub(super) fn callback(input: &Input<'_>) -> Outcome {
     let mut separator = '?';
     for name in ["code", "state", "error"] {
         if let Some(value) = input.get(name) {
-            address.push_str(&format!("{separator}{name}={}", encoded(value)));
+            address.push_str(&format!("{separator}{name}={}", url_encode(value)));
             separator = '&';
         }
     }
@@ -78,17 +78,15 @@ pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome
     };
     let (verifier, nonce) = (attempt.verifier(), attempt.nonce());
     let exchange = CodeGrant { code: code.to_owned(), verifier, nonce };
-    let login =
-        api.authenticator.exchange(exchange, input.source).await.map_err(
-            |denial| match denial {
-                Denial::Invalid | Denial::Algorithm | Denial::Expired => {
-                    let text =
-                        "the identity provider did not confirm this login; see the server log";
-                    CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text)
-                }
-                other => denial_rejection(other),
-            },
-        )?;
+    let login = api.authenticator.exchange_code(exchange, input.source).await.map_err(
+        |denial| match denial {
+            Denial::InvalidToken | Denial::BadAlgorithm | Denial::Expired => {
+                let text = "the identity provider did not confirm this login; see the server log";
+                CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text)
+            }
+            other => denial_rejection(other),
+        },
+    )?;
     Ok(with_cookie(login_reply(&login), oidc, "", 0))
 }
 

@@ -44,8 +44,7 @@ fn is_unknown_host(head: &Parts, hosts: &[String]) -> bool {
     !is_known
 }
 
-/// Whether a browser sends a write on behalf of another site's page. Non-browser clients send none
-/// of these headers.
+/// Whether a browser sends a write from another site's page. Other clients omit these headers.
 fn is_cross_site_write(head: &Parts) -> bool {
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return false;

@@ -1,5 +1,4 @@
-//! The route table: every path of Nacos (`http-api.md` 14), collected from the tables of
-//! operations.
+//! The route table: every path of Nacos (`http-api.md` 14).
 
 mod identity;
 mod naming;

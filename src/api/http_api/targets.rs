@@ -1,12 +1,11 @@
-//! Service discovery for Prometheus' `http_sd_configs`: every instance as a target (`http-api.md`
-//! 10.1).
+//! Service discovery for Prometheus' `http_sd_configs` (`http-api.md` 10.1).
 //!
-//! Instances are read from the owner cores in steps small enough for one turn. Services that the
-//! client may not read are left out; if nothing else remains, the request is denied.
+//! Instances are read from the owner cores in small batches. Services that the client may not read
+//! are omitted; if nothing else remains, the request is denied.
 
 use super::input::Input;
 use super::unsent::UnsentBytes;
-use super::{Api, CallError, Outcome, identity, unexpected};
+use super::{Api, CallError, Outcome, identity, unexpected_result};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};
 use futures_util::FutureExt;
@@ -34,7 +33,7 @@ const BUFFERED_BYTES_MAX: usize = 1 << 20;
 const CONTENT_TYPE: &str = "application/json; charset=UTF-8";
 
 /// The label for an instance's cluster. Metadata cannot override it.
-const CLUSTER: &str = "__meta_clusterName";
+const CLUSTER_LABEL: &str = "__meta_clusterName";
 
 /// Which instances a route returns; namespace and service are in the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,8 +59,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             TargetFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
-    // Collect one chunk per query, each beginning with a comma. Nothing is sent yet, because the
-    // status depends on all of them.
+    // Buffer one comma-prefixed chunk per query, because the status depends on all of them.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
     for core in 0..api.info.cores {
@@ -73,10 +71,10 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
                 .await?
             {
                 CallResult::InspectionReply(inspected) => *inspected,
-                other => return Err(unexpected(&other)),
+                other => return Err(unexpected_result(&other)),
             };
             let InspectionReply::Targets { rows, next } = inspected else {
-                return Err(unexpected(&CallResult::InspectionReply(Box::new(inspected))));
+                return Err(unexpected_result(&CallResult::InspectionReply(Box::new(inspected))));
             };
             let mut list = Vec::new();
             for (service, hosts) in rows {
@@ -112,7 +110,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
         deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
         cooperate().map(|()| Ok(chunk))
     });
-    Ok(gzip::compressible(reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks)))
+    Ok(gzip::mark_compressible(reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks)))
 }
 
 fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
@@ -125,7 +123,7 @@ fn may_read_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
         && input
             .claims
             .as_ref()
-            .is_none_or(|claims| all.granted(&claims.user).may_read_in(namespace))
+            .is_none_or(|claims| all.permissions_of(&claims.user).may_read_in(namespace))
 }
 
 /// Appends a comma and a target group with one target. Instances without an address are skipped.
@@ -142,7 +140,7 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
     out.extend_from_slice(b"{\"targets\":[");
     json::write_string(out, &target);
     out.extend_from_slice(b"],\"labels\":{");
-    json::write_string(out, CLUSTER);
+    json::write_string(out, CLUSTER_LABEL);
     out.push(b':');
     json::write_string(out, host.cluster());
     for (name, value) in labels(host.metadata()) {
@@ -158,13 +156,12 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
 fn labels(metadata: &str) -> BTreeMap<String, String> {
     // The text is our own JSON; it is empty for an instance without metadata.
     let metadata: BTreeMap<String, String> = serde_json::from_str(metadata).unwrap_or_default();
-    let named = metadata.into_iter().map(|(key, value)| (label(&key), value));
-    named.filter(|(name, _)| name != CLUSTER).collect()
+    let named = metadata.into_iter().map(|(key, value)| (label_name(&key), value));
+    named.filter(|(name, _)| name != CLUSTER_LABEL).collect()
 }
 
-/// Converts a key to a valid label name. Prometheus would reject the whole list for one invalid
-/// name.
-fn label(key: &str) -> String {
+/// Converts a key to a valid label name. One invalid name makes Prometheus reject the list.
+fn label_name(key: &str) -> String {
     let mut name = String::with_capacity(key.len() + 1);
     // A label name cannot begin with a digit.
     if key.is_empty() || key.starts_with(|first: char| first.is_ascii_digit()) {

@@ -2,7 +2,7 @@ use super::*;
 use route::Verb;
 use std::net::IpAddr;
 
-fn head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
+fn request_head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
     let mut request = http::Request::builder().uri(format!("/x?{query}"));
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -191,7 +191,7 @@ fn routes_match_by_method() {
     let RouteMatch::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
         panic!("there")
     };
-    let allowed = route::allow(rows, &at);
+    let allowed = route::allow_header(rows, &at);
     assert_eq!(allowed, "POST, DELETE, PUT, PATCH, GET, HEAD, OPTIONS");
 }
 
@@ -214,7 +214,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
         ("9.9.9.9", &[("x-real-ip", "1.1.1.1")], "9.9.9.9"),
     ];
     for (peer, headers, expected) in table {
-        let head = head("", headers);
+        let head = request_head("", headers);
         assert_eq!(source(ip(peer), &head, &trusted), ip(expected), "{peer} {headers:?}");
     }
 }
@@ -222,7 +222,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
 #[test]
 fn parses_query_form_and_multipart_parameters() {
     let parse = |query: &str, kind: &str, body: &'static str| {
-        let head = head(query, &[]);
+        let head = request_head(query, &[]);
         let body = bytes::Bytes::from_static(body.as_bytes());
         let mut files = Vec::new();
         let form = parameters(&head, &table::ROWS[0], kind, &body, &mut files);
@@ -243,15 +243,14 @@ fn parses_query_form_and_multipart_parameters() {
     assert!(parse("", multipart, "--x").unwrap_err().starts_with("the multipart body has"));
 }
 
-/// Maximum size of a response's future: hyper moves it before the first poll, and a held poll keeps
-/// it in memory.
-const STATE_BYTES_MAX: usize = 3 * 1024;
+/// Size limit of a response's future, which hyper moves and a long poll keeps in memory.
+const FUTURE_BYTES_MAX: usize = 3 * 1024;
 
 #[test]
 fn response_future_is_small() {
-    fn bytes<F>(_: impl FnOnce(Rc<Api>, ConnectionInfo, Request) -> F) -> usize {
+    fn future_size<F>(_: impl FnOnce(Rc<Api>, ConnectionInfo, Request) -> F) -> usize {
         size_of::<F>()
     }
-    let bytes = bytes(|api, conn, request| api.handle(conn, request));
-    assert!(bytes <= STATE_BYTES_MAX, "{bytes}");
+    let bytes = future_size(|api, conn, request| api.handle(conn, request));
+    assert!(bytes <= FUTURE_BYTES_MAX, "{bytes}");
 }

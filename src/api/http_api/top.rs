@@ -1,4 +1,4 @@
-//! Selects one page of an unsorted list, without sorting the whole list in one turn.
+//! Selects one page of an unsorted list, without a full sort that would block the event loop.
 
 use nacre_runtime::executor::for_each;
 use std::collections::BinaryHeap;

@@ -1,5 +1,4 @@
-//! Accounts for the memory of large responses until their clients have read them, which may never
-//! happen.
+//! Accounts for the memory of large responses that their clients have not read yet.
 
 use nacre_runtime::heap;
 use nacre_shards::message::result::CallError;
@@ -8,9 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Unread responses may always take this share of the heap limit, or one response.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Beyond the guaranteed share, unread responses may fill the heap only up to this share of its
-/// limit. This is below the threshold that stops state growth, so stalled readers do not block
-/// registrations.
+/// Beyond the guaranteed share, unread responses may fill the heap up to this share of its limit.
+/// It is below the threshold that stops state growth, so stalled readers do not block registration.
 const OPPORTUNISTIC_PERCENT: u64 = 60;
 
 /// Bytes of the node's large responses that are not sent yet.

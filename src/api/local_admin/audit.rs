@@ -9,7 +9,7 @@ use rustix::process::Pid;
 use std::rc::Rc;
 
 /// Starts the audit record of a request. Returns `None` if the request is not audited.
-pub(super) fn request(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>> {
+pub(super) fn start_record(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>> {
     let (command, object) = match audit::is_enabled().then_some(request)? {
         Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),
         Request::User(

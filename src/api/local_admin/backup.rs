@@ -25,7 +25,6 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The file with the checksums.
 pub const MANIFEST: &str = "manifest.json";
 
 /// The file with the records: length-prefixed chunks, each with its own checksum.
@@ -36,9 +35,8 @@ pub const FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
 
 /// Exit code for a backup that is complete, but may be stale.
-pub const STALE: u8 = 7;
+pub const EXIT_STALE: u8 = 7;
 
-/// Maximum size of a manifest file.
 pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Size of a chunk's length prefix.
@@ -73,8 +71,7 @@ pub struct Manifest {
     /// older versions can still verify the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<String>,
-    /// The node's `clock` file, so that revisions do not decrease after a restore. Not covered by
-    /// the manifest's own checksum.
+    /// The node's `clock` file, so revisions do not decrease after a restore. Not checksummed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Value>,
 }
@@ -117,7 +114,7 @@ impl Manifest {
     pub fn seal(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
         let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
-        if let Some(sum) = self.stale_sum() {
+        if let Some(sum) = self.stale_checksum() {
             sealed["stale_sha256"] = sum.into();
         }
         Ok(format!("{sealed:#}\n"))
@@ -132,14 +129,14 @@ impl Manifest {
         }
         let manifest: Self = serde_json::from_value(sealed["manifest"].take())?;
         if sealed["sha256"] != checksum(&manifest)?
-            || sealed["stale_sha256"].as_str() != manifest.stale_sum().as_deref()
+            || sealed["stale_sha256"].as_str() != manifest.stale_checksum().as_deref()
         {
             return Err(ManifestError::Checksum);
         }
         Ok(manifest)
     }
 
-    fn stale_sum(&self) -> Option<String> {
+    fn stale_checksum(&self) -> Option<String> {
         self.stale.as_ref().map(|reason| hex::encode(Sha256::digest(reason)))
     }
 
@@ -147,7 +144,7 @@ impl Manifest {
     pub fn exit_code(&self) -> u8 {
         // Offline backups are deliberate, and scripts for older releases expect them to succeed.
         if self.stale.as_ref().is_some_and(|reason| reason != staleness::STOPPED) {
-            STALE
+            EXIT_STALE
         } else {
             0
         }
@@ -219,8 +216,7 @@ pub struct BackupWriter {
 }
 
 impl BackupWriter {
-    /// Begins a backup of the node in `data`. If that directory is encrypted, the backup gets a key
-    /// of its own from the same key service.
+    /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key.
     ///
     /// # Errors
     /// The key service is unavailable, or as [`BackupWriter::new`].
@@ -408,11 +404,11 @@ pub fn list(directory: &Path) -> Result<Vec<Value>, CommandError> {
     let unreadable = |error| CommandError::cannot_run(format!("{}: {error}", directory.display()));
     fs::read_dir(directory).map_err(unreadable)?;
     let mut rows = Vec::new();
-    find(directory, 2, &mut rows);
+    find_backups(directory, 2, &mut rows);
     Ok(rows)
 }
 
-fn find(path: &Path, depth: usize, rows: &mut Vec<Value>) {
+fn find_backups(path: &Path, depth: usize, rows: &mut Vec<Value>) {
     let path_text = path.display().to_string();
     let invalid = |error: String| json!({ "path": path_text, "warning": error });
     match read_manifest(path).map(|text| Manifest::unseal(&text)) {
@@ -428,14 +424,13 @@ fn find(path: &Path, depth: usize, rows: &mut Vec<Value>) {
         }
         Err(_) if depth == 0 => {}
         Err(_) => match subdirectories(path) {
-            Ok(children) => children.iter().for_each(|child| find(child, depth - 1, rows)),
+            Ok(children) => children.iter().for_each(|child| find_backups(child, depth - 1, rows)),
             Err(error) => rows.push(invalid(error.to_string())),
         },
     }
 }
 
-/// Lists the subdirectories in sorted order. Skips hidden ones, in which the schedule stages its
-/// backups.
+/// The sorted subdirectories, except hidden ones, in which scheduled backups are staged.
 fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut children = Vec::new();
     for entry in fs::read_dir(path)? {

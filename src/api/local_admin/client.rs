@@ -1,5 +1,4 @@
-//! The client of the admin socket: sends one request and reads the response. It blocks, because it
-//! runs in its own process.
+//! The blocking client of the admin socket: sends one request and reads the response.
 
 use super::socket;
 use super::wire::{
@@ -52,8 +51,7 @@ pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Comma
     let mut encoded = serde_json::to_vec(request).map_err(|error| io_error(error.into()))?;
     encoded.push(b'\n');
     match (&stream).write_all(&encoded) {
-        // When too many clients are connected, the node responds with an error and closes without
-        // reading. Read that response.
+        // At its client limit, the node sends an error and closes without reading; read that error.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(io_error)?,
     }

@@ -12,7 +12,7 @@ pub fn escape(text: &str) -> String {
     nacre_runtime::escape::line(text).into_owned()
 }
 
-/// A value as a table cell; `-` for none.
+/// Formats a value as a table cell; `-` if it is null or empty.
 pub fn plain(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -58,7 +58,7 @@ pub fn columns(lines: &[Vec<String>]) -> String {
     text
 }
 
-/// A table with headings and the given members of each row.
+/// Formats rows as a table. `heads` pairs each column heading with the JSON field it shows.
 pub fn table<'a>(heads: &[(&str, &str)], rows: impl Iterator<Item = &'a Value>) -> String {
     let mut lines = vec![heads.iter().map(|(head, _)| (*head).to_owned()).collect::<Vec<_>>()];
     lines.extend(rows.map(|row| heads.iter().map(|(_, member)| plain(&row[member])).collect()));

@@ -81,7 +81,7 @@ fn event_json(event: &Event) -> Value {
             "healthy": host.healthy(),
             "enabled": host.enabled(),
             "ephemeral": host.ephemeral(),
-            "metadata": host.pairs().iter().collect::<std::collections::BTreeMap<_, _>>(),
+            "metadata": host.metadata_pairs().iter().collect::<std::collections::BTreeMap<_, _>>(),
             "cause": match cause {
                 Cause::Request => "request",
                 Cause::Disconnect => "disconnect",
@@ -132,7 +132,7 @@ impl<W: Write> Printer<W> {
         for event in events {
             let _ = match self.as_json {
                 true => writeln!(text, "{event}"),
-                false => writeln!(text, "{}", line(event)),
+                false => writeln!(text, "{}", format_event(event)),
             };
         }
         if self.as_json && (is_lost || !events.is_empty()) {
@@ -159,7 +159,7 @@ impl<W: Write> Sink for Printer<W> {
     }
 }
 
-fn line(event: &Value) -> String {
+fn format_event(event: &Value) -> String {
     let field = |name: &str| display::plain(&event[name]);
     let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();
     let head = format!("{at}  {}  {}  {}", field("kind"), field("namespace"), field("group"));
@@ -179,7 +179,7 @@ fn line(event: &Value) -> String {
 mod tests {
     use super::*;
 
-    fn printed(as_json: bool, part: &Value) -> String {
+    fn print_to_string(as_json: bool, part: &Value) -> String {
         let mut out = Vec::new();
         Printer::new(&mut out, as_json).part(part.clone()).expect("memory is writable");
         String::from_utf8(out).expect("text")
@@ -198,16 +198,16 @@ mod tests {
             "data_id": "app.yaml", "gray": "", "user": "", "ip": "10.0.0.2",
         });
         for as_json in [false, true] {
-            assert_eq!(printed(as_json, &part(json!([]), false)), "");
+            assert_eq!(print_to_string(as_json, &part(json!([]), false)), "");
         }
-        let text = printed(false, &part(json!([instance, config]), true));
+        let text = print_to_string(false, &part(json!([instance, config]), true));
         let lines: Vec<_> = text.lines().collect();
         let [lost, removed, changed] = lines[..] else { panic!("{text}") };
         assert!(lost.contains("MISSING"), "{text}");
         assert!(removed.ends_with("  10.0.0.1:80  healthy  by disconnect"), "{text}");
         assert!(!removed.contains('\u{1b}'), "a terminal is not commanded: {text}");
         assert!(changed.ends_with("app.yaml  by - from 10.0.0.2"), "{text}");
-        let text = printed(true, &part(json!([config]), false));
+        let text = print_to_string(true, &part(json!([config]), false));
         let values: Vec<Value> =
             text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
         assert_eq!(values, [config, json!({ "lost": false, "resume": "1-2" })]);

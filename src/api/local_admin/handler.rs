@@ -41,7 +41,6 @@ pub struct StatusSettings {
     pub reserve_bytes: u64,
 }
 
-/// The node components that the admin handler uses.
 pub struct AdminContext {
     pub settings: StatusSettings,
     pub readiness: Readiness,
@@ -98,7 +97,7 @@ impl AdminHandler {
                 self.group()?;
                 let replica = &self.context.replica;
                 let put = async |command| replica.put(command).await;
-                users::change(&replica.tables, put, &change).await
+                users::apply_change(&replica.tables, put, &change).await
             }
             Request::Member(change) => {
                 audit::describe(&change);
@@ -139,8 +138,7 @@ impl AdminHandler {
         self.core_query.inspect(core, inspection).await
     }
 
-    /// Adds up the counters of all cores, in the order of the query. Cores that do not respond are
-    /// left out.
+    /// Sums the queried counters element by element over all cores that respond.
     pub async fn sum(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
         self.core_query.sum(len, query).await
     }

@@ -1,7 +1,7 @@
 //! `nacre inspect`: describes the files of a stopped node.
 
 use super::labels;
-use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable};
+use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable_report};
 use nacre_node::kms::open_files;
 use nacre_storage::raft::Directory;
 use nacre_storage::raft::check::{CheckReport, LogReport, StateReport, Thoroughness, file_report};
@@ -12,10 +12,10 @@ use std::path::Path;
 
 /// Describes the files in a directory as text or JSON. Returns the text and an exit code.
 pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
-    let opened = open_files(Directory::existing(dir));
+    let opened = open_files(Directory::open_read_only(dir));
     let report = match opened.and_then(|files| file_report(&*files, Thoroughness::Quick)) {
         Ok(report) => report,
-        Err(error) => return unreadable(dir, &error),
+        Err(error) => return unreadable_report(dir, &error),
     };
     let code = if report.findings.is_empty() { EXIT_OK } else { EXIT_CORRUPT };
     let description = describe(&report);
@@ -27,7 +27,7 @@ pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
 
 /// The description as indented lines, one per field.
 pub fn plain(description: &Value) -> String {
-    lines(description).join("\n") + "\n"
+    yaml_lines(description).join("\n") + "\n"
 }
 
 fn describe(report: &CheckReport) -> Value {
@@ -95,8 +95,7 @@ fn describe_members(membership: &Membership) -> Value {
         .collect()
 }
 
-/// The lines of a JSON value, indented like YAML.
-fn lines(value: &Value) -> Vec<String> {
+fn yaml_lines(value: &Value) -> Vec<String> {
     let mut all = Vec::new();
     match value {
         Value::Object(fields) if !fields.is_empty() => {
@@ -104,16 +103,18 @@ fn lines(value: &Value) -> Vec<String> {
                 let name = labels::field(name);
                 if is_nested(value) {
                     all.push(format!("{name}:"));
-                    all.extend(lines(value).iter().map(|line| format!("  {line}")));
+                    all.extend(yaml_lines(value).iter().map(|line| format!("  {line}")));
                 } else {
-                    all.push(format!("{name}: {}", lines(value).concat()));
+                    all.push(format!("{name}: {}", yaml_lines(value).concat()));
                 }
             }
         }
         Value::Array(items) if !items.is_empty() => {
             for item in items {
                 let prefixes = std::iter::once("- ").chain(std::iter::repeat("  "));
-                all.extend(prefixes.zip(lines(item)).map(|(prefix, it)| format!("{prefix}{it}")));
+                all.extend(
+                    prefixes.zip(yaml_lines(item)).map(|(prefix, it)| format!("{prefix}{it}")),
+                );
             }
         }
         Value::Null | Value::Object(_) | Value::Array(_) => all.push("none".to_owned()),

@@ -44,14 +44,13 @@ fn trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
     json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": unresponsive })
 }
 
-/// Queries the cores in turn, starting at the listing's cursor, until enough rows are found. `send`
-/// sends the result of one query. It returns the number of rows, and where the next query on the
-/// same core begins.
+/// Queries each core, starting at the listing's cursor, until enough rows are found. `send`
+/// forwards one reply, and returns its row count and where that core's next query begins.
 async fn scan_cores(
     handler: &AdminHandler,
     listing: &ListRequest,
     query: impl Fn(u32, RowFilter) -> Inspection,
-    mut send: impl AsyncFnMut(InspectionReply, u32) -> Result<Sent, CommandError>,
+    mut send: impl AsyncFnMut(InspectionReply, u32) -> Result<SentRows, CommandError>,
 ) -> CommandResult {
     let (mut core, mut slot) = parse_cursor(listing)?;
     let mut left = row_limit(listing);
@@ -75,9 +74,8 @@ async fn scan_cores(
     Ok(trailer(None, &unresponsive))
 }
 
-/// The number of rows, and the position after the last one; `None` if the core gave an unexpected
-/// reply.
-type Sent = Option<(usize, Option<u32>)>;
+/// The number of rows sent and the position after them; `None` after an unexpected reply.
+type SentRows = Option<(usize, Option<u32>)>;
 
 /// The services of all cores, each with its number of subscribers.
 pub async fn services(
@@ -92,7 +90,8 @@ pub async fn services(
             let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
             let count_query = || Inspection::Subscribers { services: names.clone() };
             let subscribers = handler.sum(names.len(), count_query).await;
-            let encoded = rows.iter().zip(subscribers).map(|(row, all)| service(row, core, all));
+            let encoded =
+                rows.iter().zip(subscribers).map(|(row, all)| service_json(row, core, all));
             out.part(encoded.collect()).await?;
         }
         Ok(Some((rows.len(), next)))
@@ -100,7 +99,7 @@ pub async fn services(
     .await
 }
 
-fn service(row: &ServiceRow, core: u32, subscribers: u64) -> Value {
+fn service_json(row: &ServiceRow, core: u32, subscribers: u64) -> Value {
     json!({
         "namespace": row.service.namespace(),
         "group": row.service.group(),
@@ -124,14 +123,14 @@ pub async fn clients(
     scan_cores(handler, listing, query, async |reply, core| {
         let InspectionReply::Clients { rows, next } = reply else { return Ok(None) };
         if !rows.is_empty() {
-            out.part(rows.iter().map(|row| client(row, core)).collect()).await?;
+            out.part(rows.iter().map(|row| client_json(row, core)).collect()).await?;
         }
         Ok(Some((rows.len(), next)))
     })
     .await
 }
 
-fn client(row: &ClientRow, core: u32) -> Value {
+fn client_json(row: &ClientRow, core: u32) -> Value {
     json!({
         "id": row.id,
         "ip": row.ip,
@@ -163,7 +162,7 @@ pub async fn configs(
         }
         let entries = scan_step(tables, listing, &mut at, left);
         left -= entries.len();
-        let mut rows: Vec<Value> = entries.iter().map(|entry| config(entry)).collect();
+        let mut rows: Vec<Value> = entries.iter().map(|entry| config_json(entry)).collect();
         if let Some(handler) = handler {
             executor::yield_now().await;
             if !rows.is_empty() {
@@ -182,8 +181,7 @@ pub async fn configs(
     Ok(trailer(None, &[]))
 }
 
-/// One bounded step through the tables. `at` is the slot and the position in it; advanced to where
-/// the next step begins.
+/// Scans a bounded part of the tables, and advances `at`: a slot and a position in it.
 fn scan_step(
     tables: &Tables,
     listing: &ListRequest,
@@ -213,7 +211,7 @@ fn scan_step(
     matched
 }
 
-fn config(entry: &Entry) -> Value {
+fn config_json(entry: &Entry) -> Value {
     let name = entry.key.name();
     let formal = entry.formal.as_ref();
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());

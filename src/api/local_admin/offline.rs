@@ -18,9 +18,10 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
+/// Executes a request on the files in `data`.
+///
 /// # Errors
-/// Executes a request on the files in `data`. Fails if the store cannot be opened or is corrupt, or
-/// if the request needs a running node.
+/// The store cannot be opened or is corrupt, or the request needs a running node.
 pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandResult {
     let only_running = |reason: &str| {
         Err(CommandError::cannot_run(format!(
@@ -47,36 +48,38 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         }
         Request::Trace(_) => only_running("tracing requires a running node"),
         Request::Events(_) => only_running("events require a running node"),
-        Request::Configs(listing) => read_only(data, async |group| {
+        Request::Configs(listing) => with_read_only_store(data, async |group| {
             let tables = group.with(|replica| replica.state().tables().clone());
             lists::configs(&tables, None, listing, &mut DirectWriter(sink)).await
         }),
-        Request::Users => read_only(data, async |group| {
+        Request::Users => with_read_only_store(data, async |group| {
             let tables = group.with(|replica| replica.state().tables().clone());
             users::list(&tables, &mut DirectWriter(sink)).await
         }),
-        Request::Backup => read_only(data, async |group| {
+        Request::Backup => with_read_only_store(data, async |group| {
             let stale = staleness::check_stopped(group, data).await;
             backup::write(group, stale, &mut DirectWriter(sink)).await
         }),
-        Request::Store => read_only(data, async |group| Ok(status::store_json(&group.status()))),
+        Request::Store => {
+            with_read_only_store(data, async |group| Ok(status::store_json(&group.status())))
+        }
         Request::User(change) => {
-            let dir = Directory::existing(&data.join(DIR)).into_writable();
+            let dir = Directory::open_read_only(&data.join(DIR)).into_writable();
             let files = open_files(dir).map_err(open_error)?;
             with_store(data, files, false, async |group| {
                 let tables = group.with(|replica| replica.state().tables().clone());
                 let put = async |command| group.put(command).await;
-                users::change(&tables, put, change).await
+                users::apply_change(&tables, put, change).await
             })
         }
     }
 }
 
-fn read_only(
+fn with_read_only_store(
     data: &Path,
     work: impl AsyncFnOnce(&Group<Replica>) -> CommandResult,
 ) -> CommandResult {
-    let files = open_files(Directory::existing(&data.join(DIR))).map_err(open_error)?;
+    let files = open_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
     let overlay = ReadOnlyDirectory::new(files);
     with_store(data, Arc::new(overlay), true, work)
 }
@@ -100,7 +103,7 @@ fn with_store(
         );
         return Err(CommandError::cannot_run(text));
     }
-    let files = open_files(Directory::existing(&data.join(DIR))).map_err(open_error)?;
+    let files = open_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
     let checked = check::file_report(&*files, Thoroughness::Thorough);
     if let Some(finding) = checked.map_err(open_error)?.findings.first() {
         let text =

@@ -19,8 +19,7 @@ use std::path::Path;
 /// Recovers the data directory, whose lock the caller holds. Returns a report for the operator.
 ///
 /// # Errors
-/// The store is incomplete or damaged, or the directory cannot be written. The store is unchanged
-/// then.
+/// The store is incomplete or damaged, or the directory is not writable. The store stays unchanged.
 pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let failed = |error: io::Error| CommandError::cannot_run(format!("recovery failed: {error}"));
     let dir = data.join(DIR);
@@ -45,8 +44,7 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let address = String::new();
     let draft =
         restore::create_draft(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
-    // Rename the draft before the exchange, because a later attempt would delete whatever has the
-    // draft's name.
+    // Rename the draft first, because a later attempt deletes whatever has the draft's name.
     let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
     fs::rename(draft, &previous).map_err(failed)?;
     renameat_with(CWD, &previous, CWD, &dir, RenameFlags::EXCHANGE).map_err(|error| {

@@ -15,17 +15,16 @@ use std::{fmt, io};
 /// The entries of a data directory that belong to its store. All others stay in place, because an
 /// operator may keep secrets or certificates there. The store moves last, so a node that starts
 /// after an interruption still has its data.
-const STATE: [&str; 6] =
+const STATE_ENTRIES: [&str; 6] =
     ["token.key", "first-administrator.token", "instances", "webhook.events", "database", DIR];
 
 /// Prefix of the directories with data that was set aside.
-pub const REPLACED: &str = "replaced-";
+pub const REPLACED_PREFIX: &str = "replaced-";
 
 /// Temporary name of an encrypted node's new, empty store, until the old one has been set aside.
-const NEXT: &str = "raft.reset";
+const NEW_STORE: &str = "raft.reset";
 
-/// A marker file in a store that must be encrypted, but whose key service was unknown during the
-/// reset.
+/// Marks a store that must be encrypted, but whose key service was unknown during the reset.
 const NEEDS_KEY: &str = "needs-key";
 
 /// Whether the node must not start without a key.
@@ -35,7 +34,7 @@ pub fn needs_key(data: &Path) -> bool {
 
 /// Whether the reset of an encrypted node was interrupted. A node started there would have no key.
 pub fn is_interrupted(data: &Path) -> bool {
-    data.join(NEXT).exists() && !data.join(DIR).exists()
+    data.join(NEW_STORE).exists() && !data.join(DIR).exists()
 }
 
 /// Resets the data directory, whose lock the caller holds. Returns a report for the operator.
@@ -48,7 +47,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
         |error: io::Error| CommandError::cannot_run(format!("failed to reset {path}: {error}"));
     let encryption = Encryption::find(data, configured);
     // The new key is written first, so that no interruption leaves a node that starts unencrypted.
-    let next = data.join(NEXT);
+    let next = data.join(NEW_STORE);
     let mut note = String::new();
     match encryption {
         Encryption::Off => {}
@@ -70,7 +69,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     }
     Ok(format!(
         "{path}: reset; start the node with the member list to join a cluster\n{note}{}",
-        previous_line(previous.as_deref())
+        previous_data_line(previous.as_deref())
     ))
 }
 
@@ -93,9 +92,8 @@ impl Encryption {
             Self::UnknownService(format!("the key service of the old data is unknown ({reason})"))
         };
         let mut encryption = Self::Off;
-        // After an interruption between the renames, only the new store has a key, so check all
-        // three.
-        for store in [DIR, DRAFT, NEXT].map(|name| data.join(name)) {
+        // Check all three: after an interruption between the renames, only the new store has a key.
+        for store in [DIR, DRAFT, NEW_STORE].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
                 Ok(None) if store.join(NEEDS_KEY).exists() => {
@@ -109,15 +107,14 @@ impl Encryption {
     }
 }
 
-/// Moves `more` and the node's state to a new directory in `data`, and returns it; `None` if there
-/// is nothing to move.
+/// Moves `more` and the node's state to a new directory in `data`; `None` if there is nothing.
 pub(super) fn set_aside(data: &Path, more: &[&str], now_ms: u64) -> io::Result<Option<PathBuf>> {
     let exists = |name: &&&str| data.join(name).symlink_metadata().is_ok();
-    let entries: Vec<&&str> = more.iter().chain(&STATE).filter(exists).collect();
+    let entries: Vec<&&str> = more.iter().chain(&STATE_ENTRIES).filter(exists).collect();
     if entries.is_empty() {
         return Ok(None);
     }
-    let target = data.join(format!("{REPLACED}{now_ms}"));
+    let target = data.join(format!("{REPLACED_PREFIX}{now_ms}"));
     DirBuilder::new().mode(DIRECTORY_MODE).create(&target)?;
     for name in entries {
         fs::rename(data.join(name), target.join(name))?;
@@ -127,6 +124,6 @@ pub(super) fn set_aside(data: &Path, more: &[&str], now_ms: u64) -> io::Result<O
     Ok(Some(target))
 }
 
-pub(super) fn previous_line(previous: Option<&Path>) -> String {
+pub(super) fn previous_data_line(previous: Option<&Path>) -> String {
     previous.map_or(String::new(), |path| format!("previous data: {}\n", path.display()))
 }

@@ -78,8 +78,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
 /// The key that decrypts the chunks of a backup; `None` if they are plaintext.
 pub type BackupKey = Option<Arc<DataKey>>;
 
-/// Decrypts the backup's key. `kms` overrides the key service that the backup names, for example if
-/// its socket has moved.
+/// Decrypts the backup's key. `kms` overrides the backup's key service, which may have moved.
 fn backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
     let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
@@ -137,7 +136,7 @@ pub fn restore(
          nodes with empty data directories\nencryption at rest: {}\n{}{}",
         manifest.index,
         if key_store.is_some() { "on" } else { "off" },
-        reset::previous_line(previous.as_deref()),
+        reset::previous_data_line(previous.as_deref()),
         backup::warnings(manifest)
     ))
 }
@@ -262,5 +261,4 @@ impl Iterator for ChunkReader {
     }
 }
 
-/// Name of the lock file in the data directory.
 pub const LOCK_FILE: &str = "nacre.lock";

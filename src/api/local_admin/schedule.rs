@@ -40,7 +40,6 @@ pub struct BackupSettings {
     pub keep: usize,
 }
 
-/// The backup schedule of one node.
 #[derive(Debug)]
 pub struct Schedule {
     pub settings: BackupSettings,
@@ -79,8 +78,7 @@ impl Schedule {
             self.report(result.as_ref().err());
             let delay = match result {
                 Ok(delay) => delay,
-                // The backup itself succeeded. Retrying early would only add more backups that
-                // cannot be pruned.
+                // The backup succeeded; an early retry would only add more that cannot be pruned.
                 Err(BackupError::Retention(_)) => self.settings.interval,
                 Err(_) => {
                     thread::sleep(RETRY_DELAY.min(self.settings.interval));

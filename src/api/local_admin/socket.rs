@@ -38,7 +38,6 @@ pub const ADMIN_CLIENTS_MAX: usize = 8;
 /// Connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 16;
 
-/// Time limit for sending a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time limit for the client to read the next part of a response: a backup waits for its disk.
@@ -62,9 +61,8 @@ pub(super) fn address(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
     Ok((short, Some(dir)))
 }
 
-/// Creates the socket. The caller holds the directory's lock, so an existing socket belongs to a
-/// dead node. Connecting is refused until the socket listens, and it listens only after its mode is
-/// set.
+/// Creates the socket, which listens only after its mode is set. The caller holds the directory's
+/// lock, so an existing socket belongs to a dead node.
 pub fn open(data: &Path) -> io::Result<UnixListener> {
     close(data);
     let (path, _folder) = address(data)?;
@@ -143,7 +141,7 @@ fn serve_client(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<C
             Err(error) => ResponseLine::Refused(error),
         };
         // An error means that the client has disconnected.
-        let _ = conn.line(&last).await;
+        let _ = conn.write_line(&last).await;
     })
     .detach();
 }
@@ -154,7 +152,7 @@ async fn handle_audited(
     conn: &mut AdminConnection,
 ) -> CommandResult {
     let peer = peer::credentials(conn.0.get_ref())?;
-    let audited = audit::request(&request, peer);
+    let audited = audit::start_record(&request, peer);
     let result = scope(audited.clone(), pin!(handler.handle(request, conn))).await;
     audited.inspect(|audited| audited.finish(if result.is_ok() { 200 } else { 400 }));
     result
@@ -163,7 +161,6 @@ async fn handle_audited(
 struct AdminConnection(Pollable<UnixStream>);
 
 impl AdminConnection {
-    /// # Errors
     /// Wraps an accepted stream. Fails if the peer is neither the server's user nor root.
     fn new(stream: UnixStream) -> io::Result<Self> {
         let uid = peer::credentials(&stream)?.uid;
@@ -213,7 +210,7 @@ impl AdminConnection {
         }
     }
 
-    async fn line(&self, line: &ResponseLine) -> io::Result<()> {
+    async fn write_line(&self, line: &ResponseLine) -> io::Result<()> {
         let mut bytes = serde_json::to_vec(line)?;
         bytes.push(b'\n');
         self.write(&bytes).await
@@ -242,11 +239,11 @@ impl AdminConnection {
 
 impl ResponseWriter for AdminConnection {
     async fn part(&mut self, part: Value) -> io::Result<()> {
-        self.line(&ResponseLine::Part(part)).await
+        self.write_line(&ResponseLine::Part(part)).await
     }
 
     async fn bytes(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.line(&ResponseLine::Bytes(bytes.len())).await?;
+        self.write_line(&ResponseLine::Bytes(bytes.len())).await?;
         self.write(&bytes).await
     }
 }

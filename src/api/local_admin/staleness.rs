@@ -61,5 +61,5 @@ fn has_diverged(group: &Group<Replica>, data: &Path) -> bool {
 /// Whether this node is the only voter. If so, it has every acknowledged write, even if a full disk
 /// prevents its election.
 async fn is_only_voter(group: &Group<Replica>) -> bool {
-    group.has_others().await.is_ok_and(|has_others| !has_others)
+    group.has_other_voters().await.is_ok_and(|has_others| !has_others)
 }

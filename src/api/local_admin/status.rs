@@ -6,7 +6,7 @@ use super::labels;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, MemberStatus};
-use nacre_node::telemetry::process::Process;
+use nacre_node::telemetry::process::ProcessStats;
 use nacre_shards::counts::ShardMetrics;
 use nacre_shards::durable::version;
 use nacre_shards::limits::{
@@ -39,7 +39,7 @@ pub async fn collect(handler: &AdminHandler) -> Value {
     }
     let responsive = || cores.iter().flatten();
     let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();
-    let process = Process::read();
+    let process = ProcessStats::read();
     let group = context.replica.group().map(|group| group.status());
     let state = match context.readiness.get() {
         health::State::Starting => "starting",
@@ -79,12 +79,12 @@ pub async fn collect(handler: &AdminHandler) -> Value {
         "clients": context.node.connections(),
         "http_connections": context.metrics.gauge(Gauge::HttpConnections),
         "services": sum(|counts| counts.owner.names),
-        "instances": sum(instances),
+        "instances": sum(total_instances),
         "persistent": sum(|counts| counts.owner.persistent),
         "beating": sum(|counts| counts.owner.heartbeats),
         "subscriptions": sum(|counts| counts.subscriptions),
         "pollers": sum(|counts| counts.owner.pollers),
-        "configs": context.replica.tables.configs(),
+        "configs": context.replica.tables.config_count(),
         "listeners": sum(|counts| counts.listeners),
         "long_polls": sum(|counts| counts.polls),
         "pushes_waiting": sum(|counts| counts.pushes_waiting + counts.notifications_waiting),
@@ -113,8 +113,7 @@ fn member_json(member: &Member) -> Value {
     })
 }
 
-/// Ephemeral and persistent instances.
-fn instances(counts: &ShardMetrics) -> usize {
+fn total_instances(counts: &ShardMetrics) -> usize {
     counts.owner.instances + counts.owner.persistent
 }
 
@@ -125,7 +124,7 @@ fn core_json(core: usize, counts: Option<&ShardMetrics>) -> Value {
         "answers": true,
         "clients": counts.connections,
         "services": counts.owner.services,
-        "instances": instances(counts),
+        "instances": total_instances(counts),
         "subscriptions": counts.subscriptions,
         "listeners": counts.listeners,
         "pushes_waiting": counts.pushes_waiting + counts.notifications_waiting,
@@ -176,7 +175,7 @@ pub fn store_json(status: &raft::Status) -> Value {
 fn limits(
     handler: &AdminHandler,
     cores: &[Option<ShardMetrics>],
-    process: &Process,
+    process: &ProcessStats,
     group: Option<&raft::Status>,
 ) -> Vec<Value> {
     let (context, settings) = (&handler.context, &handler.context.settings);
@@ -184,9 +183,9 @@ fn limits(
         |field: fn(&ShardMetrics) -> usize| cores.iter().flatten().map(field).max().unwrap_or(0);
     let http = context.metrics.gauge(Gauge::HttpConnections);
     let mut limits = vec![
-        limit("clients", context.node.connections(), context.node.connections_max),
-        limit("HTTP connections", http, settings.http_connections_max),
-        limit("open files", process.open_files, process.open_files_max),
+        limit_json("clients", context.node.connections(), context.node.connections_max),
+        limit_json("HTTP connections", http, settings.http_connections_max),
+        limit_json("open files", process.open_files, process.open_files_max),
     ];
     for (name, used, max) in [
         ("subscriptions of a core", fullest(|c| c.subscriptions), SUBSCRIPTIONS_PER_CORE_MAX),
@@ -196,22 +195,21 @@ fn limits(
         ("pollers of a core", fullest(|c| c.owner.pollers), POLLERS_PER_CORE_MAX),
         ("asks under way of a core", fullest(|c| c.requests_in_flight), QUEUE_REQUESTS_PER_CORE),
     ] {
-        limits.push(limit(name, used as u64, max as u64));
+        limits.push(limit_json(name, used as u64, max as u64));
     }
     if let Some(status) = group {
         let counters = &status.counters;
-        limits.push(limit("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
+        limits.push(limit_json("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
         let bytes_max = QUEUE_BYTES_MAX as u64;
-        limits.push(limit("bytes of commands waiting", counters.queue_bytes, bytes_max));
-        // Report the disk reserve as a share of the free space, so that it nears its limit as the
-        // disk fills.
+        limits.push(limit_json("bytes of commands waiting", counters.queue_bytes, bytes_max));
+        // Report the reserve against the free space, so that it nears its limit as the disk fills.
         let reserve = settings.reserve_bytes;
-        limits.push(limit("reserve of free bytes", reserve, counters.free_bytes));
+        limits.push(limit_json("reserve of free bytes", reserve, counters.free_bytes));
     }
     limits
 }
 
-fn limit(name: &str, used: u64, max: u64) -> Value {
+fn limit_json(name: &str, used: u64, max: u64) -> Value {
     let is_near = used.saturating_mul(100) >= max.saturating_mul(NEAR_PERCENT);
     json!({ "name": name, "used": used, "max": max, "near": is_near && used > 0 })
 }

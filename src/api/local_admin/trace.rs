@@ -13,8 +13,7 @@ use nacre_shards::message::inspection::{
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-/// The longest part of a name, in UTF-8 bytes: the maximum that clients can use, at four bytes a
-/// character.
+/// Maximum UTF-8 bytes of a name part: the longest that clients can use, at 4 bytes a character.
 const NAME_BYTES_MAX: usize = 4_096;
 
 /// Lists the subscribers of one service, or the listeners of one config.
@@ -54,7 +53,7 @@ pub async fn trace(
             }
             count += traced.subscribers.len();
             from = traced.next;
-            out.part(part(&traced, core.0)).await?;
+            out.part(core_trace_json(&traced, core.0)).await?;
         }
     }
     head["subscribers"] = count.into();
@@ -111,8 +110,8 @@ fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     }))
 }
 
-fn part(traced: &TopicTrace, core: u16) -> Value {
-    let subscribers = traced.subscribers.iter().map(|one| subscriber(one, core));
+fn core_trace_json(traced: &TopicTrace, core: u16) -> Value {
+    let subscribers = traced.subscribers.iter().map(|one| subscriber_json(one, core));
     let disconnected = traced.disconnected.iter().map(|(id_ms, push)| {
         let mut push = push_json(push);
         push["id_ms"] = (*id_ms).into();
@@ -125,7 +124,7 @@ fn part(traced: &TopicTrace, core: u16) -> Value {
     })
 }
 
-fn subscriber(traced: &SubscriberTrace, core: u16) -> Value {
+fn subscriber_json(traced: &SubscriberTrace, core: u16) -> Value {
     let (state, at_ms) = match traced.stage {
         PushStage::Requested => ("subscribing", None),
         PushStage::Responded => ("answered", None),
@@ -193,10 +192,10 @@ pub fn text(parts: &[Value], head: &Value) -> String {
         let _ =
             writeln!(text, "also waiting: {}", display::count(&head["long_polls"], "long poll"));
     }
-    for one in all(parts, "subscribers") {
+    for one in items_of(parts, "subscribers") {
         write_subscriber(&mut text, one, head);
     }
-    let disconnected: Vec<&Value> = all(parts, "gone").collect();
+    let disconnected: Vec<&Value> = items_of(parts, "gone").collect();
     if !disconnected.is_empty() {
         text.push_str("disconnected clients (by id prefix):\n");
         for push in disconnected {
@@ -217,7 +216,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     text
 }
 
-fn all<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
+fn items_of<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
     parts.iter().filter_map(move |part| part[member].as_array()).flatten()
 }
 
@@ -282,7 +281,7 @@ fn write_push(text: &mut String, push: &Value) {
 
 pub fn json(parts: &[Value], head: &Value) -> Value {
     let mut output = head.clone();
-    output["told"] = all(parts, "subscribers").cloned().collect();
-    output["gone"] = all(parts, "gone").cloned().collect();
+    output["told"] = items_of(parts, "subscribers").cloned().collect();
+    output["gone"] = items_of(parts, "gone").cloned().collect();
     output
 }

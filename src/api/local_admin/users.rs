@@ -1,5 +1,4 @@
-//! `nacre user`: manages users. Changes go through the replicated log, so once the response arrives
-//! they apply on every core and survive a crash.
+//! `nacre user`: manages users. A change is committed to the replicated log before it is confirmed.
 
 use super::display;
 use super::wire::{CommandError, CommandResult, ResponseWriter, UserChange};
@@ -36,8 +35,8 @@ pub async fn list(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResu
     Ok(json!({}))
 }
 
-/// Applies a change with `put`. Returns when the store contains it.
-pub async fn change<E: Display>(
+/// Proposes a user change through `put`, and returns once it is committed.
+pub async fn apply_change<E: Display>(
     tables: &Tables,
     put: impl AsyncFn(Bytes) -> Result<CommandReply, E>,
     change: &UserChange,
@@ -64,7 +63,7 @@ pub async fn change<E: Display>(
             (IdentityChange::DeleteUser { name }, (name.as_str(), "removed"))
         }
     };
-    check(&command)?;
+    validate_change(&command)?;
     match ownership::commit(tables, command, &put).await {
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
             Ok(json!({ "user": done.0, "done": done.1 }))
@@ -75,7 +74,7 @@ pub async fn change<E: Display>(
              password with `nacre user password NAME`",
             ))
         }
-        Ok(CommandReply::Rejected(rejection)) => Err(explain(tables, change, &rejection)),
+        Ok(CommandReply::Rejected(rejection)) => Err(rejection_error(tables, change, &rejection)),
         Err(error) => Err(CommandError::rejected(error.to_string())),
     }
 }
@@ -89,7 +88,11 @@ fn not_found(name: &str) -> CommandError {
 }
 
 /// Replaces the error texts that the HTTP API shares with Nacos.
-fn explain(tables: &Tables, change: &UserChange, rejection: &CommandRejection) -> CommandError {
+fn rejection_error(
+    tables: &Tables,
+    change: &UserChange,
+    rejection: &CommandRejection,
+) -> CommandError {
     match change {
         _ if rejection.code != Code::InvalidParam => CommandError::rejected(&*rejection.text),
         UserChange::Add { name, .. } if exists(tables, name) => {
@@ -100,7 +103,7 @@ fn explain(tables: &Tables, change: &UserChange, rejection: &CommandRejection) -
     }
 }
 
-fn check(change: &IdentityChange<'_>) -> Result<(), CommandError> {
+fn validate_change(change: &IdentityChange<'_>) -> Result<(), CommandError> {
     identity_names::check(change).map_err(CommandError::rejected)?;
     let (IdentityChange::FirstAdministrator { hash }
     | IdentityChange::CreateUser { hash, .. }
@@ -112,7 +115,7 @@ fn check(change: &IdentityChange<'_>) -> Result<(), CommandError> {
     if is_hash { Ok(()) } else { Err(CommandError::rejected("invalid password hash")) }
 }
 
-pub fn text(parts: &[Value]) -> String {
+pub fn format_table(parts: &[Value]) -> String {
     let users = parts.iter().filter_map(Value::as_array).flatten();
     let rows: Vec<Value> = users
         .map(|user| {

@@ -25,13 +25,12 @@ node, so that it copies the data from the leader. For a standalone node, restore
 damaged files, and check the host's disk and memory.
 ";
 
-/// Checks every page and every checksum of the files in a directory. Returns a report for the
-/// operator and an exit code.
+/// Checks every page and checksum of the files in a directory. Returns a report and an exit code.
 pub fn verify(dir: &Path) -> (String, u8) {
-    let opened = open_files(Directory::existing(dir));
+    let opened = open_files(Directory::open_read_only(dir));
     match opened.and_then(|files| file_report(&*files, Thoroughness::Thorough)) {
-        Ok(checked) => report(&checked),
-        Err(error) => unreadable(dir, &error),
+        Ok(checked) => format_report(&checked),
+        Err(error) => unreadable_report(dir, &error),
     }
 }
 
@@ -48,7 +47,7 @@ pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8)
 }
 
 /// The output and the exit code if the files cannot be read.
-pub(super) fn unreadable(dir: &Path, error: &io::Error) -> (String, u8) {
+pub(super) fn unreadable_report(dir: &Path, error: &io::Error) -> (String, u8) {
     let hint = match error.kind() {
         io::ErrorKind::NotFound => "; check that --data names the data directory of a node",
         _ => "",
@@ -56,7 +55,7 @@ pub(super) fn unreadable(dir: &Path, error: &io::Error) -> (String, u8) {
     (format!("{}: {error}{hint}\n", dir.display()), EXIT_UNREADABLE)
 }
 
-fn report(checked: &CheckReport) -> (String, u8) {
+fn format_report(checked: &CheckReport) -> (String, u8) {
     let mut text = String::new();
     for finding in &checked.findings {
         let _ = writeln!(text, "WRONG {finding}");

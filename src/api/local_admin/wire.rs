@@ -69,7 +69,7 @@ pub struct ListRequest {
     pub from: Option<String>,
 }
 
-/// A change of users. The tool hashes passwords, so none is sent.
+/// A change to a user. The CLI hashes passwords, so no plaintext is sent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UserChange {
@@ -161,9 +161,8 @@ pub trait ResponseWriter {
     fn bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;
 }
 
-/// Receives the parts of a response in the tool.
+/// Receives the parts of a response on the CLI side.
 pub trait Sink {
-    /// # Errors
     /// Receives one JSON part. An error abandons the rest of the response.
     fn part(&mut self, part: Value) -> io::Result<()>;
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()>;

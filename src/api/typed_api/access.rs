@@ -30,10 +30,10 @@ pub struct Caller<'a> {
 
 /// The authorization of a stream. Empty until its first check.
 #[derive(Default)]
-pub struct Grant(OnceCell<Granted>);
+pub struct Grant(OnceCell<GrantDetails>);
 
 /// The user, the action, and the kind, namespace, group and name of the resource.
-type Granted = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
+type GrantDetails = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
 
 impl Caller<'_> {
     /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 /// Starts the audit record of a call. Returns `None` if the call is not audited.
-pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
+pub(super) fn start_request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let is_durable = match op {
         Op::Publish | Op::Remove | Op::Batch => true,
         Op::Register | Op::Deregister | Op::Renew | Op::Hold => false,
@@ -27,7 +27,7 @@ pub(super) fn request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     Some(Request::new(source, is_durable))
 }
 
-/// Records a call, unless its commands have been recorded.
+/// Writes the audit record of a call, unless its commands have already been audited.
 pub(super) fn finish<T>(request: &Request, outcome: &Outcome<T>) {
     request.finish(match outcome.as_ref().map_err(|error| error.status) {
         Ok(_) => 200,

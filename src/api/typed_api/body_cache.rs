@@ -35,9 +35,9 @@ struct Entry<V> {
     charged_bytes: usize,
 }
 
-struct Owner(Arc<Vec<u8>>);
+struct SharedBody(Arc<Vec<u8>>);
 
-impl AsRef<[u8]> for Owner {
+impl AsRef<[u8]> for SharedBody {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
@@ -53,10 +53,10 @@ impl<K: Hash + Eq, V> BodyCache<K, V> {
     pub fn get(&self, key: &K, is_current: impl FnOnce(&V) -> bool) -> Option<Bytes> {
         let entries = self.0.borrow();
         let entry = entries.by_key.get(key).filter(|entry| is_current(&entry.version))?;
-        Some(Bytes::from_owner(Owner(entry.body.upgrade()?)))
+        Some(Bytes::from_owner(SharedBody(entry.body.upgrade()?)))
     }
 
-    /// Replaces the body of a key that occupies `key_bytes` on the heap.
+    /// Stores the body of `key`. `key_bytes` is the heap size of the key.
     pub fn insert(&self, key: K, key_bytes: usize, version: V, body: Vec<u8>) -> Bytes {
         let (body, mut entries) = (Arc::new(body), self.0.borrow_mut());
         let replaced = entries.by_key.remove(&key);
@@ -74,7 +74,7 @@ impl<K: Hash + Eq, V> BodyCache<K, V> {
         entries.charged_bytes += charged_bytes;
         let entry = Entry { version, body: Arc::downgrade(&body), retained, charged_bytes };
         entries.by_key.insert(key, entry);
-        Bytes::from_owner(Owner(body))
+        Bytes::from_owner(SharedBody(body))
     }
 }
 

@@ -4,7 +4,7 @@ use super::access::Caller;
 use super::contents::plain_content;
 use super::error::RpcError;
 use super::updates::send_latest;
-use super::{Outcome, read, required};
+use super::{Outcome, decode, required};
 use nacre_node::audit;
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::task_calls::{Client, EncodedMessage};
@@ -40,7 +40,7 @@ use std::pin::pin;
 const GET_CONTENT_FIELD: u32 = 1;
 const WATCH_CONTENT_FIELD: u32 = 2;
 
-const MAY_BE_BEHIND: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
+const STALE_SERVER_ERROR: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
 
 /// The name of a configuration, with Nacos' defaults.
 fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
@@ -66,7 +66,7 @@ impl Caller<'_> {
     }
 
     /// Waits until this node's configs are current, if reads are linearizable.
-    async fn linearize(&self) -> Outcome<()> {
+    async fn wait_for_read_barrier(&self) -> Outcome<()> {
         match &self.api.read_barrier {
             Some(barrier) if barrier.is_active() => {
                 Ok(barrier.wait().await.map_err(CallError::from)?)
@@ -83,7 +83,7 @@ impl Caller<'_> {
             auto_tag: None,
             client_ip: &self.peer.to_string(),
         };
-        Ok(validate::read::find(&self.api.tables, &self.api.rules, &params)?)
+        Ok(validate::read::find(&self.api.tables, &self.api.config_settings, &params)?)
     }
 }
 
@@ -99,7 +99,7 @@ fn commit_result(reply: CallResult) -> Outcome<()> {
 }
 
 pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let request: PublishConfigRequest = super::read_flat(message)?;
+    let request: PublishConfigRequest = super::decode_flat(message)?;
     let key = parse_key(request.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
@@ -127,7 +127,7 @@ fn content_md5(request: &ConfigPublishRequest<'_>) -> String {
 }
 
 pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = parse_key(read::<RemoveConfigRequest>(message)?.key)?;
+    let key = parse_key(decode::<RemoveConfigRequest>(message)?.key)?;
     let by = caller.author(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let request = ConfigRemoveRequest {
@@ -151,9 +151,9 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         _ => error.into(),
     };
     // Counts the writes without allocating them.
-    validate::batch::count(super::read_flat::<WriteCount>(message)?.writes.len())
+    validate::batch::check_count(super::decode_flat::<WriteCount>(message)?.writes.len())
         .map_err(rejected)?;
-    let BatchWriteConfigsRequest { writes, validate_only } = super::read_flat(message)?;
+    let BatchWriteConfigsRequest { writes, validate_only } = super::decode_flat(message)?;
     let (mut items, mut first) = (Vec::new(), None);
     for write in writes {
         let key = parse_key(write.key.clone())?;
@@ -220,9 +220,9 @@ fn with_content(
 }
 
 pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<EncodedMessage> {
-    let key = parse_key(read::<GetConfigRequest>(message)?.key)?;
+    let key = parse_key(decode::<GetConfigRequest>(message)?.key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
-    caller.linearize().await?;
+    caller.wait_for_read_barrier().await?;
     let bytes = |lookup: &Outcome<ReadResult>| lookup.as_ref().ok().map(content_bytes);
     let lookup = client.ready_with(|| caller.find(&key), bytes).await?;
     let absent = || RpcError::new(Status::NotFound, "there is no such configuration");
@@ -242,7 +242,7 @@ fn md5_of(lookup: &ReadResult) -> String {
 }
 
 /// A `WatchConfigResponse`, and its MD5.
-fn update(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
+fn watch_response(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
     let config_type = lookup.variant().map(|variant| variant.details().config_type);
     let response = WatchConfigResponse {
         absent: config_type.is_none(),
@@ -255,7 +255,7 @@ fn update(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
 
 /// Whether the config differs from the client's copy, or changes within `hold_ms`. Like any long
 /// poll, this reports no difference while the copy may be newer than this node's content.
-async fn poll(
+async fn poll_changed(
     caller: &Caller<'_>,
     key: &ConfigKey,
     md5: &str,
@@ -274,22 +274,21 @@ async fn poll(
 }
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } = read(message)?;
+    let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } = decode(message)?;
     let key = parse_key(key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
-    caller.linearize().await?;
+    caller.wait_for_read_barrier().await?;
     let is_cached = || caller.find(&key).map(|lookup| md5_of(&lookup) == cached_md5);
     if !cached_md5.is_empty()
         && !is_cached()?
-        && !poll(caller, &key, &cached_md5, None).await?
+        && !poll_changed(caller, &key, &cached_md5, None).await?
         && !is_cached()?
     {
-        return Err(CallError::busy(MAY_BE_BEHIND).into());
+        return Err(CallError::busy(STALE_SERVER_ERROR).into());
     }
     // A client without a copy gets a first response even if the config is absent.
     let mut is_due = client_md5.is_empty();
-    // A client's copy may be newer than this node's, so send nothing until a poll finds it
-    // outdated.
+    // The client's copy may be newer than this node's: send nothing until a poll finds it stale.
     let mut may_send = is_due;
     loop {
         let changed = || {
@@ -297,13 +296,14 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outc
             let bytes = content_bytes(&lookup);
             Ok((is_due || md5_of(&lookup) != client_md5).then_some((lookup, bytes)))
         };
-        let sent = if may_send { send_latest(client, changed, update).await? } else { None };
+        let sent =
+            if may_send { send_latest(client, changed, watch_response).await? } else { None };
         may_send = match sent {
             Some(md5) => {
                 (client_md5, is_due) = (md5, false);
                 true
             }
-            None => poll(caller, &key, &client_md5, Some(POLL_MS_MAX)).await?,
+            None => poll_changed(caller, &key, &client_md5, Some(POLL_MS_MAX)).await?,
         };
         // The permission may be revoked, or the token expire, during the watch.
         caller.authorize(Action::Read, &for_config(&key)).await?;

@@ -11,7 +11,7 @@ use nacre_shards::message::result::CallError;
 use nacre_shards::validate::read::ReadResult;
 use std::sync::{Arc, Weak};
 
-/// Smaller contents are decoded for each reader, and leave the cache to the large ones.
+/// Smaller contents are decoded for each reader instead of being cached.
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
 /// Decoded contents by config and gray variant index. The [`Entry`] serves as the version, because

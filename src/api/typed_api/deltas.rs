@@ -23,17 +23,16 @@ use std::sync::Arc;
 const LOG_BYTES_MIN: usize = 16 << 10;
 const LOG_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes charged per step in addition to its instances.
-const STEP_BYTES: usize = 64;
+const STEP_OVERHEAD_BYTES: usize = 64;
 
 /// The field number of `SubscribeResponse.delta`.
 const DELTA_FIELD: u32 = 3;
 
 /// The logs of one service.
 #[derive(Default)]
-pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<Log>>, RandomState>>);
+pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<DeltaLog>>, RandomState>>);
 
-struct Log {
+struct DeltaLog {
     /// The state at the end of the log, and its position.
     view: Arc<View>,
     end: Rc<Position>,
@@ -67,7 +66,7 @@ struct Change {
 pub struct Subscriber<'a> {
     logs: &'a DeltaLogs,
     filter: &'a Filter,
-    log: Option<Rc<RefCell<Log>>>,
+    log: Option<Rc<RefCell<DeltaLog>>>,
 }
 
 impl DeltaLogs {
@@ -86,7 +85,7 @@ impl Subscriber<'_> {
     ) -> (Rc<Position>, Option<Bytes>) {
         let log = self.log.get_or_insert_with(|| {
             let mut logs = self.logs.0.borrow_mut();
-            let new_log = || Rc::new(RefCell::new(Log::new(Arc::clone(view))));
+            let new_log = || Rc::new(RefCell::new(DeltaLog::new(Arc::clone(view))));
             Rc::clone(logs.entry(self.filter.clone()).or_insert_with(new_log))
         });
         let mut log = log.borrow_mut();
@@ -113,7 +112,7 @@ impl Position {
     }
 }
 
-impl Log {
+impl DeltaLog {
     fn new(view: Arc<View>) -> Self {
         Self { end: Position::new(view.revision), view, steps: VecDeque::new(), bytes: 0 }
     }
@@ -135,11 +134,10 @@ impl Log {
         }
     }
 
-    /// Computes the step to `view`. Returns `None` if it is too large for the log or for the free
-    /// memory.
+    /// Computes the step to `view`; `None` if it is too large for the log or the free memory.
     fn step_to(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<Step> {
         let diff = view.diff(&self.view, filter, bytes_max, &RandomState::new())?;
-        let bytes = STEP_BYTES + diff.updated.len() + diff.removed.len();
+        let bytes = STEP_OVERHEAD_BYTES + diff.updated.len() + diff.removed.len();
         // Reserve memory for the parsed instances and their encoding.
         let _room = heap::reserve(2 * bytes)?;
         // A parse error is reported when the full list is sent instead.

@@ -70,18 +70,18 @@ impl From<CallError> for RpcError {
 impl From<Denial> for RpcError {
     fn from(denial: Denial) -> Self {
         let status = match denial {
-            Denial::Forbidden | Denial::Policy => Status::PermissionDenied,
+            Denial::Forbidden | Denial::PolicyDenied => Status::PermissionDenied,
             Denial::Throttled => Status::ResourceExhausted,
             Denial::Busy
-            | Denial::Unreachable
-            | Denial::NoProvider
+            | Denial::LdapUnreachable
+            | Denial::IdpUnreachable
             | Denial::Starting
-            | Denial::Unsigned
-            | Denial::NoPolicy
+            | Denial::NoSigningKey
+            | Denial::PolicyUnavailable
             | Denial::PolicyBusy => Status::Unavailable,
-            Denial::Unknown
-            | Denial::Invalid
-            | Denial::Algorithm
+            Denial::BadCredentials
+            | Denial::InvalidToken
+            | Denial::BadAlgorithm
             | Denial::Expired
             | Denial::Revoked => Status::Unauthenticated,
         };

@@ -3,7 +3,7 @@
 use super::access::Caller;
 use super::error::RpcError;
 use super::reader::StreamAccess;
-use super::{Outcome, read};
+use super::{Outcome, decode};
 use futures_lite::future;
 use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_node::reactor::task_calls::Client;
@@ -27,9 +27,9 @@ const FILTER_ENTRIES_MAX: usize = 256;
 const NAMESPACE_BYTES_MAX: usize = 128;
 
 pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
-    let request: WatchEventsRequest = read(message)?;
+    let request: WatchEventsRequest = decode(message)?;
     check_limits(&request).inspect_err(|_| caller.api.metrics.inc(Counter::LimitEventFilter))?;
-    let filter = filter(&request)?;
+    let filter = parse_filter(&request)?;
     let Caller { api, metadata, peer, .. } = caller;
     let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
     let shard_client = api.shard_client.clone();
@@ -73,7 +73,7 @@ fn check_limits(request: &WatchEventsRequest) -> Outcome<()> {
     Ok(())
 }
 
-fn filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
+fn parse_filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
     let namespace = |name: &String| match name.trim() {
         "" => PUBLIC.into(),
         name => name.into(),
@@ -111,7 +111,7 @@ fn to_message(event: &event::Event) -> Event {
                 group: service.group().to_owned(),
                 name: service.service().to_owned(),
             }),
-            instance: Some(instance(host)),
+            instance: Some(to_instance(host)),
             cause: match cause {
                 Cause::Request => 1,
                 Cause::Disconnect => 2,
@@ -135,8 +135,8 @@ fn to_message(event: &event::Event) -> Event {
     Event { kind: event.kind as i32 + 1, unix_ms: event.unix_ms, subject: Some(subject) }
 }
 
-fn instance(host: &Host) -> Instance {
-    let pairs = host.pairs();
+fn to_instance(host: &Host) -> Instance {
+    let pairs = host.metadata_pairs();
     Instance {
         ip: host.ip().to_owned(),
         port: u32::try_from(host.port()).unwrap_or_default(),
@@ -158,11 +158,11 @@ mod tests {
         for (number, kind) in (1..).zip(Kind::ALL) {
             assert_eq!(kind as i32 + 1, number);
             let request = WatchEventsRequest { kinds: vec![number], ..Default::default() };
-            assert_eq!(filter(&request).expect("a kind").kinds, [kind]);
+            assert_eq!(parse_filter(&request).expect("a kind").kinds, [kind]);
         }
         for kinds in [vec![0], vec![1, 7], vec![-1], vec![i32::MIN]] {
             let request = WatchEventsRequest { kinds, ..Default::default() };
-            assert!(filter(&request).expect_err("no kind").text.contains("1 to 6"));
+            assert!(parse_filter(&request).expect_err("no kind").text.contains("1 to 6"));
         }
     }
 }

@@ -1,5 +1,4 @@
-//! The services that this core's streams watch. Each is watched once, however many streams there
-//! are, and dropped with the last of them.
+//! The services that this core's streams watch. All streams of a service share one watch.
 
 use super::Outcome;
 use super::deltas::DeltaLogs;
@@ -51,9 +50,7 @@ impl Feeds {
         feeds.iter().for_each(|feed| feed.publish(Err(rejection.clone())));
     }
 
-    /// # Errors
-    /// Returns the feed of a service, creating it if necessary. Fails if
-    /// [`SUBSCRIBED_SERVICES_MAX`] other services are already watched.
+    /// Gets or creates a service's feed. Fails if [`SUBSCRIBED_SERVICES_MAX`] others are watched.
     pub fn watch(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
         let existing = self.watched.borrow().get(&key).and_then(Weak::upgrade);
         if let Some(feed) = existing.filter(|feed| !feed.has_ended()) {
@@ -85,7 +82,7 @@ impl Feed {
     }
 
     /// Waits for a view of the service with a revision higher than `after`.
-    pub fn newer(&self, after: u64) -> NextView<'_> {
+    pub fn next_view(&self, after: u64) -> NextView<'_> {
         NextView { feed: self, after, waker_key: None }
     }
 
@@ -115,11 +112,10 @@ impl Drop for Feed {
     }
 }
 
-/// The future of [`Feed::newer`].
+/// The future of [`Feed::next_view`].
 pub struct NextView<'a> {
     feed: &'a Feed,
     after: u64,
-    /// The slab key of its waker.
     waker_key: Option<u32>,
 }
 
@@ -207,7 +203,7 @@ mod tests {
             assert!(Rc::ptr_eq(&all[0], &again));
             drop(all);
             assert_eq!(feeds.watched.borrow().len(), 1);
-            assert!(poll_once(again.newer(0)).await.is_none(), "the owner has not answered");
+            assert!(poll_once(again.next_view(0)).await.is_none(), "the owner has not answered");
             assert!(again.wakers.borrow().is_empty(), "who has gone is not woken");
             executor::yield_now().await;
             let Some((ticket, Call::Watch { .. })) = shard_client.take_call() else {
@@ -215,11 +211,11 @@ mod tests {
             };
             shard_client.complete(ticket, CallResult::Rejected(CallError::busy("later")));
             executor::yield_now().await;
-            assert!(again.newer(0).await.is_err());
+            assert!(again.next_view(0).await.is_err());
             let next = subscribe(0).expect("another try");
             assert!(!Rc::ptr_eq(&again, &next));
             feeds.end_all(&CallError::busy("incomplete"));
-            assert!(next.newer(0).await.is_err());
+            assert!(next.next_view(0).await.is_err());
         });
         run.expect("an executor");
     }

@@ -28,7 +28,7 @@ impl ListCache {
         // Reserve memory for the JSON, its parsed form and the message.
         let _room = heap::reserve(view.bytes() * 3)
             .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
-        let message = instances(&view.body(filter))?.encode_to_vec();
+        let message = parse_list(&view.body(filter))?.encode_to_vec();
         // Unregistered services get a new revision each time, so they are not cached.
         if view.is_empty() {
             return Ok(message.into());
@@ -53,7 +53,7 @@ pub(super) fn instance(host: Listed) -> Instance {
 
 /// Converts a JSON instance list to a message. A full `SubscribeResponse` has the same fields, so
 /// one encoding serves both calls.
-fn instances(list: &[u8]) -> Outcome<QueryInstancesResponse> {
+fn parse_list(list: &[u8]) -> Outcome<QueryInstancesResponse> {
     let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
         RpcError::new(Status::Internal, format!("failed to decode the instance list: {error}"))
     })?;

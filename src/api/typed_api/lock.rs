@@ -2,7 +2,7 @@
 
 use super::access::{Caller, Grant};
 use super::error::RpcError;
-use super::{Outcome, read_flat, required};
+use super::{Outcome, decode_flat, required};
 use futures_lite::future;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -21,8 +21,9 @@ use nacre_shards::message::result::CallResult;
 use nacre_transport::grpc::Status;
 
 pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let AcquireLockRequest { key, owner, lease_ms, wait_ms } = read_flat(message)?;
-    let action = LockAction::Acquire { lease_ms: lease(lease_ms)?, wait_ms, is_retry: false };
+    let AcquireLockRequest { key, owner, lease_ms, wait_ms } = decode_flat(message)?;
+    let action =
+        LockAction::Acquire { lease_ms: validate_lease(lease_ms)?, wait_ms, is_retry: false };
     let grant = (wait_ms > 0 && caller.api.is_auth_enabled()).then(Grant::default);
     let caller = Caller { grant: grant.as_ref(), ..*caller };
     let response = match caller.request_lock(key, owner, action).await? {
@@ -37,8 +38,8 @@ pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let RenewLockRequest { key, owner, fencing_token, lease_ms } = read_flat(message)?;
-    let action = LockAction::Renew { token: fencing_token, lease_ms: lease(lease_ms)? };
+    let RenewLockRequest { key, owner, fencing_token, lease_ms } = decode_flat(message)?;
+    let action = LockAction::Renew { token: fencing_token, lease_ms: validate_lease(lease_ms)? };
     match caller.request_lock(key, owner, action).await? {
         LockOutcome::Held { token, lease_ms, .. } => {
             Ok(RenewLockResponse { fencing_token: token, lease_ms }.encode_to_vec())
@@ -48,7 +49,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let ReleaseLockRequest { key, owner, fencing_token } = read_flat(message)?;
+    let ReleaseLockRequest { key, owner, fencing_token } = decode_flat(message)?;
     let action = LockAction::Release { token: fencing_token };
     let outcome = caller.request_lock(key, owner, action).await?;
     let released = matches!(outcome, LockOutcome::Released { .. });
@@ -56,11 +57,11 @@ pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = caller.lock_key(Action::Read, read_flat::<GetLockRequest>(message)?.key).await?;
+    let key = caller.lock_key(Action::Read, decode_flat::<GetLockRequest>(message)?.key).await?;
     let call = LockCall::Describe { keys: vec![key], waiters_max: usize::MAX };
     let result = caller.api.shard_client.call(Call::Lock(Box::new(call))).await;
-    let LockReply::Locks(mut locks) = reply(result)? else { return Err(unexpected()) };
-    let (lock, _) = locks.pop().ok_or_else(unexpected)?;
+    let LockReply::Locks(mut locks) = lock_reply(result)? else { return Err(unexpected_reply()) };
+    let (lock, _) = locks.pop().ok_or_else(unexpected_reply)?;
     let holder = lock.holder.map(|holder| wire::Holder {
         owner: holder.owner.into(),
         fencing_token: holder.number,
@@ -75,7 +76,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 impl Caller<'_> {
-    /// The key of a request, if the caller has the permission.
+    /// Parses the lock key of a request and checks the caller's permission for it.
     async fn lock_key(&self, action: Action, key: Option<wire::Key>) -> Outcome<LockKey> {
         let key = required("key", key)?;
         let lock_type = match wire::LockType::try_from(key.r#type) {
@@ -102,21 +103,20 @@ impl Caller<'_> {
                 let cancel = Call::Lock(Box::new(LockCall::Cancelled { release: true }));
                 let waited =
                     async { Ok(self.api.shard_client.call_cancellable(call, cancel).await) };
-                // Stop waiting if the caller is revoked or its token expires, because it could not
-                // renew or release the lock.
+                // Stop waiting if the caller loses access: it could not renew or release the lock.
                 let denied = future::or(self.until_revoked(), self.until_expired());
                 future::or(waited, denied).await?
             }
             _ => self.api.shard_client.call(call).await,
         };
-        match reply(result)? {
+        match lock_reply(result)? {
             LockReply::Outcome(outcome) => Ok(outcome),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_reply()),
         }
     }
 }
 
-fn lease(lease_ms: u32) -> Outcome<u32> {
+fn validate_lease(lease_ms: u32) -> Outcome<u32> {
     match lease_ms {
         0 => Ok(LOCK_LEASE_MS_DEFAULT),
         1..=LOCK_LEASE_MS_MAX => Ok(lease_ms),
@@ -124,18 +124,18 @@ fn lease(lease_ms: u32) -> Outcome<u32> {
     }
 }
 
-fn reply(result: CallResult) -> Outcome<LockReply> {
+fn lock_reply(result: CallResult) -> Outcome<LockReply> {
     match result {
         CallResult::Lock(reply) => match *reply {
             LockReply::Failed(error) => Err(error.into()),
             reply => Ok(reply),
         },
         CallResult::Rejected(refused) => Err(refused.into()),
-        _ => Err(unexpected()),
+        _ => Err(unexpected_reply()),
     }
 }
 
-fn unexpected() -> RpcError {
+fn unexpected_reply() -> RpcError {
     RpcError::new(Status::Internal, "internal error: unexpected response type")
 }
 

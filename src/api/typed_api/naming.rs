@@ -5,7 +5,7 @@ use super::deltas::Position;
 use super::error::RpcError;
 use super::feeds::Feed;
 use super::updates::send_latest;
-use super::{Outcome, TypedApi, read, required};
+use super::{Outcome, TypedApi, decode, required};
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::reactor::task_calls::{Client, EncodedMessage};
@@ -33,11 +33,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The default lease, in milliseconds: the same as for HTTP clients.
-const LEASE_MS: u32 = 30_000;
+/// The same default as for HTTP clients.
+const LEASE_MS_DEFAULT: u32 = 30_000;
 const LEASE_RANGE_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
-const PAGE_SIZE: u32 = 100;
+const PAGE_SIZE_DEFAULT: u32 = 100;
 const PAGE_SIZE_MAX: u32 = 1_000;
 
 #[derive(Clone)]
@@ -61,7 +61,7 @@ impl InstanceRequest {
 
     fn parse(message: &[u8]) -> Outcome<Self> {
         // The requests to deregister, renew and hold have the same fields, except `lease_ms`.
-        let request: RegisterInstanceRequest = read(message)?;
+        let request: RegisterInstanceRequest = decode(message)?;
         let name = parse_name(request.service)?;
         let instance = required("instance", request.instance)?;
         if instance.ip.trim().is_empty() {
@@ -84,7 +84,7 @@ impl InstanceRequest {
         let instance = self.instance;
         let lease_ms = match self.lease_ms {
             _ if instance.persistent => 0,
-            0 => LEASE_MS,
+            0 => LEASE_MS_DEFAULT,
             lease_ms if LEASE_RANGE_MS.contains(&lease_ms) => lease_ms,
             _ => {
                 let (min, max) = (LEASE_RANGE_MS.start(), LEASE_RANGE_MS.end());
@@ -94,9 +94,8 @@ impl InstanceRequest {
         };
         let pairs = instance.metadata.into_iter();
         let mut pairs: Vec<_> = pairs.map(|(key, value)| (key.into(), value.into())).collect();
-        if ![0, LEASE_MS].contains(&lease_ms) {
-            // The lease is stored in the metadata keys that HTTP clients use, so that all Nacos
-            // tools show it.
+        if ![0, LEASE_MS_DEFAULT].contains(&lease_ms) {
+            // Store the lease in the metadata keys of HTTP clients, so that Nacos tools show it.
             let times = [
                 (HEART_BEAT_INTERVAL, lease_ms / 6),
                 (HEART_BEAT_TIMEOUT, lease_ms / 2),
@@ -122,8 +121,7 @@ impl InstanceRequest {
     }
 }
 
-/// Converts the reply to an instance write, which for persistent instances goes through the Raft
-/// log.
+/// Converts the reply to an instance write. Persistent instances go through the Raft log.
 fn commit_result(reply: CallResult) -> Outcome<()> {
     match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
@@ -201,7 +199,7 @@ async fn heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> Outcome<bo
     }
 }
 
-/// Keeps an instance as long as the stream is open.
+/// Keeps an instance registered as long as the stream is open.
 pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
     let request = InstanceRequest::read(caller, message).await?;
     if request.instance.persistent {
@@ -244,7 +242,7 @@ fn filter(request: &SubscribeRequest) -> Filter {
 }
 
 pub fn list_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
-    let request: QueryInstancesRequest = read(message)?;
+    let request: QueryInstancesRequest = decode(message)?;
     let name = parse_name(request.service)?;
     let clusters = request.clusters.join(",");
     let (needs, healthy_only) = (MustExist::Nothing, request.healthy_only);
@@ -281,11 +279,12 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
     // Withhold an empty list from a client that already has one while this node has just started,
     // because providers may not have re-registered yet.
     let has_list = after > 0;
-    let is_withheld = |view: &View| has_list && view.is_empty() && !caller.api.redo.is_over();
+    let is_withheld =
+        |view: &View| has_list && view.is_empty() && !caller.api.redo_window.is_over();
     loop {
         // The permission may be revoked, or the token expire, during the subscription.
         caller.authorize(Action::Read, &for_service(feed.key())).await?;
-        if let Some(empty) = Some(feed.newer(after).await?).filter(|view| is_withheld(view)) {
+        if let Some(empty) = Some(feed.next_view(after).await?).filter(|view| is_withheld(view)) {
             Box::pin(wait_for_instances(caller, &feed, empty)).await?;
         }
         let read = || {
@@ -315,7 +314,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 /// Parses a subscribe request: the service's feed, the filter, `after_revision` and `deltas`.
 fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
     caller.api.readiness.check_lists()?;
-    let request: SubscribeRequest = read(message)?;
+    let request: SubscribeRequest = decode(message)?;
     let filter = filter(&request);
     let key = key_of(&parse_name(request.service)?, true)?;
     let feed = caller.api.feeds.watch(key).inspect_err(|_| {
@@ -327,12 +326,12 @@ fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, 
 /// Waits until a service has instances again, or until the re-registration period ends.
 async fn wait_for_instances(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<()> {
     let timeout = async {
-        sleep(caller.api.redo.remaining()).await;
+        sleep(caller.api.redo_window.remaining()).await;
         None
     };
     let mut timeout = pin!(timeout);
     loop {
-        let newer = async { Some(feed.newer(empty.revision).await) };
+        let newer = async { Some(feed.next_view(empty.revision).await) };
         match future::or(newer, &mut timeout).await {
             Some(view) => empty = view?,
             None => return Ok(()),
@@ -344,7 +343,7 @@ async fn wait_for_instances(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<Vie
 }
 
 pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let ListServicesRequest { namespace, group, page, page_size } = read(message)?;
+    let ListServicesRequest { namespace, group, page, page_size } = decode(message)?;
     if page_size > PAGE_SIZE_MAX {
         let text = format!("page_size must be at most {PAGE_SIZE_MAX}");
         return Err(RpcError::invalid("page_size", text));
@@ -360,7 +359,7 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     };
     let user = caller.authorize(Action::Read, &resource).await?;
     let hidden = caller.api.tables.identities().load().hidden_by_name(&user, key.namespace());
-    let page_size = if page_size == 0 { PAGE_SIZE } else { page_size };
+    let page_size = if page_size == 0 { PAGE_SIZE_DEFAULT } else { page_size };
     let (page_no, page_size) = (i64::from(page.max(1)), i64::from(page_size));
     match caller.api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Services { count, services } => {

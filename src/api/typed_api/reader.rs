@@ -26,7 +26,6 @@ pub struct StreamAccess {
 }
 
 impl StreamAccess {
-    /// # Errors
     /// Authenticates the client of a stream, if authentication is required.
     pub async fn new(
         authenticator: &Authenticator,
@@ -36,10 +35,7 @@ impl StreamAccess {
         Self::open(authenticator, metadata, peer, None).await
     }
 
-    /// A reader that needs no credentials and is limited to these namespaces.
-    ///
-    /// # Errors
-    /// The external authorization service denies the stream.
+    /// A reader without credentials, limited to `namespaces`. The policy service may deny it.
     pub async fn anonymous(
         authenticator: &Authenticator,
         peer: IpAddr,
@@ -107,10 +103,7 @@ impl StreamAccess {
         }
     }
 
-    /// Whether permissions have changed since the last call.
-    ///
-    /// # Errors
-    /// The token has expired, or the user is revoked.
+    /// Whether permissions changed since the last call. Fails if the token is expired or revoked.
     pub fn recheck(&mut self) -> Result<bool, RpcError> {
         let Some(user) = &self.user else { return Ok(false) };
         let epoch = self.authenticator.identities().load().epoch();

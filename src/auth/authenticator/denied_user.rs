@@ -8,8 +8,8 @@ impl Authenticator {
     /// The name of the user who was authenticated but not authorized; otherwise empty. Uses the
     /// result that authentication has just cached.
     pub fn denied_user(&self, credentials: &Credentials<'_>, denial: Denial) -> String {
-        use Denial::{Forbidden, NoPolicy, Policy, PolicyBusy};
-        if !matches!(denial, Forbidden | Policy | NoPolicy | PolicyBusy) {
+        use Denial::{Forbidden, PolicyBusy, PolicyDenied, PolicyUnavailable};
+        if !matches!(denial, Forbidden | PolicyDenied | PolicyUnavailable | PolicyBusy) {
             return String::new();
         }
         let cached = self.resolve_user(credentials, self.now(), &self.identities().load());

@@ -14,24 +14,27 @@ use std::task::{Context, Poll, Waker};
 #[derive(Default)]
 pub(super) struct Watchers {
     wakers: RefCell<Slab<Waker>>,
-    /// The epoch of the identity table when they were last woken.
+    /// The epoch of the identity table when the tasks were last woken.
     epoch: Cell<u64>,
 }
 
 impl Authenticator {
-    /// Rejects a revoked token, and binds one without a credential claim to its user's current
-    /// credential.
-    pub(super) fn bind(&self, mut claims: Claims, all: &Identities) -> Result<Claims, Denial> {
+    /// Rejects a revoked token. Binds a token without a credential claim to the current credential.
+    pub(super) fn bind_credential(
+        &self,
+        mut claims: Claims,
+        all: &Identities,
+    ) -> Result<Claims, Denial> {
         let policy = self.policy();
         if policy.oidc.is_some() && claims.is_oidc() {
             return Ok(claims);
         }
         let Subject { name, credential, .. } = &mut claims.user;
         let current = all.fingerprint(name);
-        let is_first = || Baselines::load(&self.0.tables).is_first(name, current);
+        let is_first = || Baselines::load(&self.0.tables).is_baseline(name, current);
         let is_valid = match (credential.replace(current), policy.unbound_tokens) {
             (Some(claimed), _) if claimed == current => true,
-            (None, UnboundTokens::Reject) => return Err(Denial::Invalid),
+            (None, UnboundTokens::Reject) => return Err(Denial::InvalidToken),
             // As in Nacos, a user who never existed here gets 403.
             _ if current == Fingerprint::ABSENT && is_first() => return Err(Denial::Forbidden),
             (Some(_), _) => false,
@@ -41,7 +44,7 @@ impl Authenticator {
                 if baselines.is_over_limit(name) {
                     self.0.baselines_full.update(|count| count + 1);
                 }
-                baselines.is_first(name, current)
+                baselines.is_baseline(name, current)
             }
         };
         if is_valid { Ok(claims) } else { Err(Denial::Revoked) }
@@ -66,11 +69,11 @@ impl Authenticator {
 
     /// Completes when the identity table no longer has this epoch.
     pub fn identities_changed(&self, epoch: u64) -> IdentitiesChanged<'_> {
-        IdentitiesChanged { authenticator: self, epoch, index: None }
+        IdentitiesChanged { authenticator: self, epoch, waker_key: None }
     }
 
-    /// Wakes the watchers if the table has changed, and returns their number. Every core has a turn
-    /// after each change, because its shard is notified.
+    /// Wakes the watchers if the table has changed, and returns their number. Runs on every core
+    /// after each change, because each shard is notified.
     pub(super) fn wake_watchers(&self) -> usize {
         let Watchers { wakers, epoch } = &self.0.watchers;
         let wakers = wakers.borrow();
@@ -90,8 +93,7 @@ impl Authenticator {
 pub struct IdentitiesChanged<'a> {
     authenticator: &'a Authenticator,
     epoch: u64,
-    /// The slab index of its waker.
-    index: Option<u32>,
+    waker_key: Option<u32>,
 }
 
 impl Future for IdentitiesChanged<'_> {
@@ -103,9 +105,9 @@ impl Future for IdentitiesChanged<'_> {
             return Poll::Ready(());
         }
         let mut wakers = authenticator.0.watchers.wakers.borrow_mut();
-        match self.index.and_then(|index| wakers.get_mut(index)) {
+        match self.waker_key.and_then(|index| wakers.get_mut(index)) {
             Some(waker) => waker.clone_from(cx.waker()),
-            None => self.index = Some(wakers.insert(cx.waker().clone())),
+            None => self.waker_key = Some(wakers.insert(cx.waker().clone())),
         }
         Poll::Pending
     }
@@ -113,7 +115,7 @@ impl Future for IdentitiesChanged<'_> {
 
 impl Drop for IdentitiesChanged<'_> {
     fn drop(&mut self) {
-        if let Some(index) = self.index {
+        if let Some(index) = self.waker_key {
             self.authenticator.0.watchers.wakers.borrow_mut().remove(index);
         }
     }

@@ -15,7 +15,7 @@ type Key = (u128, Fingerprint);
 /// A running check. Yields its result and the client address that throttling applied to.
 type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
-/// The jobs that some task waits for.
+/// The password checks in progress on this core.
 #[derive(Default)]
 pub(super) struct PendingChecks {
     jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,
@@ -24,9 +24,9 @@ pub(super) struct PendingChecks {
 }
 
 /// Removes a job when it ends, or when its last task is dropped.
-struct Registration(Authenticator, Key);
+struct JobGuard(Authenticator, Key);
 
-impl Drop for Registration {
+impl Drop for JobGuard {
     fn drop(&mut self) {
         self.0.0.checks.jobs.borrow_mut().remove(&self.1);
     }
@@ -34,7 +34,7 @@ impl Drop for Registration {
 
 impl Authenticator {
     /// The result of an attempt; `None` if the password thread's queue is full.
-    pub(super) async fn check_once(
+    pub(super) async fn check_shared(
         &self,
         attempt: PasswordAttempt,
         stored: Fingerprint,
@@ -55,7 +55,7 @@ impl Authenticator {
             checks.joined.set(checks.joined.get() + 1);
             return job;
         }
-        let (registration, attempt) = (Registration(self.clone(), key), attempt.clone());
+        let (registration, attempt) = (JobGuard(self.clone(), key), attempt.clone());
         let job: Job = Box::pin(async move {
             let from = attempt.from;
             let result = registration.0.run_on_worker(AuthJob::Check(attempt)).await;

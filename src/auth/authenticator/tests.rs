@@ -47,7 +47,7 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
     state.publish();
     tables.set_ready();
     let policy = Policy { clients: true, admin: true, token_ttl_s: 60, oidc, ..Policy::default() };
-    let (job_sender, inbox) = worker::pair();
+    let (job_sender, inbox) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let authenticator =
         Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now());
@@ -81,13 +81,12 @@ impl Fixture {
     }
 }
 
-/// Before the log is replayed, users and keys are missing: credentials must not be reported as
-/// wrong.
+/// Users and keys are missing until the log is replayed; credentials must not be reported as wrong.
 #[test]
 fn login_during_startup_returns_503() {
     let policy = Arc::new(Policy { clients: true, ..Policy::default() });
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-    let (job_sender, _inbox) = worker::pair();
+    let (job_sender, _inbox) = worker::password_queue();
     let authenticator =
         Authenticator::new(policy, Arc::default(), job_sender, core_waker, Epoch::now());
     for (name, value) in [("accessToken", "a.b.c"), ("username", "bob")] {
@@ -110,20 +109,20 @@ fn every_request_type_checks_its_permission() {
     env.change(IdentityChange::AddPermission {
         role: "other",
         resource: "prod:*:*",
-        action: PermissionAction::Both,
+        action: PermissionAction::ReadWrite,
     });
     env.change(IdentityChange::CreateUser { name: "amy", hash: Secret("x") });
     env.change(IdentityChange::AddRole { role: "full", user: "amy" });
     env.change(IdentityChange::AddPermission {
         role: "full",
         resource: "dev:*:*",
-        action: PermissionAction::Both,
+        action: PermissionAction::ReadWrite,
     });
     let resource = "public:*:lock/k";
     env.change(IdentityChange::AddPermission {
         role: "full",
         resource,
-        action: PermissionAction::Both,
+        action: PermissionAction::ReadWrite,
     });
     let naming = r#"{"namespace":"dev","groupName":"G","serviceName":"s"}"#;
     let watch = r#"{"groupKeyPattern":"dev>>*>>*"}"#;
@@ -149,7 +148,7 @@ fn every_request_type_checks_its_permission() {
         let forbidden = Err(AuthorizeError::Denied(Denial::Forbidden));
         assert_eq!(
             env.authorize(&[], kind, body),
-            Err(AuthorizeError::Denied(Denial::Unknown)),
+            Err(AuthorizeError::Denied(Denial::BadCredentials)),
             "{kind:?}"
         );
         assert_eq!(as_user("eve"), forbidden, "{kind:?}");
@@ -176,7 +175,7 @@ fn only_tokens_and_passwords_authenticate() {
         ("accessToken", ""),
         ("X-Real-IP", "127.0.0.1"),
     ] {
-        let denied = Err(AuthorizeError::Denied(Denial::Unknown));
+        let denied = Err(AuthorizeError::Denied(Denial::BadCredentials));
         assert_eq!(env.authorize(&[header], Kind::ConfigQuery, CONFIG), denied, "{header:?}");
     }
     let password = [("username", "nacos"), ("password", "nacos")];
@@ -205,7 +204,7 @@ fn expired_and_forged_tokens_are_rejected() {
     let published =
         Signer::new(b"SecretKey012345678901234567890123456789012345678901234567890123456789");
     let forged = published.unwrap().issue(&"nacos".into(), 9_999_999_999);
-    assert_eq!(env.query(&forged), Err(AuthorizeError::Denied(Denial::Invalid)));
+    assert_eq!(env.query(&forged), Err(AuthorizeError::Denied(Denial::InvalidToken)));
 }
 
 #[test]
@@ -218,7 +217,7 @@ fn oidc_users_get_roles_from_their_token() {
     for local_users in [true, false] {
         let env = new_fixture(local_users);
         let bob_result = env.query(&env.token("bob"));
-        let denied = Err(AuthorizeError::Denied(Denial::Unknown));
+        let denied = Err(AuthorizeError::Denied(Denial::BadCredentials));
         assert_eq!(bob_result, if local_users { Ok(()) } else { denied });
         let all = env.authenticator.identities().load();
         let signer = Signer::new(&all.signing_key().unwrap().0).unwrap();
@@ -273,7 +272,7 @@ fn permission_changes_apply_to_cached_tokens() {
     let other = IdentityChange::AddPermission {
         role: "other",
         resource: "dev:*:*",
-        action: PermissionAction::Both,
+        action: PermissionAction::ReadWrite,
     };
     assert_eq!((allowed(&env, &bob), allowed(&env, &eve)), ([true, false], [false, false]));
     for (change, bob_may, eve_may) in [
@@ -284,7 +283,7 @@ fn permission_changes_apply_to_cached_tokens() {
         (IdentityChange::AddRole { role: "other", user: "eve" }, [false, false], [false, false]),
         (other, [false, false], [true, true]),
         (IdentityChange::RemoveRole { role: "other", user: "eve" }, [false, false], [false, false]),
-        (grant(PermissionAction::Both), [true, true], [true, true]),
+        (grant(PermissionAction::ReadWrite), [true, true], [true, true]),
         (IdentityChange::DeleteUser { name: "bob" }, [false, false], [true, true]),
         (
             IdentityChange::CreateUser { name: "bob", hash: Secret("x") },
@@ -318,7 +317,7 @@ fn batch_listen_drops_unauthorized_configs() {
 #[test]
 fn disabled_authentication_ignores_credentials() {
     let env = fixture();
-    let (job_sender, _inbox) = worker::pair();
+    let (job_sender, _inbox) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let policy = Arc::new(Policy::default());
     let open = Authenticator::new(
@@ -337,7 +336,7 @@ fn disabled_authentication_ignores_credentials() {
 #[test]
 fn policy_service_is_queried_only_for_its_namespaces() {
     let env = fixture();
-    let (job_sender, _inbox) = worker::pair();
+    let (job_sender, _inbox) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let rules = ext_authz::ExtAuthzSettings {
         address: ext_authz::Address::Unix("/nowhere/policy.sock".into()),
@@ -408,7 +407,7 @@ fn check_concurrently(
 fn concurrent_identical_passwords_share_one_job() {
     let logins: Vec<_> = (0..=200).map(|host| ("right", host)).chain([("wrong", 1); 100]).collect();
     let (results, jobs) = check_concurrently(&logins, Throttle::default());
-    assert_eq!(results, [vec![Ok(()); 200], vec![Err(Denial::Unknown); 100]].concat());
+    assert_eq!(results, [vec![Ok(()); 200], vec![Err(Denial::BadCredentials); 100]].concat());
     assert_eq!(jobs, 2);
 }
 

@@ -81,8 +81,7 @@ impl fmt::Display for Address {
 pub(super) fn connect_unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-    // A non-blocking Unix connect succeeds or fails immediately, even if the service's backlog is
-    // full.
+    // A non-blocking Unix connect never stays pending, even if the service's backlog is full.
     connect(&socket, &SocketAddrUnix::new(path)?)?;
     Pollable::new(UnixStream::from(socket))
 }

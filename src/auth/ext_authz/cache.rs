@@ -1,7 +1,5 @@
-//! A cache of the policy service's decisions.
-//!
-//! A client repeats the same request every few seconds: heartbeats, long polls, and each config
-//! that it listens to and then reads.
+//! Caches the policy service's decisions, because clients repeat the same requests every few
+//! seconds: heartbeats, long polls and config reads.
 
 use crate::limits::POLICY_CACHE_MAX;
 use std::collections::HashMap;

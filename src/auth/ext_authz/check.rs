@@ -9,8 +9,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// The wildcard for a group, name or type.
-const ALL: &str = "*";
+const WILDCARD: &str = "*";
 
 /// Characters escaped in a path: a name with a slash must not look like two segments.
 const ESCAPED: &AsciiSet =
@@ -31,7 +30,6 @@ pub struct Principal {
     pub roles: Box<str>,
 }
 
-/// An authorization check: a principal, an action and a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthzCheck {
     principal: Rc<Principal>,
@@ -56,18 +54,21 @@ impl AuthzCheck {
             "" => blank.into(),
             text => text.into(),
         };
-        let (namespace, group, name) =
-            (or_default(namespace, PUBLIC), or_default(group, ALL), or_default(name, ALL));
+        let (namespace, group, name) = (
+            or_default(namespace, PUBLIC),
+            or_default(group, WILDCARD),
+            or_default(name, WILDCARD),
+        );
         Some(Self { principal: principal.clone(), action, kind, namespace, group, name })
     }
 
     /// A check for everything in a namespace.
     pub fn for_namespace(principal: &Rc<Principal>, action: Action, namespace: &str) -> Self {
-        let (group, name) = (ALL.into(), ALL.into());
+        let (group, name) = (WILDCARD.into(), WILDCARD.into());
         Self {
             principal: principal.clone(),
             action,
-            kind: ALL,
+            kind: WILDCARD,
             namespace: namespace.into(),
             group,
             name,

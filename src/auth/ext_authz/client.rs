@@ -31,12 +31,11 @@ struct ClientState {
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
     received_bytes: Rc<Cell<u64>>,
-    /// Set to a check's timeout if nothing was received for that long. The connection is then
-    /// closed.
+    /// Set to a check's timeout if nothing was received for that long; closes the connection.
     stalled_for: Cell<Option<Duration>>,
     /// After a connection failure, checks fail immediately until this time.
     backoff_until: Cell<Option<Instant>>,
-    /// The current outage has been logged.
+    /// True once the current outage has been logged.
     is_failing: Cell<bool>,
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 use nacre_shards::auth::ResourceKind;
 
-fn rules() -> Arc<ExtAuthzSettings> {
+fn test_settings() -> Arc<ExtAuthzSettings> {
     Arc::new(ExtAuthzSettings {
         address: Address::Unix("/nowhere/policy.sock".into()),
         namespaces: vec!["shop".to_owned(), "public".to_owned()],
@@ -17,7 +17,7 @@ fn item<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
 
 #[test]
 fn namespaces_are_trimmed_and_default_to_public() {
-    let rules = rules();
+    let rules = test_settings();
     for (namespace, applies) in [
         ("shop", true),
         (" shop ", true),
@@ -52,10 +52,10 @@ fn names_are_escaped_in_the_path() {
 
 #[test]
 fn unchecked_namespaces_are_denied() {
-    let unknown = NamespaceAccess { settings: Some(rules()), allowed: Box::default() };
+    let unknown = NamespaceAccess { settings: Some(test_settings()), allowed: Box::default() };
     assert!(!unknown.may_read_in("shop") && unknown.may_read_in("free"));
     let allowed = Box::new([[true, false], [false, false]]);
-    let some = NamespaceAccess { settings: Some(rules()), allowed };
+    let some = NamespaceAccess { settings: Some(test_settings()), allowed };
     assert!(some.may_read_in("shop") && !some.may_read_in("public"));
     assert!(!some.allows(Action::Write, &item("shop", "s")));
     assert!(
@@ -67,20 +67,30 @@ fn unchecked_namespaces_are_denied() {
 #[test]
 fn fails_closed_and_limits_checks_in_flight() {
     let ended = nacre_runtime::executor::run(async {
-        let service = ExtAuthz::new(rules());
+        let service = ExtAuthz::new(test_settings());
         let principal = Rc::default();
         let from = IpAddr::from([127, 0, 0, 1]);
         let check = AuthzCheck::new(&principal, Action::Read, &item("shop", "s")).unwrap();
-        assert_eq!(service.check(&check, from, Protocol::Grpc).await, Err(Denial::NoPolicy));
+        assert_eq!(
+            service.check(&check, from, Protocol::Grpc).await,
+            Err(Denial::PolicyUnavailable)
+        );
         let all = vec![Some(check.clone()), None];
         let some = service.check_all(&all, from, Protocol::Grpc).await;
-        assert_eq!(some, Err(Denial::NoPolicy), "a part of an answer would look like all of it");
+        assert_eq!(
+            some,
+            Err(Denial::PolicyUnavailable),
+            "a part of an answer would look like all of it"
+        );
         let none = service.check_all(&[None, None], from, Protocol::Grpc).await;
         assert_eq!(none.as_deref(), Ok(&[true, true][..]));
         let permit = service.reserve(POLICY_CHECKS_MAX).unwrap();
         assert_eq!(service.check(&check, from, Protocol::Grpc).await, Err(Denial::PolicyBusy));
         drop(permit);
-        assert_eq!(service.check(&check, from, Protocol::Grpc).await, Err(Denial::NoPolicy));
+        assert_eq!(
+            service.check(&check, from, Protocol::Grpc).await,
+            Err(Denial::PolicyUnavailable)
+        );
         let counts = service.counts();
         assert_eq!((counts.unavailable, counts.busy), (3, 1));
     });

@@ -1,6 +1,5 @@
-//! Classifies LDAP result codes (RFC 4511, 4.1.9 and appendix A.2) as errors of the user or of the
-//! directory. A login attempt can use any name, so an error that the name causes must not block
-//! other logins.
+//! Classifies LDAP result codes (RFC 4511, 4.1.9 and A.2) as user or directory errors. A login
+//! attempt can use any name, so an error caused by the name must not block other logins.
 
 use std::io;
 

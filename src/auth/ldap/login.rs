@@ -163,8 +163,7 @@ impl<'a> Login<'a> {
     async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
         let LdapConfig { bind_dn, bind_password, .. } = self.config;
         if !bind_dn.is_empty() && !self.bind(ldap, bind_dn, &bind_password.0).await? {
-            // Treat this as an outage, because repeating the bind at each login might lock the
-            // search account.
+            // Treat this as an outage: retrying the bind at each login might lock the account.
             return Err(io::Error::other("invalid credentials of the search account").into());
         }
         self.with_timeout(self.read_matches(ldap, base)).await
@@ -190,8 +189,8 @@ impl<'a> Login<'a> {
                     if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
                         matches.referrals.push(result.refs);
                     } else if !code::is_found(result.rc)? && !matches.entries.is_empty() {
-                        // The search was incomplete, so add a dummy entry to make the name count as
-                        // not unique.
+                        // The search was incomplete; a dummy entry makes the name count as
+                        // ambiguous.
                         matches.entries.push(String::new());
                     }
                     return Ok(matches);

@@ -24,8 +24,7 @@ fn directory(port: u16) -> Arc<Directory> {
     Arc::new(Directory::new(config, Epoch::now()))
 }
 
-/// Logs in at a server that sends one response per request and then closes the connection. Also
-/// returns whether the server is marked as down.
+/// Logs in against a scripted server. Returns the outcome and whether the server was marked down.
 fn login(responses: &[Vec<u8>]) -> (LdapOutcome, bool) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let directory = directory(listener.local_addr().unwrap().port());

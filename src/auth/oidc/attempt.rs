@@ -1,4 +1,4 @@
-//! One login of a browser at the provider.
+//! The state of one browser login at the OIDC provider.
 //!
 //! The browser keeps a random value in an HttpOnly cookie. `state`, `nonce` and the PKCE verifier
 //! (RFC 7636) are hashes of it, so the server stores nothing, and any node can finish a login that
@@ -9,10 +9,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-/// Random bytes of an attempt.
-const BYTES: usize = 32;
+const SECRET_BYTES: usize = 32;
 
-pub struct LoginAttempt([u8; BYTES]);
+pub struct LoginAttempt([u8; SECRET_BYTES]);
 
 impl fmt::Debug for LoginAttempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -25,7 +24,6 @@ impl LoginAttempt {
         Self(rand::random())
     }
 
-    /// Parses the cookie's value.
     pub fn from_cookie(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         bytes.try_into().ok().map(Self)
@@ -37,17 +35,17 @@ impl LoginAttempt {
 
     /// The `state` parameter, which the provider echoes. It binds the callback to this browser.
     pub fn state(&self) -> String {
-        self.derived(b"state")
+        self.derive(b"state")
     }
 
     /// The nonce, which binds the ID token to this login.
     pub fn nonce(&self) -> String {
-        self.derived(b"nonce")
+        self.derive(b"nonce")
     }
 
     /// The PKCE verifier, which is needed to exchange the code.
     pub fn verifier(&self) -> String {
-        self.derived(b"verifier")
+        self.derive(b"verifier")
     }
 
     /// The PKCE challenge: the hash of the verifier.
@@ -55,7 +53,7 @@ impl LoginAttempt {
         URL_SAFE_NO_PAD.encode(Sha256::digest(self.verifier()))
     }
 
-    fn derived(&self, purpose: &[u8]) -> String {
+    fn derive(&self, purpose: &[u8]) -> String {
         URL_SAFE_NO_PAD.encode(Sha256::new().chain_update(purpose).chain_update(self.0).finalize())
     }
 }

@@ -9,17 +9,16 @@ use nacre_shards::auth::{Denial, Subject};
 use serde_json::Value;
 
 /// Fallback claims for the user name. Only `sub` is always present.
-const NAMES: [&str; 3] = ["preferred_username", "email", "sub"];
+const NAME_CLAIMS: [&str; 3] = ["preferred_username", "email", "sub"];
 
-/// Extracts the user from a verified token. Fails if the name is invalid or there are too many
-/// roles.
+/// Extracts the user from a verified token. Fails on an invalid name or too many roles.
 pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims, Denial> {
     let reject = |reason: &str| {
         tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
-        Denial::Invalid
+        Denial::InvalidToken
     };
     let named = |claim: &str| payload.get(claim)?.as_str().filter(|name| !name.trim().is_empty());
-    let name = named(&settings.name_claim).or_else(|| NAMES.into_iter().find_map(named));
+    let name = named(&settings.name_claim).or_else(|| NAME_CLAIMS.into_iter().find_map(named));
     let name = name.ok_or_else(|| reject("no claim contains a user name"))?;
     if name.len() > PROVIDER_NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(reject("the user name is too long or contains control characters"));

@@ -2,7 +2,7 @@
 //! calls block, so they run only on the provider's thread. A panic fails only the current request.
 
 use super::metadata::{Payload, ProviderMetadata};
-use super::{Oidc, ProviderError, TokenError, claims, encoded};
+use super::{Oidc, ProviderError, TokenError, claims, url_encode};
 use crate::keys::TokenKeys;
 use crate::limits::{
     PROVIDER_BACKOFF_MS, PROVIDER_BODY_BYTES_MAX, PROVIDER_ERROR_BYTES_MAX, PROVIDER_TIMEOUT_MS,
@@ -82,16 +82,14 @@ impl Client {
         self.clock.tick().now.tick_ms
     }
 
-    /// Fetches the keys for a token with an unknown key ID. Jobs queued behind a fetch share its
-    /// result.
+    /// Fetches the keys for an unknown key ID. Jobs queued behind a fetch share its result.
     pub fn refresh_unless_recent(&mut self) {
         if self.now_ms() >= self.oidc.next_fetch_ms.load(Ordering::Relaxed) {
             self.refresh();
         }
     }
 
-    /// Fetches the provider's discovery document and keys. The current keys stay in use if that
-    /// fails.
+    /// Fetches the discovery document and keys. On failure, keeps the old keys and returns false.
     fn refresh(&mut self) -> bool {
         let outcome = isolate("oidc", || self.fetch_metadata()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
@@ -141,15 +139,15 @@ impl Client {
 
     /// Exchanges an authorization code for the user's claims.
     pub fn exchange(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
-        isolate("oidc", || self.redeem(grant)).unwrap_or(Err(Denial::NoProvider))
+        isolate("oidc", || self.redeem(grant)).unwrap_or(Err(Denial::IdpUnreachable))
     }
 
     fn redeem(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
         if self.oidc.metadata().is_none() && !self.refresh() {
-            return Err(Denial::NoProvider);
+            return Err(Denial::IdpUnreachable);
         }
         let oidc = Arc::clone(&self.oidc);
-        let metadata = oidc.metadata().ok_or(Denial::NoProvider)?;
+        let metadata = oidc.metadata().ok_or(Denial::IdpUnreachable)?;
         let tokens = self.request_tokens(&metadata, grant)?;
         let text = |name: &str| tokens.get(name).and_then(Value::as_str);
         let id_token =
@@ -161,7 +159,7 @@ impl Client {
         };
         let mut verified = verify(&metadata);
         if verified == Err(TokenError::UnknownKey) && self.refresh() {
-            let newer = oidc.metadata().ok_or(Denial::NoProvider)?;
+            let newer = oidc.metadata().ok_or(Denial::IdpUnreachable)?;
             verified = verify(&newer);
         }
         let mut payload = verified.map_err(|error| match error {
@@ -194,20 +192,20 @@ impl Client {
             ("redirect_uri", &rules.redirect_uri),
             ("code_verifier", &grant.verifier),
         ];
-        let mut request = self.agent.post(&metadata.token).header("accept", "application/json");
+        let mut request = self.agent.post(&metadata.token_url).header("accept", "application/json");
         if secret.is_empty() || metadata.is_secret_in_body {
             form.push(("client_id", id));
         }
         if !secret.is_empty() && metadata.is_secret_in_body {
             form.push(("client_secret", secret));
         } else if !secret.is_empty() {
-            let pair = STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret)));
+            let pair = STANDARD.encode(format!("{}:{}", url_encode(id), url_encode(secret)));
             request = request.header("authorization", format!("Basic {pair}"));
         }
         let response = request.send_form(form).map_err(|error| {
             let error = request_error(error);
             tracing::warn!(target: "nacre::auth", %error, "OIDC token request failed");
-            Denial::NoProvider
+            Denial::IdpUnreachable
         })?;
         let status = response.status().as_u16();
         let json = read_json(response).map_err(|reason| reject_login(&reason))?;
@@ -277,5 +275,5 @@ fn request_error(error: http::Error) -> RequestError {
 
 fn reject_login(reason: &str) -> Denial {
     tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC login");
-    Denial::Invalid
+    Denial::InvalidToken
 }

@@ -22,43 +22,43 @@ fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
     Err(ErrorKind::InvalidAlgorithm.into())
 }
 
-enum Kind {
+enum Scheme {
     Rsa(&'static of::RsaParameters),
     Curve(&'static dyn of::VerificationAlgorithm),
 }
 
-struct Key {
+struct RingVerifier {
     algorithm: Algorithm,
-    kind: Kind,
+    kind: Scheme,
     key: DecodingKey,
 }
 
 fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>> {
     let kind = match algorithm {
-        Algorithm::RS256 => Kind::Rsa(&of::RSA_PKCS1_2048_8192_SHA256),
-        Algorithm::RS384 => Kind::Rsa(&of::RSA_PKCS1_2048_8192_SHA384),
-        Algorithm::RS512 => Kind::Rsa(&of::RSA_PKCS1_2048_8192_SHA512),
-        Algorithm::PS256 => Kind::Rsa(&of::RSA_PSS_2048_8192_SHA256),
-        Algorithm::PS384 => Kind::Rsa(&of::RSA_PSS_2048_8192_SHA384),
-        Algorithm::PS512 => Kind::Rsa(&of::RSA_PSS_2048_8192_SHA512),
-        Algorithm::ES256 => Kind::Curve(&of::ECDSA_P256_SHA256_FIXED),
-        Algorithm::ES384 => Kind::Curve(&of::ECDSA_P384_SHA384_FIXED),
-        Algorithm::EdDSA => Kind::Curve(&of::ED25519),
+        Algorithm::RS256 => Scheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA256),
+        Algorithm::RS384 => Scheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA384),
+        Algorithm::RS512 => Scheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA512),
+        Algorithm::PS256 => Scheme::Rsa(&of::RSA_PSS_2048_8192_SHA256),
+        Algorithm::PS384 => Scheme::Rsa(&of::RSA_PSS_2048_8192_SHA384),
+        Algorithm::PS512 => Scheme::Rsa(&of::RSA_PSS_2048_8192_SHA512),
+        Algorithm::ES256 => Scheme::Curve(&of::ECDSA_P256_SHA256_FIXED),
+        Algorithm::ES384 => Scheme::Curve(&of::ECDSA_P384_SHA384_FIXED),
+        Algorithm::EdDSA => Scheme::Curve(&of::ED25519),
         // HMAC is not supported: with a shared secret, any verifier could also sign tokens.
         Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
             return Err(ErrorKind::InvalidAlgorithm.into());
         }
     };
-    Ok(Box::new(Key { algorithm: *algorithm, kind, key: key.clone() }))
+    Ok(Box::new(RingVerifier { algorithm: *algorithm, kind, key: key.clone() }))
 }
 
-impl Verifier<Vec<u8>> for Key {
+impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, text: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
         let result = match (&self.kind, self.key.kind()) {
-            (Kind::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
+            (Scheme::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 of::RsaPublicKeyComponents { n, e }.verify(params, text, signature)
             }
-            (Kind::Curve(params), DecodingKeyKind::SecretOrDer(point)) => {
+            (Scheme::Curve(params), DecodingKeyKind::SecretOrDer(point)) => {
                 of::UnparsedPublicKey::new(*params, point).verify(text, signature)
             }
             _ => return Err(Error::new()),
@@ -67,7 +67,7 @@ impl Verifier<Vec<u8>> for Key {
     }
 }
 
-impl JwtVerifier for Key {
+impl JwtVerifier for RingVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }

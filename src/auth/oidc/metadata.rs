@@ -29,10 +29,8 @@ struct Header {
 pub struct ProviderMetadata {
     /// The exact `iss` value of the provider's tokens.
     issuer: String,
-    /// URL of the authorization endpoint, where browsers log in.
-    pub authorization: String,
-    /// URL of the token endpoint, which exchanges a code for tokens.
-    pub token: String,
+    pub authorization_url: String,
+    pub token_url: String,
     pub userinfo: Option<String>,
     /// Whether the client secret is sent in the body of the token request.
     pub is_secret_in_body: bool,
@@ -72,8 +70,8 @@ impl ProviderMetadata {
             methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic"));
         Ok(Self {
             issuer: issuer.to_owned(),
-            authorization: address("authorization_endpoint")?,
-            token: address("token_endpoint")?,
+            authorization_url: address("authorization_endpoint")?,
+            token_url: address("token_endpoint")?,
             userinfo: address("userinfo_endpoint").ok(),
             is_secret_in_body: !takes_basic,
             keys,
@@ -92,7 +90,7 @@ impl ProviderMetadata {
         now_s: u64,
     ) -> Result<Payload, TokenError> {
         let payload = self.verify_signed(token, rules, Some(audiences))?;
-        let at = |name: &str| payload.get(name).and_then(seconds);
+        let at = |name: &str| payload.get(name).and_then(parse_timestamp);
         let reason = match (at("exp"), at("nbf")) {
             (Some(expires_s), _) if expires_s.saturating_add(rules.skew_s) < now_s => {
                 return Err(TokenError::Denied(Denial::Expired));
@@ -116,7 +114,7 @@ impl ProviderMetadata {
         if token.len() > PROVIDER_TOKEN_BYTES_MAX {
             return Err(reject_token("too long"));
         }
-        let unsupported = TokenError::Denied(Denial::Algorithm);
+        let unsupported = TokenError::Denied(Denial::BadAlgorithm);
         let (signed, signature) = token.rsplit_once('.').ok_or(unsupported)?;
         let (header, payload) = signed.split_once('.').ok_or(unsupported)?;
         let Header { alg, kid, crit } = decode(header).ok_or(unsupported)?;
@@ -160,13 +158,13 @@ fn has_audience(payload: &Payload, audiences: &[String]) -> bool {
 }
 
 /// Parses a JWT timestamp in seconds, dropping any fraction.
-fn seconds(value: &Value) -> Option<u64> {
+fn parse_timestamp(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_f64().filter(|at| *at >= 0.0).map(|at| at as u64))
 }
 
 fn reject_token(reason: &str) -> TokenError {
     tracing::debug!(target: "nacre::auth", reason, "rejected an OIDC token");
-    TokenError::Denied(Denial::Invalid)
+    TokenError::Denied(Denial::InvalidToken)
 }
 
 /// Returns true for an HTTPS URL, and for an HTTP URL if the issuer also uses HTTP.

@@ -100,7 +100,7 @@ fn payload(changes: &Value) -> Value {
 #[test]
 fn token_claims_are_validated() {
     let provider = TestProvider::new(settings());
-    let invalid = Err(TokenError::Denied(Denial::Invalid));
+    let invalid = Err(TokenError::Denied(Denial::InvalidToken));
     let expired = Err(TokenError::Denied(Denial::Expired));
     for (changes, expected) in [
         (json!({}), Ok(NOW_S + 160)),
@@ -131,8 +131,8 @@ fn token_claims_are_validated() {
 fn only_published_keys_and_allowed_algorithms_are_accepted() {
     let provider = TestProvider::new(settings());
     let good = payload(&json!({}));
-    let algorithm = Err(TokenError::Denied(Denial::Algorithm));
-    let invalid = Err(TokenError::Denied(Denial::Invalid));
+    let algorithm = Err(TokenError::Denied(Denial::BadAlgorithm));
+    let invalid = Err(TokenError::Denied(Denial::InvalidToken));
     let check = |token: &str| provider.oidc.verify(token, NOW).map(drop);
 
     let header = json!({ "alg": "ES256", "kid": "one" });
@@ -174,12 +174,15 @@ fn fetches_for_unknown_keys_are_rate_limited() {
     let at = |tick_ms| provider.oidc.verify(&token, Now { tick_ms, ..NOW }).unwrap_err();
     assert_eq!(at(7), TokenError::UnknownKey);
     provider.oidc.record_fetch(7);
-    assert_eq!(at(8), TokenError::Denied(Denial::Invalid));
+    assert_eq!(at(8), TokenError::Denied(Denial::InvalidToken));
     assert_eq!(at(7 + PROVIDER_BACKOFF_MS), TokenError::UnknownKey);
     let unknown = Oidc::new(settings());
     assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::UnknownKey);
     unknown.record_fetch(7);
-    assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::Denied(Denial::NoProvider));
+    assert_eq!(
+        unknown.verify(&token, NOW).unwrap_err(),
+        TokenError::Denied(Denial::IdpUnreachable)
+    );
 }
 
 #[test]

@@ -84,9 +84,9 @@ fn token_is_valid_from_its_nbf_second() {
     };
     let now = token(&NOW_S.to_string());
     assert!(ours.verify(&now, NOW_S).is_ok() && ours.verify(&now, EXPIRES_S).is_ok());
-    assert_eq!(ours.verify(&now, NOW_S - 1), Err(Denial::Invalid));
-    assert_eq!(ours.verify(&token(&(EXPIRES_S + 1).to_string()), NOW_S), Err(Denial::Invalid));
-    assert_eq!(ours.verify(&token("\"soon\""), NOW_S), Err(Denial::Invalid));
+    assert_eq!(ours.verify(&now, NOW_S - 1), Err(Denial::InvalidToken));
+    assert_eq!(ours.verify(&token(&(EXPIRES_S + 1).to_string()), NOW_S), Err(Denial::InvalidToken));
+    assert_eq!(ours.verify(&token("\"soon\""), NOW_S), Err(Denial::InvalidToken));
 }
 
 #[test]
@@ -96,27 +96,30 @@ fn forged_tokens_are_rejected() {
     let (_, golden) = GOLDEN[0];
     let unsigned = &golden[..golden.rfind('.').unwrap() + 1];
     for (token, denial) in [
-        (signed(&ours, r#"{"alg":"none"}"#, payload), Denial::Algorithm),
-        (signed(&ours, r#"{"alg":"None"}"#, payload), Denial::Algorithm),
-        (signed(&ours, r#"{"alg":"RS256"}"#, payload), Denial::Algorithm),
-        (signed(&ours, r#"{"alg":"HS512"}"#, payload), Denial::Algorithm),
-        (signed(&ours, r#"{"alg":"HS256","crit":["x"]}"#, payload), Denial::Algorithm),
-        (signed(&ours, r#"{"alg":"HS256","crit":null}"#, payload), Denial::Algorithm),
-        (signed(&signer(33), r#"{"alg":"HS256"}"#, payload), Denial::Invalid),
-        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos"}"#), Denial::Invalid),
-        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"","exp":1795283426}"#), Denial::Invalid),
-        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos","exp":-1}"#), Denial::Invalid),
-        (signed(&ours, r#"{"alg":"HS256"}"#, "[]"), Denial::Invalid),
-        (unsigned.to_owned(), Denial::Invalid),
-        (unsigned[..unsigned.len() - 1].to_owned(), Denial::Invalid),
-        (format!("{golden}="), Denial::Invalid),
-        (format!("{golden}.{golden}"), Denial::Invalid),
-        (format!(" {golden}"), Denial::Algorithm),
-        (golden.replace("eyJz", "eyJa"), Denial::Invalid),
-        ("x".repeat(TOKEN_BYTES_MAX + 1), Denial::Invalid),
-        ("AUTH_DISABLED".to_owned(), Denial::Invalid),
-        ("..".to_owned(), Denial::Algorithm),
-        (String::new(), Denial::Invalid),
+        (signed(&ours, r#"{"alg":"none"}"#, payload), Denial::BadAlgorithm),
+        (signed(&ours, r#"{"alg":"None"}"#, payload), Denial::BadAlgorithm),
+        (signed(&ours, r#"{"alg":"RS256"}"#, payload), Denial::BadAlgorithm),
+        (signed(&ours, r#"{"alg":"HS512"}"#, payload), Denial::BadAlgorithm),
+        (signed(&ours, r#"{"alg":"HS256","crit":["x"]}"#, payload), Denial::BadAlgorithm),
+        (signed(&ours, r#"{"alg":"HS256","crit":null}"#, payload), Denial::BadAlgorithm),
+        (signed(&signer(33), r#"{"alg":"HS256"}"#, payload), Denial::InvalidToken),
+        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos"}"#), Denial::InvalidToken),
+        (
+            signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"","exp":1795283426}"#),
+            Denial::InvalidToken,
+        ),
+        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos","exp":-1}"#), Denial::InvalidToken),
+        (signed(&ours, r#"{"alg":"HS256"}"#, "[]"), Denial::InvalidToken),
+        (unsigned.to_owned(), Denial::InvalidToken),
+        (unsigned[..unsigned.len() - 1].to_owned(), Denial::InvalidToken),
+        (format!("{golden}="), Denial::InvalidToken),
+        (format!("{golden}.{golden}"), Denial::InvalidToken),
+        (format!(" {golden}"), Denial::BadAlgorithm),
+        (golden.replace("eyJz", "eyJa"), Denial::InvalidToken),
+        ("x".repeat(TOKEN_BYTES_MAX + 1), Denial::InvalidToken),
+        ("AUTH_DISABLED".to_owned(), Denial::InvalidToken),
+        ("..".to_owned(), Denial::BadAlgorithm),
+        (String::new(), Denial::InvalidToken),
     ] {
         assert_eq!(ours.verify(&token, NOW_S), Err(denial), "{token}");
     }

@@ -28,9 +28,9 @@ const RESOLVE_TIMEOUT_MS: u64 = 60_000;
 const RESOLVE_POLL: Duration = Duration::from_millis(100);
 
 /// The state file that stores the last resolved addresses of the old server.
-const OLD_ADDRESSES: &str = "old-addresses.json";
+const OLD_ADDRESSES_FILE: &str = "old-addresses.json";
 
-/// What to keep equal.
+/// The options of `nacre bridge`.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct BridgeCommand {
     /// Address of the old server, such as http://old:8848
@@ -122,12 +122,16 @@ pub fn run(
     data: &Path,
     environment: &Environment,
 ) -> Result<(String, u8), Error> {
-    let bases = [&command.source, &command.servers.to].map(|address| http::base(address));
+    let bases = [&command.source, &command.servers.to].map(|address| http::base_url(address));
     if bases[0] == bases[1] {
         return Err(Error::cannot_run(format!("{} is the new server itself", bases[0])));
     }
-    let state =
-        command.servers.state([&bases[0], &bases[1]], data, environment, command.dry_run)?;
+    let state = command.servers.state_directory(
+        [&bases[0], &bases[1]],
+        data,
+        environment,
+        command.dry_run,
+    )?;
     let _lock = (!command.dry_run).then(|| state.lock()).transpose()?;
     let clock = Epoch::now();
     let [old, new] = connect(command, &state, environment, clock)?;
@@ -206,18 +210,18 @@ fn connect(
     let login = command.servers.old_login(environment)?;
     let (new_id, new) = wait_for(&command.servers.to, &command.servers.new_login(environment)?)?;
     let is_new = |id| new_id.is_some() && id == new_id;
-    // Probe without credentials first: if the name now points to the new server, that server may
-    // reject the old server's user.
+    // Probe without credentials: if the name points to the new server, it may reject the old user.
     if !is_new(wait_for(&command.source, &Login::None)?.0) {
         let (_, old) = wait_for(&command.source, &login)?;
         if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {
-            state.save(OLD_ADDRESSES, &*addresses)?;
+            state.save(OLD_ADDRESSES_FILE, &*addresses)?;
         }
         return Ok([old, new]);
     }
     let same_server_error =
         || Error::cannot_run(format!("{} is the new server itself", command.source));
-    let addresses: Vec<SocketAddr> = state.load(OLD_ADDRESSES)?.ok_or_else(same_server_error)?;
+    let addresses: Vec<SocketAddr> =
+        state.load(OLD_ADDRESSES_FILE)?.ok_or_else(same_server_error)?;
     match find(&command.source, &login, addresses.clone()) {
         Ok((id, old)) if !is_new(id) => {
             println!("{} leads to the new server now; using {addresses:?}", command.source);
@@ -259,7 +263,7 @@ pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
         )));
     }
     let mut ids = if command.all { listed } else { command.ids.clone() };
-    ids.iter().try_for_each(|id| conflicts::request(&state, id, keep))?;
+    ids.iter().try_for_each(|id| conflicts::request_resolution(&state, id, keep))?;
     if !state.is_locked() {
         return Ok((
             format!("{} conflicts will be resolved when the bridge starts\n", ids.len()),

@@ -111,10 +111,8 @@ fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState
 /// `readings`. `is_forced` also replaces an operator's override.
 ///
 /// Only a config publish is conditional on the server. Any other write can overwrite a change made
-/// after the check here; a config's history still keeps that change.
-///
-/// # Errors
-/// The item has changed, or a request fails. The write may have been applied.
+/// after the check here; a config's history still keeps that change. After an error, the write may
+/// still have been applied.
 pub fn write(
     sides: [&Server; 2],
     to: usize,
@@ -125,8 +123,7 @@ pub fn write(
     let (origin, target) = (sides[1 - to], sides[to]);
     let (source, replaced) = (&readings[1 - to], &readings[to]);
     let current = read(sides, to, item)?;
-    // Compare only exact stamps: an inexact stamp also changes with writes to other services at the
-    // same address.
+    // Compare only exact stamps: inexact ones also change with other services at the same address.
     let exact = |reading: &ItemState| reading.stamp.filter(|it| it.is_exact);
     if current.version != replaced.version || exact(&current) != exact(replaced) {
         return Err(HttpError::no_response("it changed on the target before the write"));
@@ -137,14 +134,12 @@ pub fn write(
         }
         (Item::Config(name), None) => target.remove_config(name),
         (Item::Instance(name, _), Some(Content::Instance(instance))) => {
-            // Copy a new service's settings first, because its health check affects what clients
-            // see.
+            // Copy a new service's settings first: its health check affects what clients see.
             if target.settings(name)?.is_none()
                 && let Some(service) = origin.service(name)?
                 && let Err(error) = copy_services::copy_settings(target, &service, None)
             {
-                // A concurrent write of another instance in this batch may have created the
-                // service.
+                // A concurrent write in this batch may have created the service.
                 let existing = target.settings(name)?.ok_or(error)?;
                 copy_services::copy_settings(target, &service, Some(&existing))?;
             }

@@ -21,14 +21,13 @@ const REQUESTS_DIR: &str = "resolve";
 /// Length of a conflict ID, in hexadecimal digits.
 pub const ID_DIGITS: usize = 12;
 
-/// Returns the conflict reason for an item that server `at` deleted before a valid baseline
-/// existed.
-pub fn early_deletion(at: usize) -> String {
+/// The conflict reason for an item that server `at` deleted before a valid baseline existed.
+pub fn early_deletion_reason(at: usize) -> String {
     format!("deleted on the {} server before a baseline existed", SIDE_NAMES[at])
 }
 
 /// Returns the conflict reason for an item whose state on server `at` is older than the baseline.
-pub fn rollback(at: usize) -> String {
+pub fn rollback_reason(at: usize) -> String {
     format!("the {} server was restored, lost data or was edited in SQL", SIDE_NAMES[at])
 }
 
@@ -68,14 +67,13 @@ impl ConflictList {
     }
 
     pub fn save(&self, directory: &StateDirectory) -> Result<(), StateError> {
-        // The bridge creates the request directory itself, so that it can remove request files of
-        // any user.
+        // The bridge creates this directory itself, so that it can remove any user's request files.
         StateDirectory(directory.0.join(REQUESTS_DIR)).create()?;
         directory.save(LIST_FILE, self)
     }
 }
 
-pub fn id(item: &Item, observed: &Observation<Digest>) -> String {
+pub fn conflict_id(item: &Item, observed: &Observation<Digest>) -> String {
     let all = json!([item, observed.cluster, observed.local, observed.remote]);
     Md5::digest(&all.to_string()).to_hex()[..ID_DIGITS].to_owned()
 }
@@ -90,7 +88,11 @@ pub fn request_path(directory: &StateDirectory, id: &str, keep: Replica) -> Path
 }
 
 /// Asks the bridge to resolve a conflict, replacing an earlier request.
-pub fn request(directory: &StateDirectory, id: &str, keep: Replica) -> Result<(), StateError> {
+pub fn request_resolution(
+    directory: &StateDirectory,
+    id: &str,
+    keep: Replica,
+) -> Result<(), StateError> {
     remove_request(directory, id, keep.other())?;
     let path = request_path(directory, id, keep);
     fs::write(&path, "").map_err(|error| StateError::new(&path, error))
@@ -109,7 +111,9 @@ pub fn remove_request(
 }
 
 /// Reads the pending requests: for each conflict ID, the server whose version to keep.
-pub fn requests(directory: &StateDirectory) -> Result<HashMap<String, Replica>, StateError> {
+pub fn pending_requests(
+    directory: &StateDirectory,
+) -> Result<HashMap<String, Replica>, StateError> {
     let path = directory.0.join(REQUESTS_DIR);
     let entries = match fs::read_dir(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(HashMap::new()),

@@ -15,14 +15,14 @@ pub const MARK: &str = nacre_shards::naming::host::MIRROR_MARK;
 
 /// Metadata that keeps a copy alive without heartbeats for long enough to restart the bridge.
 /// Nacos checks every 5 s, so the copy is gone within [`EXPIRED_MS`].
-const TTL: [(&str, &str); 2] =
+const TTL_METADATA: [(&str, &str); 2] =
     [("preserved.heart.beat.timeout", "24000"), ("preserved.ip.delete.timeout", "24000")];
 
 /// A copy that is still served this long after its last heartbeat is not going to expire.
 const EXPIRED_MS: u64 = 30_000;
 
 /// The metadata keys that the bridge adds to a copy.
-pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL[0].0, TTL[1].0];
+pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL_METADATA[0].0, TTL_METADATA[1].0];
 
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
@@ -35,14 +35,12 @@ const LIST_LAG_MS: u64 = 1_500;
 /// How long a removed copy is remembered: servers keep its override for a minute.
 const REMOVED_TTL_MS: u64 = 120_000;
 
-/// How much metadata the bridge adds to a copy. It falls back to less if the server rejects the
-/// length.
+/// How much metadata the bridge adds to a copy; it adds less if the server rejects the length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyForm {
     Full,
     MarkOnly,
-    /// No metadata is added, so only this process recognises the copy. After a bridge restart, the
-    /// copy expires and is recreated.
+    /// No metadata. A restarted bridge cannot recognise the copy, which expires and is recreated.
     Unmarked,
 }
 
@@ -66,12 +64,10 @@ pub struct CopyRecord {
     /// The copy as registered.
     copy: Instance,
     form: CopyForm,
-    /// An alternative listed state of the copy that needs no [`CopyStep::Unmark`]: either the state
-    /// for which that step was already sent, or the previous registration, which a stale list still
-    /// shows.
+    /// Another listed state of the copy that needs no [`CopyStep::Unmark`]: the one for which that
+    /// step was already sent, or the previous registration, which a stale list still shows.
     accepted: Option<Instance>,
-    /// True for the first copy at this address, until the server lists it with the registered
-    /// values.
+    /// True for the first copy at this address, until the server lists it as registered.
     is_new: bool,
 }
 
@@ -116,7 +112,7 @@ pub fn is_copy(instance: &Instance) -> bool {
 pub fn copy(instance: &Instance, side: &str, form: CopyForm) -> Instance {
     let mut copy = instance.clone();
     copy.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
-    let ttl = TTL.into_iter().filter(|_| form == CopyForm::Full);
+    let ttl = TTL_METADATA.into_iter().filter(|_| form == CopyForm::Full);
     let added = ttl.chain((form != CopyForm::Unmarked).then_some((MARK, side)));
     copy.metadata.extend(added.map(|(key, value)| (key.to_owned(), value.to_owned())));
     copy
@@ -136,8 +132,11 @@ fn has_same_state(one: &Instance, other: &Instance) -> bool {
 impl CopyRecord {
     /// Creates the record for a copy that an earlier bridge run registered.
     pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
-        let form =
-            if copy.metadata.contains_key(TTL[0].0) { CopyForm::Full } else { CopyForm::MarkOnly };
+        let form = if copy.metadata.contains_key(TTL_METADATA[0].0) {
+            CopyForm::Full
+        } else {
+            CopyForm::MarkOnly
+        };
         let is_copied = |it: &&Instance| has_same_state(it, copy);
         let overridden = original.filter(is_copied).map(|it| it.overridden).unwrap_or_default();
         Self::new(Phase::Live, Instance { overridden, ..copy.clone() }, form, 0)
@@ -166,29 +165,32 @@ impl CopyRecord {
         now_ms >= self.since_ms.max(self.heartbeat_ms) + EXPIRED_MS
     }
 
-    fn is_listed_by(&self, now_ms: u64) -> bool {
+    fn is_past_list_lag(&self, now_ms: u64) -> bool {
         now_ms >= self.since_ms + LIST_LAG_MS
     }
 }
 
-fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
+fn copies_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     list.iter().filter(|it| is_copy(it)).map(|it| (it.key(), it)).collect()
 }
 
-/// Returns the copies whose weight, `enabled` flag or metadata was changed by an override on their
-/// server.
-pub fn edited<'a>(list: &'a [Instance], records: &Records, now_ms: u64) -> Vec<&'a Instance> {
+/// The copies whose weight, `enabled` flag or metadata an override on their server has changed.
+pub fn edited_copies<'a>(
+    list: &'a [Instance],
+    records: &Records,
+    now_ms: u64,
+) -> Vec<&'a Instance> {
     let is_edited = |found: &&Instance| {
         let record = records.get(&found.key()).filter(|it| it.phase == Phase::Live);
         let differs = |it: &CopyRecord| !original(&it.copy).has_same_values(&original(found));
-        record.is_some_and(|it| it.is_listed_by(now_ms) && differs(it))
+        record.is_some_and(|it| it.is_past_list_lag(now_ms) && differs(it))
     };
     list.iter().filter(|it| is_copy(it)).filter(is_edited).collect()
 }
 
 /// Drops the records of copies that the server no longer lists, once their overrides have expired.
 pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
-    let listed = by_address(list);
+    let listed = copies_by_address(list);
     for (address, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
         record.is_new &= !listed.get(address).is_some_and(|it| has_same_state(it, &record.copy));
         // Without a mark, only its heartbeats show that a client has replaced the copy.
@@ -196,7 +198,7 @@ pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
             record.form == CopyForm::Unmarked && it.healthy && record.is_overdue(now_ms)
         };
         // The client has replaced the copy, or the copy has expired or was lost.
-        if listed.get(address).is_none_or(is_clients) && record.is_listed_by(now_ms) {
+        if listed.get(address).is_none_or(is_clients) && record.is_past_list_lag(now_ms) {
             (record.phase, record.since_ms) = (Phase::Removed, now_ms);
         }
     }
@@ -205,7 +207,7 @@ pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
 
 /// Adds the mark to the listed copies whose metadata was too long to include it.
 pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_ms: u64) {
-    let is_listed = |it: &&CopyRecord| it.phase == Phase::Live || !it.is_listed_by(now_ms);
+    let is_listed = |it: &&CopyRecord| it.phase == Phase::Live || !it.is_past_list_lag(now_ms);
     for record in records.values().filter(|it| it.form == CopyForm::Unmarked).filter(is_listed) {
         if let Some(found) = list.iter_mut().find(|it| it.key() == record.copy.key()) {
             found.metadata.insert(MARK.to_owned(), side.to_owned());
@@ -214,7 +216,7 @@ pub fn mark_unmarked(list: &mut [Instance], records: &Records, side: &str, now_m
 }
 
 /// Plans the steps that leave the server with a copy of each original and no other copies.
-pub fn steps<'a>(
+pub fn plan_steps<'a>(
     originals: impl Iterator<Item = &'a Instance>,
     listed: &[Instance],
     records: &Records,
@@ -222,12 +224,12 @@ pub fn steps<'a>(
     now_ms: u64,
 ) -> Vec<CopyStep> {
     let others: HashSet<_> = listed.iter().filter(|it| !is_copy(it)).map(Instance::key).collect();
-    let mut copies = by_address(listed);
+    let mut copies = copies_by_address(listed);
     let mut steps = Vec::new();
     // A client that is on both sides needs no copy.
     for original in originals.filter(|it| !others.contains(&it.key())) {
         let address = original.key();
-        steps.extend(maintain(
+        steps.extend(plan_refresh(
             original,
             copies.remove(&address),
             records.get(&address),
@@ -237,7 +239,7 @@ pub fn steps<'a>(
     }
     for (address, found) in copies {
         steps.extend(match records.get(&address) {
-            Some(record) if record.phase != Phase::Live && !record.is_listed_by(now_ms) => None,
+            Some(record) if record.phase != Phase::Live && !record.is_past_list_lag(now_ms) => None,
             Some(record) if record.phase != Phase::Removed => Some(CopyStep::Remove(found.clone())),
             _ => Some(CopyStep::Unmark(found.clone())),
         });
@@ -247,7 +249,7 @@ pub fn steps<'a>(
 
 /// Plans the step that keeps the copy of one original up to date. An operator's edit of the copy is
 /// kept until an operator edits the original.
-fn maintain(
+fn plan_refresh(
     original: &Instance,
     found: Option<&Instance>,
     record: Option<&CopyRecord>,
@@ -267,14 +269,14 @@ fn maintain(
         return register(false);
     }
     let is_overridden = found.may_be_overridden() && !has_same_state(found, original);
-    if record.is_new && record.is_listed_by(now_ms) && is_overridden && !has_override {
+    if record.is_new && record.is_past_list_lag(now_ms) && is_overridden && !has_override {
         return Some(CopyStep::Inherit(found.clone()));
     }
     let is_known = |it: &Instance| it.has_same_values(found);
     let is_edited = !is_known(&record.copy) && !record.accepted.as_ref().is_some_and(is_known);
     let idle_ms = now_ms.saturating_sub(record.heartbeat_ms);
     match (original.healthy, found.healthy) {
-        _ if is_edited && record.form != CopyForm::Unmarked && record.is_listed_by(now_ms) => {
+        _ if is_edited && record.form != CopyForm::Unmarked && record.is_past_list_lag(now_ms) => {
             Some(CopyStep::Unmark(found.clone()))
         }
         (true, is_healthy) if !is_healthy || idle_ms >= HEARTBEAT_INTERVAL_MS => {
@@ -285,8 +287,8 @@ fn maintain(
     }
 }
 
-/// Records a step that has succeeded. `form` is that of the copy if the step registered one.
-pub fn record(
+/// Records a successful step. `form` is the copy's form, if the step registered one.
+pub fn record_step(
     records: &mut Records,
     step: CopyStep,
     form: Option<CopyForm>,

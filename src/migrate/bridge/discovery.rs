@@ -21,8 +21,7 @@ pub struct PersistentInstances {
     pub digests: HashMap<Item, [Option<Md5>; 2]>,
     /// The unhealthy instances on each server.
     pub unhealthy: [HashSet<Item>; 2],
-    /// A value per server that changes at each restart; `None` while the server is unreachable or
-    /// loading its data.
+    /// Per server, a value that changes at each restart; `None` while it is unreachable or loading.
     pub incarnations: [Option<u64>; 2],
 }
 

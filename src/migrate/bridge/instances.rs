@@ -1,7 +1,6 @@
 //! Mirrors the ephemeral instances of each server to the other.
 //!
-//! Each round compares the full lists of both servers, so missed changes are repaired by the next
-//! round.
+//! Each round compares the full lists of both servers, so it repairs any missed changes.
 
 use super::access::instance_digest;
 use super::copies::{
@@ -20,14 +19,13 @@ use crate::side::{ApiVersion, Server};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-/// How long clients may need to register again after their server was down, or after another
-/// machine has taken over its address. Most take seconds; a Java client took 100 s after Nacos had
-/// been down for a minute.
+/// How long clients may need to re-register after their server was down or its address was taken
+/// over. Most take seconds; a Java client took 100 s after a one-minute Nacos outage.
 const REREGISTER_MS: u64 = 120_000;
 
 /// How long a copy adopted from an earlier bridge run is kept without its original, whose server
 /// may just have restarted. The copy gets no heartbeats meanwhile, so it may expire sooner.
-const ADOPTED_MS: u64 = 15_000;
+const ADOPTED_GRACE_MS: u64 = 15_000;
 
 /// Nacos reports that it is up before it has applied its Raft log. For this long, a persistent
 /// instance that appears or disappears there may come from that log.
@@ -64,9 +62,8 @@ struct ServerState<'a> {
     connections: Option<u64>,
     /// The instances that are not copies, as of the server's last reliable list.
     originals: Originals,
-    /// When the server last became reachable. Instances that it has not listed since then get a
-    /// grace period: [`REREGISTER_MS`], or [`ADOPTED_MS`] if the server has been up since the
-    /// bridge started.
+    /// When the server last became reachable. Instances not listed since then get a grace period:
+    /// [`REREGISTER_MS`], or [`ADOPTED_GRACE_MS`] if the server has never been seen down.
     since_ms: u64,
     has_been_down: bool,
     /// When the server became unreachable; `None` while it is up.
@@ -139,7 +136,6 @@ impl ServiceNames {
     }
 }
 
-/// Mirrors instances between both servers.
 pub struct InstanceMirror<'a> {
     servers: [ServerState<'a>; 2],
     jobs: usize,
@@ -147,7 +143,7 @@ pub struct InstanceMirror<'a> {
     has_adopted: bool,
     services: BTreeSet<ServiceName>,
     /// When both addresses were first found to lead to the same server.
-    one_since_ms: Option<u64>,
+    same_since_ms: Option<u64>,
     connections_due_ms: u64,
     failures: Vec<String>,
 }
@@ -172,14 +168,13 @@ impl<'a> InstanceMirror<'a> {
             is_read_only,
             has_adopted: false,
             services: BTreeSet::new(),
-            one_since_ms: None,
+            same_since_ms: None,
             connections_due_ms: 0,
             failures: Vec::new(),
         }
     }
 
-    /// Reads both servers and syncs their copies. `has_one_id` is true if both report the same
-    /// cluster ID.
+    /// Reads both servers and syncs their copies. `has_one_id`: both report the same cluster ID.
     pub fn round(
         &mut self,
         names: &[ServiceNames; 2],
@@ -196,17 +191,16 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
-        // Wait until both servers are listed, so that the first round finds all copies of an
-        // earlier run.
+        // Wait until both servers are listed, so the first round finds all earlier runs' copies.
         if !names.iter().all(|it| it.is_listed) {
-            return self.counts();
+            return self.base_report();
         }
         let tracked = self
             .servers
             .iter()
             .flat_map(|server| server.originals.keys().chain(server.records.keys()));
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
-        let mut lists = self.lists(now_ms);
+        let mut lists = self.read_lists(now_ms);
         for at in [0, 1] {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
             self.add_overrides(at, &mut lists[at]);
@@ -214,16 +208,18 @@ impl<'a> InstanceMirror<'a> {
         if !std::mem::replace(&mut self.has_adopted, true) {
             self.adopt(&lists);
         }
-        if self.one_since_ms.is_some() || has_one_id || is_one_server(&lists) {
+        if self.same_since_ms.is_some() || has_one_id || is_one_server(&lists) {
             return self.drain_copies(&lists, now_ms);
         }
         for at in [0, 1] {
             self.servers[at].update_originals(&lists[at], now_ms);
         }
         let (changes, rejected) = self.sync_copies(&lists, &[0, 1], now_ms);
-        let (persistent, unsynced) =
-            (Arc::new(self.persistent(&lists, now_ms)), self.edited(&lists, now_ms));
-        RoundReport { changes, rejected, persistent, unsynced, ..self.counts() }
+        let (persistent, unsynced) = (
+            Arc::new(self.persistent_instances(&lists, now_ms)),
+            self.describe_edited(&lists, now_ms),
+        );
+        RoundReport { changes, rejected, persistent, unsynced, ..self.base_report() }
     }
 
     /// Reads the overrides of the services in which an operator may have set or removed one.
@@ -254,15 +250,20 @@ impl<'a> InstanceMirror<'a> {
     }
 
     /// Returns a report line for each copy that differs from its original because of an override.
-    fn edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
+    fn describe_edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
             for (name, records) in &server.records {
                 let list = lists[at].get(name).map(Vec::as_slice).unwrap_or_default();
-                lines.extend(copies::edited(list, records, now_ms).into_iter().map(|copy| {
-                    let item = Item::Instance(name.clone(), copy.key());
-                    format!("{item}: its mirror has an override on the {} server", SIDE_NAMES[at])
-                }));
+                lines.extend(copies::edited_copies(list, records, now_ms).into_iter().map(
+                    |copy| {
+                        let item = Item::Instance(name.clone(), copy.key());
+                        format!(
+                            "{item}: its mirror has an override on the {} server",
+                            SIDE_NAMES[at]
+                        )
+                    },
+                ));
             }
         }
         lines.sort();
@@ -289,7 +290,7 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    fn persistent(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
+    fn persistent_instances(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
         let incarnation = |server: &ServerState<'_>| {
             let may_replay = server.has_been_down && !server.side.is_nacre();
             let is_replaying = may_replay && now_ms < server.since_ms + REPLAY_MS;
@@ -312,7 +313,7 @@ impl<'a> InstanceMirror<'a> {
     /// Runs a round after the new server has taken over the old server's address. Copies are kept
     /// until the old server's clients have re-registered.
     fn drain_copies(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
-        let since_ms = *self.one_since_ms.get_or_insert(now_ms);
+        let since_ms = *self.same_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
         if now_ms >= since_ms + REREGISTER_MS {
             originals.clear();
@@ -328,10 +329,10 @@ impl<'a> InstanceMirror<'a> {
         }
         let (changes, rejected) = self.sync_copies(lists, &[1], now_ms);
         let is_finished = self.servers[0].originals.is_empty() && changes + rejected == 0;
-        RoundReport { changes, rejected, is_one_server: true, is_finished, ..self.counts() }
+        RoundReport { changes, rejected, is_one_server: true, is_finished, ..self.base_report() }
     }
 
-    fn counts(&self) -> RoundReport {
+    fn base_report(&self) -> RoundReport {
         let count = |server: &ServerState<'_>| server.originals.values().map(HashMap::len).sum();
         RoundReport {
             instances: [count(&self.servers[0]), count(&self.servers[1])],
@@ -343,9 +344,8 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    /// The instances of all services on both sides. A service that could not be read from a server
-    /// is absent from that server's lists.
-    fn lists(&mut self, now_ms: u64) -> Lists {
+    /// Lists all services' instances on both servers, omitting services that could not be read.
+    fn read_lists(&mut self, now_ms: u64) -> Lists {
         let queries: Vec<(usize, ServiceName)> = self
             .services
             .iter()
@@ -374,8 +374,7 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         for at in [0, 1] {
-            // The server may have restarted during the requests, in which case its empty lists
-            // cannot be trusted.
+            // The server may have restarted during the requests; then its empty lists are wrong.
             let server = &mut self.servers[at];
             if lost[at] {
                 server.mark_down(now_ms);
@@ -385,9 +384,8 @@ impl<'a> InstanceMirror<'a> {
         lists
     }
 
-    /// Lists the instances of whole namespaces, which only 3.x supports. Also returns whether each
-    /// server is unreachable. A service that these lists omit may still exist, so it is queried
-    /// separately.
+    /// Lists the instances of whole namespaces (3.x only), and returns which servers are
+    /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn namespace_lists(&self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
         let is_third = |at: usize| servers[at].side.generation == ApiVersion::V3;
@@ -407,13 +405,12 @@ impl<'a> InstanceMirror<'a> {
         (lists, lost)
     }
 
-    /// The services whose instances must not be mirrored to a side: those of private MCP servers,
-    /// and those whose scope is unknown.
-    fn withheld(&mut self, to: usize) -> HashSet<ServiceName> {
+    /// The services not to mirror to `to`: those of private MCP servers, or of unknown scope.
+    fn withheld_services(&mut self, to: usize) -> HashSet<ServiceName> {
         let (origin, target) = (&self.servers[1 - to], self.servers[to].side);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
         let names: Vec<_> = names.cloned().collect();
-        let results = parallel::each(&names, self.jobs, |it| origin.side.withholds(target, it));
+        let results = parallel::each(&names, self.jobs, |it| origin.side.must_withhold(target, it));
         let mut withheld = HashSet::new();
         for (name, result) in names.into_iter().zip(results) {
             let is_withheld = result.unwrap_or_else(|error| {
@@ -430,19 +427,20 @@ impl<'a> InstanceMirror<'a> {
     fn sync_copies(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), Records::new());
         for &to in sides {
-            let withheld = self.withheld(to);
+            let withheld = self.withheld_services(to);
             for (name, listed) in &lists[to] {
                 let registered =
                     self.servers[1 - to].originals.get(name).filter(|_| !withheld.contains(name));
                 let originals = registered.into_iter().flatten().map(|(_, seen)| &seen.instance);
                 let records = self.servers[to].records.get(name).unwrap_or(&none);
-                let planned = copies::steps(originals, listed, records, SIDE_NAMES[to], now_ms);
+                let planned =
+                    copies::plan_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
                 let origin = &self.servers[1 - to];
                 let is_due = |step: &CopyStep| {
                     let keeps_alive =
                         matches!(step, CopyStep::Heartbeat(_) | CopyStep::Register { .. });
-                    let is_awaited = || origin.awaits(name, &step.instance().key());
-                    !(keeps_alive && self.one_since_ms.is_none() && is_awaited())
+                    let is_awaited = || origin.awaits_original(name, &step.instance().key());
+                    !(keeps_alive && self.same_since_ms.is_none() && is_awaited())
                 };
                 steps.extend(planned.into_iter().filter(is_due).map(|step| (to, name, step)));
             }
@@ -466,7 +464,7 @@ impl<'a> InstanceMirror<'a> {
             match result {
                 Ok(form) => {
                     let records = self.servers[to].records.entry(name.clone()).or_default();
-                    copies::record(records, step, form, SIDE_NAMES[to], now_ms);
+                    copies::record_step(records, step, form, SIDE_NAMES[to], now_ms);
                 }
                 Err(error) => {
                     rejected += usize::from(!error.is_retryable());
@@ -525,8 +523,7 @@ impl ServerState<'_> {
         if !self.liveness.stayed_up(now_ms) {
             self.mark_down(now_ms);
             if self.down_since_ms.is_some_and(|since| now_ms >= since + RESOLVE_AFTER_MS) {
-                // After a failed lookup the old addresses are kept, and the server stays
-                // unreachable.
+                // A failed lookup keeps the old addresses, and the server stays unreachable.
                 let _ = self.side.http.resolver().refresh();
             }
         } else if self.down_since_ms.is_some() && self.side.is_ready() {
@@ -535,9 +532,8 @@ impl ServerState<'_> {
         }
     }
 
-    /// Returns true if the server has never been down but has not yet listed the original of an
-    /// adopted copy.
-    fn awaits(&self, name: &ServiceName, key: &InstanceKey) -> bool {
+    /// Whether the server has never been down but has not yet listed an adopted copy's original.
+    fn awaits_original(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         let listed = self.originals.get(name).and_then(|originals| originals.get(key));
         !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())
     }
@@ -573,10 +569,9 @@ impl ServerState<'_> {
             let registered: Vec<_> =
                 list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
             let addresses: HashSet<InstanceKey> = registered.iter().map(|one| one.key()).collect();
-            // A server that restarted during this round may have returned empty lists, so remove
-            // nothing in that case.
+            // Remove nothing if the server restarted in this round: its lists may be empty.
             if self.down_since_ms.is_none() {
-                let grace_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_MS };
+                let grace_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_GRACE_MS };
                 let is_over = now_ms >= self.since_ms + grace_ms;
                 originals.retain(|address, seen| {
                     let may_return = !is_over && seen.at_ms < Some(self.since_ms);
@@ -594,8 +589,7 @@ impl ServerState<'_> {
     }
 }
 
-/// Returns true if one address lists a copy that was registered through the other, which means that
-/// both are the same server.
+/// Whether both addresses are one server: one lists a copy registered through the other.
 fn is_one_server(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();

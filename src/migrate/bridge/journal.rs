@@ -18,8 +18,7 @@ const SUPERSEDED_MAX: usize = 1_024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Digest {
-    /// The MD5 of a config's stored content or of a persistent instance's values, as lists return
-    /// them.
+    /// The MD5 of a config's stored content or a persistent instance's values, as listed.
     pub content: Md5,
     /// The md5 of a config's attributes, or of an instance's manual health; `None` if none is set.
     pub attributes: Option<Md5>,
@@ -89,14 +88,12 @@ pub struct Journal<'a> {
     entries: HashMap<Item, Entry>,
     /// Encoded records that have not been committed yet.
     unwritten: Vec<u8>,
-    /// The number of records in the file. `None` if the file may end with a partial record and must
-    /// be rewritten.
+    /// The number of records in the file; `None` if it may end mid-record and must be rewritten.
     records: Option<usize>,
 }
 
 impl<'a> Journal<'a> {
-    /// Loads the journal. Ignores a partial last line left by a crash, because it was never
-    /// committed.
+    /// Loads the journal. Ignores a partial last line left by a crash: it was never committed.
     pub fn open(directory: &'a StateDirectory) -> Result<Self, StateError> {
         let path = directory.0.join(FILE);
         let bytes = match fs::read(&path) {

@@ -23,13 +23,11 @@ impl LivenessProbe {
         Self { resolver, stream: None, opened_ms: 0 }
     }
 
-    /// Whether the server has been up continuously since the last call. The first call only
-    /// connects.
+    /// Whether the server has been up continuously since the last call. The first only connects.
     pub fn stayed_up(&mut self, now_ms: u64) -> bool {
         let is_first = self.stream.is_none() && self.opened_ms == 0;
         let is_old = now_ms >= self.opened_ms + CONNECTION_AGE_MAX_MS;
-        // The next connection is opened before the last check of this one, so that no restart is
-        // missed.
+        // Open the next connection before the last check of this one, so no restart is missed.
         let next = match self.stream.is_none() || is_old {
             true => Some(self.connect()),
             false => None,

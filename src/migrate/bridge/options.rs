@@ -17,8 +17,7 @@ pub fn index(replica: Replica) -> usize {
     usize::from(replica == Replica::Local)
 }
 
-/// The sync direction of configs and persistent instances. Ephemeral instances are always mirrored
-/// both ways.
+/// The sync direction of configs and persistent instances; ephemeral ones always go both ways.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {

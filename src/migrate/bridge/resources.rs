@@ -26,7 +26,7 @@ use snapshot::Snapshot;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io::{self, Write as _};
 
-const BASELINES: &str = "ai-resources.json";
+const BASELINES_FILE: &str = "ai-resources.json";
 
 /// Interval of listing the records and retrying failures.
 const POLL_INTERVAL_MS: u64 = 3_000;
@@ -34,7 +34,7 @@ const POLL_INTERVAL_MS: u64 = 3_000;
 /// The window of [`BridgeOptions::deletions_max`].
 const DELETION_WINDOW_MS: u64 = 60_000;
 
-/// The content of [`BASELINES`].
+/// The content of [`BASELINES_FILE`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Baselines {
     namespaces: BTreeMap<String, BTreeMap<ResourceId, Baseline>>,
@@ -61,8 +61,7 @@ struct Namespace {
 }
 
 impl Namespace {
-    /// Returns the error from listing the records, which leaves the scopes of the resources
-    /// unknown.
+    /// The error from listing the records, which leaves the resources' scopes unknown.
     fn error(&self) -> Option<&String> {
         self.records.as_ref()?.as_ref().err()
     }
@@ -97,7 +96,7 @@ impl<'a> ResourceReconciler<'a> {
             sides,
             options,
             directory,
-            baselines: directory.load(BASELINES)?.unwrap_or_default(),
+            baselines: directory.load(BASELINES_FILE)?.unwrap_or_default(),
             clusters: [None; 2],
             imported: Default::default(),
             namespaces: BTreeMap::new(),
@@ -147,8 +146,7 @@ impl<'a> ResourceReconciler<'a> {
         (self.clusters, self.namespaces, self.poll_due_ms) = (clusters, BTreeMap::new(), 0);
     }
 
-    /// Reads the namespaces in which resources may have changed, and takes their configs out of
-    /// `changes`.
+    /// Reads the namespaces whose resources may have changed; removes their configs from `changes`.
     pub fn scan(&mut self, discovery: &mut Discovery<'_>, changes: &mut Changes, now_ms: u64) {
         for items in [&mut changes.listed, &mut changes.notified] {
             items.retain(|item| match item {
@@ -198,7 +196,7 @@ impl<'a> ResourceReconciler<'a> {
     /// Polls the AI records of a namespace, because config listeners do not report their changes.
     fn poll(&mut self, id: &str) {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
-        let is_denied = |error: &String| error.starts_with(ai_layout::UNAVAILABLE);
+        let is_denied = |error: &String| error.starts_with(ai_layout::SCOPE_UNKNOWN_ERROR);
         // Do not retry a denied request unless the namespace has resources.
         if namespace.error().is_some_and(is_denied) && namespace.problems.is_empty() {
             return;
@@ -210,7 +208,7 @@ impl<'a> ResourceReconciler<'a> {
             Ok::<(), HttpError>(())
         });
         let records = result.map(|()| Md5::digest(&listed)).map_err(|cause| match &cause {
-            _ if is_unavailable(&cause) => format!("{}: {cause}", ai_layout::UNAVAILABLE),
+            _ if is_unavailable(&cause) => format!("{}: {cause}", ai_layout::SCOPE_UNKNOWN_ERROR),
             _ => cause.to_string(),
         });
         // On the first poll, a namespace without records counts as unchanged.
@@ -283,7 +281,7 @@ impl<'a> ResourceReconciler<'a> {
         let has_changed = baselines != saved;
         self.baselines.namespaces.insert(namespace.to_owned(), baselines);
         if has_changed && !self.options.dry_run {
-            self.directory.save(BASELINES, &self.baselines)?;
+            self.directory.save(BASELINES_FILE, &self.baselines)?;
         }
         Ok(problems)
     }
@@ -298,8 +296,7 @@ impl<'a> ResourceReconciler<'a> {
         Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
     }
 
-    /// Calls [`plan::plan`], using the servers' histories and earlier imports to detect deletions
-    /// and rollbacks.
+    /// Calls [`plan::plan`], detecting deletions and rollbacks from histories and earlier imports.
     fn plan(
         &self,
         Pass { snapshot, pauses_deletions, .. }: &Pass<'_>,
@@ -317,7 +314,7 @@ impl<'a> ResourceReconciler<'a> {
         let plan = plan::plan(baseline, self.clusters, parts, was_deleted);
         let (&Plan::CopyFrom(from), Some(valid)) = (&plan, valid) else { return Ok(plan) };
         Ok(if snapshot.is_outdated(from, id, valid.nacos_revision)? {
-            Plan::Conflict(conflicts::rollback(from))
+            Plan::Conflict(conflicts::rollback_reason(from))
         } else if parts[from].is_empty() && *pauses_deletions {
             Plan::Conflict("too many deletions in a minute".to_owned())
         } else {
@@ -372,7 +369,8 @@ impl<'a> ResourceReconciler<'a> {
             )));
         }
         let item = Item::Config(ai_layout::record_name(namespace, id));
-        let record = write_record(action, SIDE_NAMES[to], &item, &snapshot.replaced(from, id)?);
+        let record =
+            write_record(action, SIDE_NAMES[to], &item, &snapshot.replaced_configs(from, id)?);
         self.directory
             .log_writes(&record)
             .map_err(|error| HttpError::no_response(error.to_string()))?;
@@ -404,8 +402,7 @@ struct Pass<'a> {
     now_ms: u64,
 }
 
-/// Builds a conflict. Its ID hashes both states, so a resolution never applies to content that the
-/// user has not seen.
+/// Builds a conflict. Its ID hashes both states, so a resolution never applies to unseen content.
 fn conflict(title: &str, reason: &str, parts: &[Parts; 2]) -> Conflict {
     let digest = |parts: &Parts| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));

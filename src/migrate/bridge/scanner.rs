@@ -22,8 +22,7 @@ const CONFIGS_MAX: u64 = 1_000_000;
 pub struct Scanner<'a> {
     side: &'a Server,
     cache: BTreeMap<String, HashMap<Name, Md5>>,
-    /// Namespaces that are polled by listing, because the listener request fails for them, as it
-    /// always does on Nacos 3.2.
+    /// Namespaces polled by listing because their listener request fails, as always on Nacos 3.2.
     polled: BTreeSet<String>,
 }
 
@@ -88,8 +87,7 @@ impl<'a> Scanner<'a> {
         {
             match names {
                 Ok(names) => changed.extend(names),
-                // Fall back to listing the namespace, which reports the error if it has the same
-                // cause.
+                // Fall back to listing the namespace, which reports the error if it persists.
                 Err(_) => self.polled.extend([batch[0].0.namespace.clone()]),
             }
         }
@@ -105,7 +103,7 @@ fn listen(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpErro
             "{data_id}{FIELD_SEPARATOR}{group}{FIELD_SEPARATOR}{}",
             md5.to_hex()
         ));
-        let (_, tenant) = side.tenant(namespace);
+        let (_, tenant) = side.namespace_param(namespace);
         if !tenant.is_empty() {
             request.push(FIELD_SEPARATOR);
             request.push_str(tenant);

@@ -1,5 +1,4 @@
-//! Reconciles the stored items of both servers (configs and persistent instances) against their
-//! baselines.
+//! Reconciles both servers' configs and persistent instances against their baselines.
 
 mod observed;
 mod plan;
@@ -246,8 +245,7 @@ impl<'a> StoredReconciler<'a> {
         Ok([self.sides[0].cluster_id()?, self.sides[1].cluster_id()?])
     }
 
-    /// Returns the cluster ID for new baselines. An older nacre has no ID, so only revisions detect
-    /// its restores.
+    /// The cluster ID for new baselines. An older nacre has none; only revisions show its restores.
     fn cluster(&self) -> ClusterId {
         self.clusters.and_then(|ids| ids[1]).unwrap_or(ClusterId(0))
     }
@@ -256,11 +254,11 @@ impl<'a> StoredReconciler<'a> {
         self.clusters.and_then(|ids| ids[0])
     }
 
-    fn record(&mut self, item: &Item, baseline: Baseline<Digest>) {
-        self.record_with(item, baseline, self.registrations(item));
+    fn set_baseline(&mut self, item: &Item, baseline: Baseline<Digest>) {
+        self.set_baseline_with(item, baseline, self.registrations(item));
     }
 
-    fn record_with(
+    fn set_baseline_with(
         &mut self,
         item: &Item,
         baseline: Baseline<Digest>,
@@ -346,7 +344,8 @@ impl<'a> StoredReconciler<'a> {
     }
 
     fn queue_problems(&mut self, now_ms: u64) -> Result<(), RoundError> {
-        let before = std::mem::replace(&mut self.requests, conflicts::requests(self.directory)?);
+        let before =
+            std::mem::replace(&mut self.requests, conflicts::pending_requests(self.directory)?);
         for (item, problem) in &self.problems {
             let is_new = |id: &String| self.requests.get(id) != before.get(id);
             if now_ms >= problem.due_ms
@@ -393,7 +392,7 @@ impl<'a> StoredReconciler<'a> {
                     remote_revision: none,
                     pending: None,
                 };
-                self.record(&item, baseline);
+                self.set_baseline(&item, baseline);
             }
         }
         Ok(())
@@ -454,7 +453,7 @@ impl<'a> StoredReconciler<'a> {
                 let pending = previous.and_then(|it| it.pending.as_ref()).map(|it| it.target);
                 let stamp = |side| readings[index(side)].stamp;
                 let registrations = self.registrations(item).in_sync(pending, &stamp);
-                self.record_with(item, seen.in_sync(previous), registrations);
+                self.set_baseline_with(item, seen.in_sync(previous), registrations);
                 self.mark_in_sync(item);
                 return None;
             }
@@ -477,7 +476,7 @@ impl<'a> StoredReconciler<'a> {
     fn update_caches(&mut self, observed: &Observed) {
         let Observed { item, readings, baseline, .. } = observed;
         for (at, reading) in readings.iter().enumerate() {
-            self.cache(at, item, reading);
+            self.cache_digest(at, item, reading);
             let is_baseline =
                 |it: &Baseline<_>| it.pending.is_none() && it.digest == reading.version.digest;
             if baseline.as_ref().is_some_and(is_baseline) {
@@ -485,7 +484,7 @@ impl<'a> StoredReconciler<'a> {
             }
         }
         if let Some(baseline) = baseline {
-            self.record(item, baseline.clone());
+            self.set_baseline(item, baseline.clone());
         }
         if let Item::Instance(name, (.., cluster)) = item {
             let key = (name.clone(), cluster.clone());
@@ -504,7 +503,7 @@ impl<'a> StoredReconciler<'a> {
         }
     }
 
-    fn cache(&mut self, at: usize, item: &Item, reading: &ItemState) {
+    fn cache_digest(&mut self, at: usize, item: &Item, reading: &ItemState) {
         if let Item::Config(name) = item {
             self.discovery.scanners[at].update(name, reading.version.digest.map(|it| it.content));
         }
@@ -520,8 +519,7 @@ impl<'a> StoredReconciler<'a> {
     fn skip(&mut self, write: &PlannedWrite, now_ms: u64) {
         let Observed { item, id, .. } = &write.observed;
         self.paused.remove(item);
-        // An item that only the target of a one-way mode has is not a difference, unless
-        // `overwrite` is set.
+        // An item that only a one-way mode's target has is a difference only with `overwrite`.
         let is_missed = write.observed.seen.version(write.target).digest.is_some();
         let is_unmet =
             !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
@@ -540,8 +538,7 @@ impl<'a> StoredReconciler<'a> {
         self.problems.insert(item.clone(), problem);
     }
 
-    /// Turns unconfirmed deletions into conflicts if there are too many, or if other deletions are
-    /// already paused.
+    /// Turns unconfirmed deletions into conflicts if there are too many or some are already paused.
     fn pause_mass_deletion(&mut self, writes: &mut Vec<PlannedWrite>, now_ms: u64) {
         self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
         let is_counted =
@@ -570,7 +567,7 @@ impl<'a> StoredReconciler<'a> {
             let (at, action) = (index(*target), write.action());
             records += &write_record(action, SIDE_NAMES[at], item, &json!(readings[at].content));
             if let Some(pending) = seen.before_write(self.valid_baseline(item), *target) {
-                self.record(item, pending);
+                self.set_baseline(item, pending);
             }
         }
         self.directory.log_writes(&records)?;
@@ -603,9 +600,8 @@ impl<'a> StoredReconciler<'a> {
             if write.is_deletion() { &mut self.report.removed } else { &mut self.report.copied };
         counts[at] += 1;
         let source = seen.version(write.target.other());
-        // The server may store different attributes, for example by normalizing the type. These
-        // must not be copied back as a user's change, so the write stays pending and becomes a
-        // conflict.
+        // The server may store different attributes, such as a normalized type. They must not be
+        // copied back as a user's change, so the write stays pending and becomes a conflict.
         let content = |digest: Option<Digest>| digest.map(|it| it.content);
         let is_altered = |it: &ItemState| {
             it.version != *seen.version(write.target)
@@ -614,19 +610,19 @@ impl<'a> StoredReconciler<'a> {
         if let Some(reading) = read_back.filter(|it| it.version.digest == source.digest) {
             let (target, source) = (write.target, readings[1 - at].stamp);
             let registrations = self.registrations(item).after_write(target, source, reading.stamp);
-            self.record_with(
+            self.set_baseline_with(
                 item,
                 seen.after_write(target, reading.version.revision),
                 registrations,
             );
-            self.cache(at, item, reading);
+            self.cache_digest(at, item, reading);
             self.mark_in_sync(item);
         } else if let replaced @ Some(_) = seen.version(write.target).revision
             && !read_back.is_some_and(is_altered)
         {
             // A stale read still has the replaced revision; a user's next change has a higher one.
             // An instance has no revision to distinguish them, so its write stays pending.
-            self.record(item, seen.after_write(write.target, replaced));
+            self.set_baseline(item, seen.after_write(write.target, replaced));
         }
     }
 

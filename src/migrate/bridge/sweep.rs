@@ -2,7 +2,7 @@
 //! attributes, service settings, and re-registrations with equal content.
 
 use super::journal::Journal;
-use crate::ai_layout::may_be_part;
+use crate::ai_layout::may_belong_to_resource;
 use crate::item::Item;
 
 /// Number of configs, and of persistent instances, that are re-read per scan.
@@ -19,7 +19,9 @@ impl Sweep {
         for (remaining, is_config_list) in self.0.iter_mut().zip([true, false]) {
             let is_swept = |item: &&Item| match item {
                 // A baseline from an older release may name a part of an AI resource.
-                Item::Config(name) => is_config_list && with_configs && !may_be_part(name),
+                Item::Config(name) => {
+                    is_config_list && with_configs && !may_belong_to_resource(name)
+                }
                 item => !is_config_list && matches!(item, Item::Instance(..)),
             };
             let exists =

@@ -1,7 +1,7 @@
 //! Describes commands without their contents or secrets. The matches are exhaustive, so a new
 //! command does not compile until it has a description.
 
-use super::object;
+use super::object_name;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
@@ -24,8 +24,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// Describes the changes of a command. Returns none for housekeeping, which changes no user
-    /// data. A batch yields one change for itself and one for each write.
+    /// Describes a command's changes: none for housekeeping; for a batch, itself and each write.
     pub fn from_command(command: &[u8]) -> Vec<Self> {
         let all = match Command::decode(command) {
             Ok(command @ Command::Batch(batch)) => {
@@ -49,16 +48,16 @@ fn describe(command: Command<'_>) -> Option<Description> {
             let (bytes, author) = (publish.content.len(), publish.details.source_user);
             let detail = format!("bytes={bytes} author={author}");
             match publish.gray {
-                None => ("config.publish", config(publish.name), detail),
+                None => ("config.publish", config_object(publish.name), detail),
                 Some(gray) => {
                     let detail = format!("gray={} {detail}", gray.name);
-                    ("config.gray.publish", config(publish.name), detail)
+                    ("config.gray.publish", config_object(publish.name), detail)
                 }
             }
         }
         Command::Remove(remove) => match remove.gray {
-            "" => ("config.delete", config(remove.name), String::new()),
-            gray => ("config.gray.delete", config(remove.name), format!("gray={gray}")),
+            "" => ("config.delete", config_object(remove.name), String::new()),
+            gray => ("config.gray.delete", config_object(remove.name), format!("gray={gray}")),
         },
         Command::Batch(batch) => {
             let detail = format!("items={} source={}", batch.items().count(), batch.source);
@@ -153,7 +152,7 @@ fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
     };
     let ServiceRef { namespace, group, service: name } = service;
     let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
-    Some((operation, object(&resource), detail))
+    Some((operation, object_name(&resource), detail))
 }
 
 fn format_instances(refs: InstanceRefs<'_>) -> String {
@@ -163,6 +162,6 @@ fn format_instances(refs: InstanceRefs<'_>) -> String {
     format!("count={} instances={}", refs.iter().count(), listed.join(","))
 }
 
-fn config(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
-    object(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
+fn config_object(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
+    object_name(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
 }

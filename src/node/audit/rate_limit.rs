@@ -1,5 +1,4 @@
-//! Bounds the records of denied and invalid requests, which any client can cause. Records of
-//! commands are never suppressed.
+//! Rate-limits audit records of denied and invalid requests. Command records are never suppressed.
 
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor;

@@ -4,8 +4,7 @@
 /// Percentage of its clients that a node redirects per second.
 const PERCENT_PER_SECOND: u64 = 1;
 
-/// Clients that a node redirects per second at most. A large node must not redirect them faster
-/// than another one accepts them.
+/// Maximum redirects per second, so that a large node cannot overwhelm the receiving one.
 const PER_SECOND_MAX: u64 = 500;
 
 /// A node keeps its clients while it exceeds the average by at most this percentage.
@@ -14,8 +13,7 @@ const TOLERATED_PERCENT: u64 = 10;
 /// A node keeps its clients while it exceeds the average by at most this count.
 const TOLERATED_CLIENTS: u64 = 10;
 
-/// Returns how many clients this node should redirect, and to which node. `seconds` is the time
-/// since the previous round.
+/// Returns how many clients to redirect and to which node, `seconds` after the previous round.
 pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
     let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
     let total = local + others.iter().map(|(_, clients)| clients).sum::<u64>();

@@ -29,7 +29,7 @@ impl Policy {
     }
 }
 
-/// An empty node, and what it has observed.
+/// A node without data, and the inputs of its bootstrap decision.
 pub struct Candidate<'a> {
     pub address: &'a str,
     /// The member list, including this node.
@@ -61,7 +61,7 @@ pub enum WaitReason {
     Disabled,
     Joining,
     /// The listed nodes that are not available for a bootstrap.
-    TooFew(Vec<String>),
+    TooFewNodes(Vec<String>),
     Nominated(String),
 }
 
@@ -82,7 +82,7 @@ impl fmt::Display for WaitReason {
                 "this node has begun to join a cluster, and none of its members responds; to \
                  bootstrap a new cluster instead, start with an empty data directory",
             ),
-            Self::TooFew(missing) => write!(
+            Self::TooFewNodes(missing) => write!(
                 f,
                 "too few nodes to bootstrap; these are unreachable, do not bootstrap, or have \
                  another member list, secret or version: {}",
@@ -99,8 +99,8 @@ impl<'a> Candidate<'a> {
         self.hellos.iter().any(|hello| hello.identity.is_some() || hello.view.is_loading)
     }
 
-    /// The node that should bootstrap: the lowest address among those that may. `None` if this node
-    /// takes no part in a bootstrap.
+    /// The node that should bootstrap: the lowest eligible address. `None` if this node is
+    /// ineligible.
     pub fn nominee(&self) -> Option<&'a str> {
         let takes_part =
             self.policy != Policy::Never && !self.is_joining && !self.has_found_cluster();
@@ -126,7 +126,7 @@ impl<'a> Candidate<'a> {
                     && self.participants().all(|peer| peer.address != **address)
             };
             let missing = self.listed.iter().filter(is_missing).cloned().collect();
-            return Decision::Wait(WaitReason::TooFew(missing));
+            return Decision::Wait(WaitReason::TooFewNodes(missing));
         }
         let supports = |hello: &&Hello| hello.view.nominee.as_deref() == Some(self.address);
         let votes = self.participants().filter(supports).count() + 1;
@@ -175,7 +175,7 @@ mod tests {
         ["a", "b", "c"].map(str::to_owned).to_vec()
     }
 
-    fn empty(address: &str, nominee: &str) -> Hello {
+    fn empty_node(address: &str, nominee: &str) -> Hello {
         let mut hello = Hello { identity: None, ..member(address, 0, 0) };
         (hello.list_checksum, hello.view.nominee) =
             (list_checksum(&listed()), Some(nominee.to_owned()));
@@ -194,25 +194,25 @@ mod tests {
 
     #[test]
     fn only_the_node_that_enough_others_nominate_bootstraps() {
-        let (a, b, c) = (empty("a", "a"), empty("b", "a"), empty("c", "a"));
+        let (a, b, c) = (empty_node("a", "a"), empty_node("b", "a"), empty_node("c", "a"));
         let bootstrap = |is_unanimous| Decision::Bootstrap { is_unanimous };
         let wait_for = |address: &str| Decision::Wait(WaitReason::Nominated(address.to_owned()));
         assert_eq!(decide("a", Policy::All, false, &[&b, &c]), bootstrap(true));
         assert_eq!(decide("b", Policy::All, false, &[&a, &c]), wait_for("a"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b]), bootstrap(false));
-        let too_few = Decision::Wait(WaitReason::TooFew(vec!["c".to_owned()]));
+        let too_few = Decision::Wait(WaitReason::TooFewNodes(vec!["c".to_owned()]));
         assert_eq!(decide("a", Policy::All, false, &[&b]), too_few);
         // b and c have not seen a yet, and b may be bootstrapping.
-        let (b, c) = (empty("b", "b"), empty("c", "b"));
+        let (b, c) = (empty_node("b", "b"), empty_node("c", "b"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b, &c]), wait_for("a"));
-        let other_list = Hello { list_checksum: 1, ..empty("b", "a") };
+        let other_list = Hello { list_checksum: 1, ..empty_node("b", "a") };
         let decision = decide("a", Policy::Majority, false, &[&other_list]);
-        assert!(matches!(decision, Decision::Wait(WaitReason::TooFew(_))));
+        assert!(matches!(decision, Decision::Wait(WaitReason::TooFewNodes(_))));
     }
 
     #[test]
     fn a_node_that_has_found_a_cluster_never_bootstraps() {
-        let (b, c, survivor) = (empty("b", "a"), empty("c", "a"), member("c", 3, 7));
+        let (b, c, survivor) = (empty_node("b", "a"), empty_node("c", "a"), member("c", 3, 7));
         let wait = Decision::Wait;
         assert_eq!(
             decide("a", Policy::Majority, false, &[&b, &survivor]),

@@ -6,7 +6,7 @@ pub mod metrics;
 pub mod setup;
 
 use super::limits::{BUSY_RETRY_DELAY, LINK_INBOX_MAX};
-use super::stream::{Detached, Io};
+use super::stream::{Detached, TokioStream};
 use crate::reactor::shard_client::ShardClient;
 use crate::telemetry::shared_counter::MetricSource;
 use arc_swap::ArcSwapOption;
@@ -85,8 +85,7 @@ impl CoreLinks {
     ) -> Result<(), LinkError> {
         let inbox = &self.inboxes[usize::from(core.0)];
         inbox.connections.push((stream, role)).map_err(|_| LinkError::InboxFull)?;
-        // Pairs with the fence in `serve`: either `serve` sees the connection, or this thread sees
-        // its waker.
+        // Pairs with the fence in `serve`: either it sees the connection, or we see its waker.
         fence(Ordering::SeqCst);
         inbox.waker.load().iter().for_each(|waker| waker.wake_by_ref());
         Ok(())
@@ -139,7 +138,7 @@ impl Shard {
         self.request(end).await;
     }
 
-    async fn send(&self, io: Io, link: u32) -> Result<(), LinkError> {
+    async fn send(&self, io: TokioStream, link: u32) -> Result<(), LinkError> {
         let next = async |response| {
             let message = self.request(LinkRequest::Next { link, response }).await?;
             self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());
@@ -148,7 +147,7 @@ impl Shard {
         http2::send_all(io, next).await
     }
 
-    async fn receive(&self, io: Io, connection: u64) -> Result<(), LinkError> {
+    async fn receive(&self, io: TokioStream, connection: u64) -> Result<(), LinkError> {
         let apply = async |message: Bytes| {
             self.metrics.count_link_bytes(self.core, Direction::Received, message.len());
             self.request(LinkRequest::Receive { connection, message }).await
@@ -156,8 +155,7 @@ impl Shard {
         http2::receive_all(io, apply).await
     }
 
-    /// Passes a request to the shard. Returns the bytes to send to the peer, or `None` if the link
-    /// is closed.
+    /// Passes a request to the shard. Returns bytes for the peer, or `None` if the link is closed.
     async fn request(&self, request: LinkRequest) -> Option<Bytes> {
         match call_core(&self.shard_client, self.core, Request::Link(request)).await {
             Reply::Link(LinkReply::Send(bytes)) => Some(bytes),

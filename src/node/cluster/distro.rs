@@ -38,8 +38,7 @@ pub struct Distro {
     last_request: Cell<u64>,
     started_at: Instant,
     core: usize,
-    /// Counters: services with a sudden loss after a node departed, and services whose loss was
-    /// deferred.
+    /// The values of [`Self::sudden_losses`] and [`Self::deferred_losses`].
     sudden_losses: Cell<u64>,
     deferred_losses: Cell<u64>,
 }
@@ -103,8 +102,7 @@ impl Distro {
         self.run_actions();
     }
 
-    /// Returns the state of replication from a member. `incarnation` is from the member's last
-    /// response.
+    /// The state of replication from a member. `incarnation` is from its last response.
     pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         self.peers.borrow().inbound(node, incarnation)
     }
@@ -114,14 +112,13 @@ impl Distro {
         self.run_actions();
     }
 
-    /// Whether startup may finish, and how complete the instances are. `waited`: time since the
-    /// initial sync began.
+    /// Whether startup may finish after `waited` of initial sync, and how complete the sync is.
     pub fn initial_sync_result(&self, waited: Duration) -> Option<InstanceSync> {
         self.peers.borrow().take_over_status(waited.as_millis() as u64)
     }
 
     pub fn set_serving(&self, instances: InstanceSync) {
-        self.peers.borrow_mut().serve(instances);
+        self.peers.borrow_mut().finish_startup(instances);
     }
 
     /// Number of services that had a sudden loss of instances after a node departed.
@@ -134,10 +131,9 @@ impl Distro {
         self.deferred_losses.get()
     }
 
-    /// For each peer, the number of slots that differed at the last digest comparison; `None` if it
-    /// is unreachable.
+    /// Per peer, the number of slots that differed at the last comparison; `None` if unreachable.
     pub fn differences(&self) -> Vec<(String, Option<usize>)> {
-        self.peers.borrow().differences()
+        self.peers.borrow().mismatched_slots()
     }
 
     /// Whether many clients of a departed node have yet to return.
@@ -150,8 +146,7 @@ impl Distro {
         self.peers.borrow().links_down()
     }
 
-    /// Applies a message from a peer. Returns the slots that differ. `connection` increases with
-    /// each accepted connection.
+    /// Applies a peer's message and returns the slots that differ. Newer `connection`s are higher.
     pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
         let Some(run) = from.run() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
@@ -162,8 +157,7 @@ impl Distro {
         reply.await.unwrap_or_default()
     }
 
-    /// Handles a peer's request for a core link. The peer may have applied the required cluster
-    /// version before this node.
+    /// Handles a request for a core link, even if only the peer has applied the required version.
     pub fn upgrade(self: &Rc<Self>, from: &Hello, connection: u64, upgrade: Upgrade) {
         let Some((run, slots)) = from.run().zip(upgrade.slots()) else {
             let error = LinkError::Protocol("invalid request for a core link");

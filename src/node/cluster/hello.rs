@@ -17,7 +17,7 @@ const MAGIC: u32 = 0x6e63_7231;
 /// version, because older nodes ignore them.
 pub const VERSION: u16 = nacre_shards::durable::version::SUPPORTED;
 
-/// The oldest version this node speaks.
+/// The oldest protocol version that this node supports.
 const VERSION_OLDEST: u16 = 1;
 
 /// Longest address, in bytes.
@@ -35,7 +35,7 @@ pub struct LocalNode {
     /// The node and cluster IDs. Set once the node belongs to a Raft group.
     pub identity: Cell<Option<Identity>>,
     /// When the grace period for clients of the previous run to reconnect ends.
-    pub settles_at: Instant,
+    pub grace_ends_at: Instant,
     /// Connected clients, when last counted.
     pub clients: Cell<u64>,
     /// Startup has finished.
@@ -96,7 +96,7 @@ impl LocalNode {
             incarnation: self.incarnation,
             list_checksum: self.list_checksum,
             identity: self.identity.get(),
-            is_settled: now() >= self.settles_at,
+            is_settled: now() >= self.grace_ends_at,
             clients: self.clients.get(),
             is_serving: self.is_serving.get(),
             view: self.view.borrow().clone(),
@@ -232,7 +232,7 @@ impl Hello {
                 bytes.try_get_u64_le().map_err(truncated)?,
             ),
         };
-        // Hellos from the next older release end here.
+        // Hellos from releases without `is_serving` end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
         let view =
             if bytes.is_empty() { ClusterView::default() } else { ClusterView::take(&mut bytes)? };
@@ -269,7 +269,7 @@ impl ClusterView {
         if let Some(report) = &self.report {
             out.put_u8(report.lists as u8);
             out.put_u16_le(report.links);
-            for nodes in [&report.reaches, &report.sources] {
+            for nodes in [&report.reachable_voters, &report.sources] {
                 out.put_u16_le(nodes.len() as u16);
                 nodes.iter().for_each(|node| out.put_u64_le(*node));
             }
@@ -308,7 +308,7 @@ fn take_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
     let mut nodes = || -> Result<Vec<u64>, TryGetError> {
         (0..bytes.try_get_u16_le()?).map(|_| bytes.try_get_u64_le()).collect()
     };
-    Ok(AssessmentReport { lists, links, reaches: nodes()?, sources: nodes()? })
+    Ok(AssessmentReport { lists, links, reachable_voters: nodes()?, sources: nodes()? })
 }
 
 fn put_text(out: &mut Vec<u8>, text: &str) {
@@ -415,7 +415,7 @@ pub(super) mod tests {
         let report = AssessmentReport {
             lists: ListState::Incomplete,
             links: 1,
-            reaches: vec![5],
+            reachable_voters: vec![5],
             sources: vec![],
         };
         let mut hello = member("a:1", 1, 2);
@@ -435,7 +435,7 @@ pub(super) mod tests {
             list_checksum: 0,
             identity: Cell::new(cluster.map(|cluster| Identity { node: 1, cluster })),
             view: RefCell::default(),
-            settles_at: now(),
+            grace_ends_at: now(),
             clients: Cell::new(0),
             is_serving: Cell::new(false),
             cluster_version: Cell::new(1),

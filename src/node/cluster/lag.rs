@@ -12,8 +12,7 @@ pub struct Lag {
 }
 
 impl Lag {
-    /// Updates the lag state. `committed` is the leader's commit index, or else the highest that a
-    /// responding member reports.
+    /// `committed` is the leader's commit index, or else the highest that a member reports.
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;
@@ -29,8 +28,7 @@ impl Lag {
         self.is_behind &= self.target.is_some();
     }
 
-    /// Returns true if an entry stayed unapplied for [`LAG_MAX`] and no later entry has been
-    /// applied in time.
+    /// True if an entry stayed unapplied for [`LAG_MAX`], and no later one was applied in time.
     pub fn is_behind(&self) -> bool {
         self.is_behind
     }
@@ -43,7 +41,7 @@ mod tests {
     use std::time::Duration;
 
     /// Whether the node is behind after each observation of (second, applied, committed).
-    fn behind(observations: &[(u64, u64, u64)]) -> Vec<bool> {
+    fn behind_after_each(observations: &[(u64, u64, u64)]) -> Vec<bool> {
         let (start, mut lag) = (now(), Lag::default());
         let observe = |&(second, applied, committed)| {
             lag.observe(start + Duration::from_secs(second), applied, committed, committed > 0);
@@ -54,28 +52,31 @@ mod tests {
 
     #[test]
     fn a_busy_follower_is_not_behind() {
-        assert_eq!(behind(&[(0, 0, 900), (5, 900, 2_000), (10, 2_000, 3_000)]), [false; 3]);
+        assert_eq!(
+            behind_after_each(&[(0, 0, 900), (5, 900, 2_000), (10, 2_000, 3_000)]),
+            [false; 3]
+        );
     }
 
     #[test]
     fn a_stuck_follower_is_behind_until_it_has_caught_up_even_without_peers() {
         let observations = [(0, 1, 2), (9, 1, 5), (10, 1, 0), (11, 5, 5)];
-        assert_eq!(behind(&observations), [false, true, true, false]);
+        assert_eq!(behind_after_each(&observations), [false, true, true, false]);
     }
 
     #[test]
     fn a_follower_with_a_constant_delay_does_not_flap() {
         let observations = [(0, 0, 20), (10, 10, 30), (20, 20, 40), (40, 40, 41), (41, 41, 42)];
-        assert_eq!(behind(&observations), [false, true, true, true, false]);
+        assert_eq!(behind_after_each(&observations), [false, true, true, true, false]);
     }
 
     #[test]
     fn index_unknown_to_the_leader_is_not_lag() {
-        assert_eq!(behind(&[(0, 5, 50), (9, 5, 50), (10, 5, 5)]), [false, true, false]);
+        assert_eq!(behind_after_each(&[(0, 5, 50), (9, 5, 50), (10, 5, 5)]), [false, true, false]);
     }
 
     #[test]
     fn last_surviving_node_is_not_considered_behind() {
-        assert_eq!(behind(&[(0, 99, 100), (2, 99, 0), (60, 99, 0)]), [false; 3]);
+        assert_eq!(behind_after_each(&[(0, 99, 100), (2, 99, 0), (60, 99, 0)]), [false; 3]);
     }
 }

@@ -11,8 +11,7 @@ pub const SECRET_BYTES_MIN: usize = 16;
 /// Maximum members in a member list. Every node connects to all others.
 pub const MEMBERS_MAX: usize = 32;
 
-/// Maximum message size: the largest command plus its envelope. A longer message closes the
-/// connection.
+/// The largest command plus its envelope. A longer message closes the connection.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes queued for sending on one connection. Further messages are rejected.
@@ -30,8 +29,7 @@ pub const HANDSHAKES_MAX: usize = 32;
 /// Timeout for connecting, the TLS handshake and the hello.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Delay after which a host's next address is tried in parallel, if the handshake has not
-/// completed.
+/// Delay before a host's next address is tried in parallel with an unfinished handshake.
 pub const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(500);
 
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,8 +37,7 @@ pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a failed connection.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
-/// TCP user timeout: a peer that acknowledges nothing for this long is dead. Shorter than an
-/// election.
+/// A peer that acknowledges nothing for this long is dead. Shorter than an election.
 pub const TCP_USER_TIMEOUT: Duration = Duration::from_millis(3_000);
 
 /// Bytes read from a connection at a time: a whole TLS record.
@@ -90,8 +87,8 @@ pub const LINK_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// links to a peer may share a slow network; the control connection detects dead peers earlier.
 pub const LINK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The flow-control window of a core link, in bytes: one message of changes. The sender waits when
-/// it is used up.
+/// The flow-control window of a core link: one message of changes. The sender waits when it is
+/// full.
 pub const LINK_WINDOW_BYTES: u32 = 1 << 20;
 
 /// Connections that wait for one core to take them over. Further ones are closed, and retried.

@@ -68,7 +68,7 @@ impl Links {
         let link = self.link(address, PeerChannel::Control);
         match link.call(None, Service::Hello, &[], HELLO_TIMEOUT).await {
             Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
-            Err(_) => link.foreign.take(),
+            Err(_) => link.foreign_hello.take(),
         }
     }
 
@@ -78,12 +78,11 @@ impl Links {
         links.get(&(address.to_owned(), channel))?.hello.borrow().clone()
     }
 
-    /// The error of the last attempt to connect to `address`, on any channel; `None` if it
-    /// succeeded.
+    /// The error of the last attempt to connect to `address` on any channel, if it failed.
     pub fn connect_error(&self, address: &str) -> Option<io::ErrorKind> {
         let links = self.links.borrow();
         let channels = links.iter().filter(|((to, _), _)| to == address);
-        channels.filter_map(|(_, link)| link.attempt.get()).max_by_key(|(at, _)| *at)?.1
+        channels.filter_map(|(_, link)| link.last_attempt.get()).max_by_key(|(at, _)| *at)?.1
     }
 
     /// The cluster version, as far as this node has applied the log.
@@ -132,8 +131,7 @@ impl Transport for Links {
         timeout: Duration,
     ) -> ResponseFuture {
         let link = self.link(address, channel);
-        // Include the expected member id: the node at this address may have lost its disk and
-        // identity.
+        // Include the expected member ID: the node there may have lost its disk and identity.
         let mut message = Vec::with_capacity(8 + request.len());
         message.put_u64_le(to);
         message.put_slice(&request);
@@ -149,9 +147,9 @@ struct Link {
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
     /// The hello of the last connection attempt, if it came from another cluster.
-    foreign: RefCell<Option<Hello>>,
+    foreign_hello: RefCell<Option<Hello>>,
     /// When the last connection attempt ended, and its error.
-    attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
+    last_attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
 }
 
 impl Link {
@@ -237,9 +235,9 @@ async fn run_link(
             return link.fail_all("the connection was closed because it is unused");
         }
         let connected = handshake(&address, channel, &local, &secret).await;
-        link.attempt.set(Some((now(), connected.as_ref().err().map(io::Error::kind))));
+        link.last_attempt.set(Some((now(), connected.as_ref().err().map(io::Error::kind))));
         let hello = connected.as_ref().ok().map(|(.., hello)| hello);
-        link.foreign.replace(hello.filter(|hello| local.is_foreign(hello)).cloned());
+        link.foreign_hello.replace(hello.filter(|hello| local.is_foreign(hello)).cloned());
         let why = match connected
             .and_then(|parts| local.check_peer(&parts.2).map_err(io::Error::other).and(Ok(parts)))
         {

@@ -178,12 +178,12 @@ impl PeerPort {
                     responses.outbox.put(call, response);
                     continue;
                 }
-                responses.begin().await;
+                responses.begin_request().await;
                 let responses = responses.clone();
                 spawn(async move {
                     let response = handling.await;
                     responses.outbox.put(call, response);
-                    responses.end();
+                    responses.end_request();
                 });
             }
         };
@@ -216,7 +216,7 @@ struct Responses {
 
 impl Responses {
     /// Waits while too many requests are being handled.
-    async fn begin(&self) {
+    async fn begin_request(&self) {
         poll_fn(|cx| {
             if self.in_flight.get() < REQUESTS_MAX {
                 return Poll::Ready(());
@@ -228,7 +228,7 @@ impl Responses {
         self.in_flight.set(self.in_flight.get() + 1);
     }
 
-    fn end(&self) {
+    fn end_request(&self) {
         self.in_flight.set(self.in_flight.get() - 1);
         self.waiters.borrow_mut().wake();
     }

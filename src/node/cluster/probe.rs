@@ -1,5 +1,4 @@
-//! Polls other nodes for their [`Hello`], each independently, so that an unreachable node does not
-//! delay what is known about the others.
+//! Polls each node for its [`Hello`] independently, so that an unreachable one delays no other.
 
 use super::hello::{Hello, LocalNode};
 use super::limits::{PROBE_INTERVAL, PROBE_RETRY};
@@ -18,8 +17,7 @@ pub struct Observation {
     pub outcome: Outcome,
     /// When the last probe began.
     pub probed_at: Instant,
-    /// When the current outcome was first seen: a response from the same process, or the same kind
-    /// of failure.
+    /// Since when the same process has responded, or the same kind of failure has occurred.
     pub since: Instant,
 }
 
@@ -114,14 +112,14 @@ async fn poll(
             && matches!(&outcome, Outcome::Responded(hello) if hello.is_serving);
         if let Some(target) = target.upgrade() {
             let mut last = target.borrow_mut();
-            let since = if is_same(&last.outcome, &outcome) { last.since } else { now() };
+            let since = if is_same_outcome(&last.outcome, &outcome) { last.since } else { now() };
             *last = Observation { outcome, probed_at: probed, since };
         }
         sleep(if is_steady { PROBE_INTERVAL } else { PROBE_RETRY }).await;
     }
 }
 
-fn is_same(last: &Outcome, next: &Outcome) -> bool {
+fn is_same_outcome(last: &Outcome, next: &Outcome) -> bool {
     match (last, next) {
         (Outcome::Responded(last), Outcome::Responded(next)) => {
             last.incarnation == next.incarnation

@@ -29,8 +29,7 @@ pub fn resolve<'a>(
         let is_checked = |seen: &Observation| {
             at_recorded.is_some_and(|at_recorded| at_recorded.probed_at > seen.since)
         };
-        // Use the address that the process reports, which may be another name for the recorded
-        // address.
+        // Use the address that the process reports, which may be an alias of the recorded one.
         let running_at = match node == own.node {
             true => Some(own_address),
             false => {

@@ -86,8 +86,7 @@ pub enum SecretError {
 }
 
 impl Secret {
-    /// Parses a secret: one line, or two during rotation. This node presents the first and accepts
-    /// both.
+    /// Parses one line, or two during rotation. This node presents the first and accepts both.
     pub fn read(text: &str) -> Result<Self, SecretError> {
         let lines: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();

@@ -2,7 +2,7 @@
 
 mod detached;
 
-pub use detached::{Detached, Io};
+pub use detached::{Detached, TokioStream};
 
 use super::limits::{HANDSHAKE_TIMEOUT, NEXT_ADDRESS_DELAY, READ_BYTES, TCP_USER_TIMEOUT};
 use super::secret::Secret;
@@ -47,9 +47,7 @@ impl Stream {
         Self::establish(socket, tls.into()).await
     }
 
-    /// # Errors
-    /// Accepts a TLS connection. Fails if the peer has another secret, does not speak TLS, or times
-    /// out.
+    /// Accepts a TLS connection. Fails on a wrong secret, a non-TLS peer, or a timeout.
     pub async fn accept(socket: TcpStream, secret: &Secret) -> io::Result<Self> {
         socket.set_nonblocking(true)?;
         let tls = ServerConnection::new(secret.server.clone()).map_err(io::Error::other)?;

@@ -69,7 +69,7 @@ impl<'a> ClusterSurvey<'a> {
 
     /// Returns the nodes of other clusters that respond at members' addresses. A single voter has
     /// no other members, so its configured member list is checked instead.
-    pub fn foreign(&self) -> Vec<&'a Hello> {
+    pub fn foreign_nodes(&self) -> Vec<&'a Hello> {
         let status = self.status;
         let is_expected = |address: &String| {
             status.members.iter().any(|(_, at, _)| at == address)
@@ -108,8 +108,7 @@ impl<'a> ClusterSurvey<'a> {
         unready.map(|hello| hello.address.as_str()).collect()
     }
 
-    /// Whether a member's address times out. A quorum is then likely to be running behind a
-    /// partition.
+    /// Whether a member's address times out, which suggests a quorum behind a partition.
     pub fn may_be_partitioned(&self) -> bool {
         self.status
             .members
@@ -118,8 +117,7 @@ impl<'a> ClusterSurvey<'a> {
             .any(|seen| matches!(seen.outcome, Outcome::Pending | Outcome::Unreachable))
     }
 
-    /// The leader, if it has a quorum. A follower also receives heartbeats from a leader that has
-    /// lost its quorum, and only that leader knows.
+    /// The leader, unless it reports a lost quorum, which its heartbeats would not reveal.
     pub fn leader(&self) -> Option<u64> {
         let has_lost_quorum = |hello: &Hello| hello.view.is_quorum_lost;
         self.status.leader.filter(|leader| !self.peer(*leader).is_some_and(has_lost_quorum))
@@ -130,13 +128,14 @@ impl<'a> ClusterSurvey<'a> {
         self.peers().find(|hello| hello.identity.is_some_and(|id| id.node == node))
     }
 
-    /// Returns the other voters. `inbound` is called with each member's ID and last reported
-    /// incarnation.
+    /// The other voters. `inbound` is called with each one's ID and last reported incarnation.
     pub fn voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
         let voter = |node: u64| {
             let hello = self.peer(node);
-            let response = hello
-                .map(|it| ProbeResponse { serves: it.is_serving, report: it.view.report.as_ref() });
+            let response = hello.map(|it| ProbeResponse {
+                is_serving: it.is_serving,
+                report: it.view.report.as_ref(),
+            });
             Voter { node, inbound: inbound(node, hello.map(|it| it.incarnation)), response }
         };
         let members = self.status.members.iter();
@@ -175,7 +174,7 @@ impl<'a> ClusterSurvey<'a> {
     /// Returns whether another cluster has replaced this node's peers, so that clients with this
     /// member list may be using it. `None` means unknown: keep the previous result.
     pub fn is_superseded(&self) -> Option<bool> {
-        let foreign = self.foreign();
+        let foreign = self.foreign_nodes();
         if self.status.voters() == 1 {
             return Some(!foreign.is_empty());
         }
@@ -192,7 +191,9 @@ impl<'a> ClusterSurvey<'a> {
         if !voters.map(|(node, ..)| *node).eq([self.status.node]) {
             return None;
         }
-        if let Some(other) = self.foreign().into_iter().find(|hello| hello.has_formed_quorum()) {
+        if let Some(other) =
+            self.foreign_nodes().into_iter().find(|hello| hello.has_formed_quorum())
+        {
             return Some(HistoryConflict::OtherCluster(other.address.clone()));
         }
         let own = self.status.membership_index.unwrap_or(0);

@@ -20,14 +20,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The file in the Raft directory that keeps a diverged node out of service across restarts.
-const MARKER: &str = "diverged";
+const MARKER_FILE: &str = "diverged";
 
 /// Interval of querying the members whose digest is still missing.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 const MISMATCH_ALERT: &str = "state-mismatch";
 const DIVERGED_ALERT: &str = "diverged";
-const DIVERGED: &str = "this node's state differs from that of a quorum, so it is out of service; \
+const DIVERGED_MESSAGE: &str = "this node's state differs from that of a quorum, so it is out of service; \
                         back it up, then start it with an empty data directory";
 
 /// While this node is the leader, proposes a check at each interval.
@@ -73,8 +73,7 @@ impl Round {
 }
 
 impl StateChecker {
-    /// Takes the node out of service if an earlier run found that it has diverged. Returns whether
-    /// it has.
+    /// Takes the node out of service, and returns true, if an earlier run marked it as diverged.
     pub fn restore(&self) -> io::Result<bool> {
         let is_marked = is_marked_diverged(&self.dir, self.group.identity())?;
         if is_marked {
@@ -83,13 +82,11 @@ impl StateChecker {
         Ok(is_marked)
     }
 
-    /// Compares digests as long as the node runs. `interval` is the check interval, if this node
-    /// proposes checks.
+    /// Compares digests until shutdown. `interval` is set if this node proposes checks.
     pub async fn run(self, interval: Option<Duration>, mut is_diverged: bool) {
         let pause = interval.map_or(QUERY_INTERVAL, |interval| QUERY_INTERVAL.min(interval / 2));
         let mut current: Option<Round> = None;
-        // A member stays in this set until it matches again or is removed, even while it is
-        // unreachable.
+        // A member stays in this set, even while unreachable, until it matches or is removed.
         let mut mismatched = BTreeSet::new();
         loop {
             sleep(pause).await;
@@ -145,16 +142,16 @@ impl StateChecker {
     }
 
     fn leave_service(&self) {
-        tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED}");
+        tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED_MESSAGE}");
         self.metrics.gauge(Gauge::StateDiverged, 1);
-        self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED.to_owned()));
+        self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED_MESSAGE.to_owned()));
         self.readiness.impair(Impairment::Diverged, true);
     }
 }
 
 /// Whether the store in `dir` is marked as diverged.
 pub fn is_marked_diverged(dir: &Path, identity: Identity) -> io::Result<bool> {
-    match fs::read(dir.join(MARKER)) {
+    match fs::read(dir.join(MARKER_FILE)) {
         // Ignore a marker with another cluster ID: it predates a recovery, which made this data
         // authoritative. A partially written marker still counts.
         Ok(bytes) => Ok(marker_text(identity).as_bytes().starts_with(&bytes)),
@@ -167,10 +164,9 @@ fn marker_text(identity: Identity) -> String {
     format!("{:032x}\n", identity.cluster)
 }
 
-/// Writes the divergence marker. Blocks the core for two fsyncs, but at most once per data
-/// directory.
+/// Writes the divergence marker. Blocks the core for two fsyncs, once per data directory.
 fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
-    let mut file = File::create(dir.join(MARKER))?;
+    let mut file = File::create(dir.join(MARKER_FILE))?;
     file.write_all(marker_text(identity).as_bytes())?;
     file.sync_all()?;
     File::open(dir)?.sync_all()

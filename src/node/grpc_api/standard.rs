@@ -68,7 +68,7 @@ pub fn respond(
             Ok(request) if is_known_service(schema, &request.service) => {
                 StandardResponse::Push(health(serves))
             }
-            Ok(_) => StandardResponse::Push(encoded(ServingStatus::ServiceUnknown)),
+            Ok(_) => StandardResponse::Push(encode_status(ServingStatus::ServiceUnknown)),
             Err(error) => malformed(&error),
         },
         _ => match schema.respond(message) {
@@ -86,14 +86,14 @@ pub fn half_closed(method: Method) -> Option<StandardResponse> {
 
 /// The status of the server and all its services, serialized.
 pub fn health(serves: bool) -> Vec<u8> {
-    encoded(status(serves))
+    encode_status(status(serves))
 }
 
 fn status(serves: bool) -> ServingStatus {
     if serves { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
-fn encoded(status: ServingStatus) -> Vec<u8> {
+fn encode_status(status: ServingStatus) -> Vec<u8> {
     HealthCheckResponse::new(status).encode_to_vec()
 }
 

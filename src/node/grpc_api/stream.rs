@@ -67,8 +67,7 @@ mod tests {
         }
     }
 
-    /// Based on recorded messages: the Go SDK sends `success:false` on success, and the Python SDK
-    /// acknowledges with the wrong type.
+    /// As recorded: the Go SDK sends `success:false` on success; the Python SDK uses a wrong type.
     #[test]
     fn ack_parsing_uses_only_request_id_and_result_code() {
         let go = r#"{"resultCode":200,"success":false,"requestId":"17"}"#;

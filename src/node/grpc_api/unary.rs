@@ -119,7 +119,7 @@ pub fn translate<'a>(
             None if view.body.len() > heap::UNCHECKED_BYTES => {
                 large_request(conn, stream, kind, gate, &view)
             }
-            None => request(conn, stream, kind, gate, &view),
+            None => translate_request(conn, stream, kind, gate, &view),
         },
     };
     (kind, unary)
@@ -148,16 +148,15 @@ fn large_request<'a>(
         return unauthorized(conn, stream, kind, view, error);
     }
     let (code, error) = match heap::reserve_parsed(kind.parsed_bytes_max(view.body)) {
-        Ok(_reservation) => return request(conn, stream, kind, gate, view),
+        Ok(_reservation) => return translate_request(conn, stream, kind, gate, view),
         Err(error @ RequestError::Busy) => (Code::OverThreshold, error),
         Err(error @ RequestError::TooLarge) => (Code::InvalidParam, error),
     };
     Unary::Response(response::naming::typed_error(kind, code.number(), &error.to_string()))
 }
 
-/// Translates a request whose type has a handler. As in Nacos, the body is parsed before
-/// permissions are checked.
-fn request<'a>(
+/// Translates a supported request. As in Nacos, the body is parsed before authorization.
+fn translate_request<'a>(
     conn: ConnKey,
     stream: u32,
     kind: Kind,
@@ -229,7 +228,7 @@ mod tests {
     use nacre_shards::key::{Core, Home};
 
     /// These tests use requests that are handled before permissions are checked.
-    const OFF: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
+    const DENY_ALL: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
     const CONN: ConnKey = ConnKey { home: Home(Core(0)), slot: 7, generation: 1 };
 
     fn payload(kind: &str, body: &str) -> Vec<u8> {
@@ -240,7 +239,7 @@ mod tests {
     }
 
     fn rejection(kind: &str, started: bool) -> Option<(i32, String)> {
-        match translate(CONN, 1, started, FunctionMode::All, OFF, &payload(kind, "{}")).1 {
+        match translate(CONN, 1, started, FunctionMode::All, DENY_ALL, &payload(kind, "{}")).1 {
             Unary::Response(body) => {
                 assert_eq!(body.kind, "ErrorResponse");
                 let json = body.json.chunks().concat();
@@ -277,17 +276,17 @@ mod tests {
     #[test]
     fn a_started_server_hands_calls_to_the_shard() {
         let bytes = payload("ServerCheckRequest", "not even JSON");
-        let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, OFF, &bytes);
+        let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, DENY_ALL, &bytes);
         assert_eq!(kind, Kind::ServerCheck);
         assert!(matches!(unary, Unary::Message(Message::ServerCheck { stream: 3, .. })));
         let bytes = payload("InstanceRequest", "{\"type\":");
-        let (_, unary) = translate(CONN, 5, true, FunctionMode::All, OFF, &bytes);
+        let (_, unary) = translate(CONN, 5, true, FunctionMode::All, DENY_ALL, &bytes);
         assert!(matches!(unary, Unary::Message(Message::Call { request: Err(_), .. })));
     }
 
     #[test]
     fn malformed_payload_fails_the_call() {
-        let (_, unary) = translate(CONN, 1, true, FunctionMode::All, OFF, &[0xff, 0xff, 0xff]);
+        let (_, unary) = translate(CONN, 1, true, FunctionMode::All, DENY_ALL, &[0xff, 0xff, 0xff]);
         assert!(matches!(unary, Unary::Malformed(_)));
     }
 }

@@ -28,8 +28,7 @@ pub fn uses_encryption(data_id: &str) -> bool {
 /// Encrypts a content that is published without a key. `None` if it is stored unchanged: the dataId
 /// does not select encryption, or the content is blank, which is rejected later.
 ///
-/// If the content is unchanged, the current ciphertext and key are reused, so that a repeated
-/// publish is not a change.
+/// Unchanged content reuses the ciphertext and key, so that a repeated publish is a no-op.
 pub fn encrypt(
     data_id: &str,
     content: &str,
@@ -70,8 +69,7 @@ pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a,
     aes::decrypt(key, &content).map_or(content, Cow::Owned)
 }
 
-/// Whether a stored content is ciphertext that this server cannot decrypt. Clients can read it only
-/// with its data key.
+/// Whether stored content is ciphertext that only clients with its data key can decrypt.
 pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
     !key.trim().is_empty() && (!uses_encryption(data_id) || aes::decrypt(key, content).is_none())
 }

@@ -88,10 +88,10 @@ fn visit_properties(content: &str, visit: impl FnMut(properties::Property)) -> R
             let digits = text[at + 2..].bytes().take(4).filter(u8::is_ascii_hexdigit).count();
             digits < 4
         };
-        let text = line_of(content, bad.number);
+        let text = line_of(content, bad.line_number);
         let at = text.match_indices("\\u").map(|(at, _)| at).find(|at| is_bad(text, *at));
         let column = 1 + at.map_or(0, |at| text[..at].chars().count());
-        Problem { line: bad.number, column, reason: bad.reason.to_owned() }
+        Problem { line: bad.line_number, column, reason: bad.reason.to_owned() }
     })
 }
 

@@ -19,12 +19,11 @@ use std::time::Duration;
 /// Contents up to this size are checked inline, in under a millisecond; larger ones in a job.
 const INLINE_CHECK_BYTES_MAX: usize = 16 * 1024;
 
-const KEY: &str = "encryptedDataKey";
+const DATA_KEY_FIELD: &str = "encryptedDataKey";
 
 type Request = ConfigPublishRequest<'static>;
 
-/// Sets the request's `content_md5`, in slices, so that validation does not hash the content in one
-/// turn. The content must not change afterwards.
+/// Sets `content_md5`, yielding between chunks. The content must not change afterwards.
 pub async fn hash_content(request: &mut Request) {
     /// Bytes that are hashed in about 0.1 ms.
     const STEP_BYTES: usize = 64 << 10;
@@ -37,13 +36,13 @@ pub async fn hash_content(request: &mut Request) {
 }
 
 impl Plugins {
-    /// Checks the format of the content, encrypts it if the dataId selects encryption, and hashes
-    /// it.
+    /// Checks the content's format, encrypts it if the dataId selects encryption, and hashes it.
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
-        let has_key = request.addition.get(KEY).is_some_and(|key| !key.trim().is_empty());
+        let has_key =
+            request.addition.get(DATA_KEY_FIELD).is_some_and(|key| !key.trim().is_empty());
         // Content encrypted by the client cannot be inspected, and is stored unchanged.
         if self.formats && !has_key {
-            self.check(request).await?;
+            self.check_format(request).await?;
         }
         if self.encryption && !has_key {
             encrypt(tables, request);
@@ -60,7 +59,7 @@ impl Plugins {
         batch: &mut BatchRequest,
     ) -> Result<(), CallError> {
         for item in &mut batch.items {
-            let entry = entry(tables, &item.request).filter(|_| self.encryption);
+            let entry = current_entry(tables, &item.request).filter(|_| self.encryption);
             if let Some(stored) = entry.and_then(|it| encryption::stored_md5(&it, &item.base_md5)) {
                 item.base_md5 = stored;
             }
@@ -72,7 +71,7 @@ impl Plugins {
         Ok(())
     }
 
-    async fn check(&self, request: &mut Request) -> Result<(), CallError> {
+    async fn check_format(&self, request: &mut Request) -> Result<(), CallError> {
         let content = request.content.as_deref().unwrap_or_default();
         let config_type = request.addition.get("type").unwrap_or_default();
         let checked = if content.len() <= INLINE_CHECK_BYTES_MAX {
@@ -99,8 +98,8 @@ fn encrypt(tables: &Tables, request: &mut Request) {
     if !encryption::uses_encryption(data_id) {
         return;
     }
-    let entry = entry(tables, request);
-    let current = entry.as_deref().and_then(|entry| variant(entry, request));
+    let entry = current_entry(tables, request);
+    let current = entry.as_deref().and_then(|entry| replaced_variant(entry, request));
     let content = request.content.as_deref().unwrap_or_default();
     let encrypted = encryption::encrypt(data_id, content, current);
     let to_stored_md5 = |md5: &Text<'_>| encryption::stored_md5(entry.as_deref()?, md5);
@@ -109,11 +108,11 @@ fn encrypt(tables: &Tables, request: &mut Request) {
     }
     if let Some(encrypted) = encrypted {
         request.content = Some(encrypted.content.into());
-        request.addition.0.push((Text::from(KEY), encrypted.key.into()));
+        request.addition.0.push((Text::from(DATA_KEY_FIELD), encrypted.key.into()));
     }
 }
 
-fn entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
+fn current_entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
     let tenant = request.tenant.as_deref().map_or("", str::trim);
     let name = ConfigName {
         data_id: request.data_id.as_deref()?,
@@ -123,8 +122,7 @@ fn entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
     if name.is_valid() { tables.get(name) } else { None }
 }
 
-/// The variant that the request replaces.
-fn variant<'a>(entry: &'a Entry, request: &Request) -> Option<&'a Variant> {
+fn replaced_variant<'a>(entry: &'a Entry, request: &Request) -> Option<&'a Variant> {
     let param = |key| request.addition.get(key).filter(|value| !value.trim().is_empty());
     let gray = match (param("betaIps"), param("tag")) {
         (Some(_), _) => entry.gray(BETA),

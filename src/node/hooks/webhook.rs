@@ -11,7 +11,7 @@ mod sender;
 mod sign;
 
 pub use post::{Address, AddressError};
-pub use queue::{FILE, Queue, load_backlog};
+pub use queue::{BACKLOG_FILE, Queue, load_backlog};
 pub use sender::run;
 pub use sign::Secret;
 

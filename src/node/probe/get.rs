@@ -1,6 +1,6 @@
 //! A minimal HTTP client: sends one GET and reads the response status.
 
-use super::limits::{READ_BYTES, RESPONSE_BYTES_MAX};
+use super::limits::{READ_CHUNK_BYTES, RESPONSE_BYTES_MAX};
 use super::peer::{Peer, classify_error};
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::Get;
@@ -12,7 +12,7 @@ const CODE_OFFSET: usize = 9;
 /// Bytes needed to parse the status: up to the code and its delimiter.
 const STATUS_PREFIX_BYTES: usize = CODE_OFFSET + 4;
 
-fn request(to: SocketAddr, get: &Get) -> Vec<u8> {
+fn encode_request(to: SocketAddr, get: &Get) -> Vec<u8> {
     let default_host = to.to_string();
     let host = get.host.as_deref().unwrap_or(&default_host);
     let Get { path, headers, .. } = get;
@@ -24,12 +24,12 @@ fn request(to: SocketAddr, get: &Get) -> Vec<u8> {
 }
 
 /// Sends the request and reads the status. Also returns the number of bytes read.
-pub(super) async fn status(
+pub(super) async fn fetch_status(
     peer: &Peer,
     to: SocketAddr,
     get: &Get,
 ) -> Result<(u16, usize), ProbeOutcome> {
-    send(peer, &request(to, get)).await.map_err(classify_error)?;
+    send(peer, &encode_request(to, get)).await.map_err(classify_error)?;
     let mut start = [0; STATUS_PREFIX_BYTES];
     let mut filled = 0;
     while filled < STATUS_PREFIX_BYTES {
@@ -57,7 +57,7 @@ fn is_response_prefix(start: &[u8]) -> bool {
 
 /// Reads the rest up to its end or a limit, so that the peer's write does not fail.
 pub(super) async fn drain(peer: &Peer, read_before: usize) {
-    let mut chunk = [0; READ_BYTES];
+    let mut chunk = [0; READ_CHUNK_BYTES];
     let mut total = read_before;
     while total < RESPONSE_BYTES_MAX {
         match read(peer, &mut chunk).await {
@@ -102,7 +102,7 @@ mod tests {
         let to = "10.0.0.1:80".parse().unwrap();
         let expected = "GET /up?a=b HTTP/1.1\r\nHost: me\r\nUser-Agent: nacre-health-check\r\n\
                         Accept: */*\r\nConnection: close\r\nX-A: 1\r\n\r\n";
-        assert_eq!(request(to, &get), expected.as_bytes());
+        assert_eq!(encode_request(to, &get), expected.as_bytes());
     }
 
     #[test]

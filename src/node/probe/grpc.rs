@@ -16,12 +16,11 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-const CHECK: &str = "/grpc.health.v1.Health/Check";
+const HEALTH_CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
 
 /// Checks one address. A panic fails only this check.
 pub(super) async fn check(to: SocketAddr, service: &str) -> ProbeOutcome {
-    // The timeout runs inside the panic isolation, because it drops `h2`'s state, which could
-    // panic.
+    // The timeout is inside the panic isolation, because dropping `h2`'s state could panic.
     let call = with_timeout(Duration::from_millis(GRPC_MS), call(to, service));
     match isolate_future("probe", call).await {
         Ok(Some(Ok((outcome, peer)))) => {
@@ -47,7 +46,7 @@ async fn call(to: SocketAddr, service: &str) -> io::Result<(ProbeOutcome, Rc<Pee
         concurrent_calls: 1,
     };
     let request = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
-    Ok((outcome(call_once(socket, options, CHECK, &request).await), peer))
+    Ok((outcome(call_once(socket, options, HEALTH_CHECK_PATH, &request).await), peer))
 }
 
 fn outcome(response: Result<Bytes, CallError>) -> ProbeOutcome {

@@ -10,8 +10,7 @@ pub const RESPONSE_MS: u64 = 500;
 /// Timeout of a gRPC check in milliseconds, including the connection.
 pub const GRPC_MS: u64 = 5_000;
 
-/// Timeout of a database check after connecting, in milliseconds: 500 for the login and 500 for the
-/// command, as in Nacos.
+/// Timeout of a database check after connecting: 500 ms each for login and command, as in Nacos.
 pub const QUERY_MS: u64 = 1_000;
 
 /// Maximum bytes read from a database. A longer result set passes the check.
@@ -24,4 +23,4 @@ pub const GRPC_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 /// the peer's write does not fail.
 pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
-pub const READ_BYTES: usize = 1_024;
+pub const READ_CHUNK_BYTES: usize = 1_024;

@@ -1,6 +1,6 @@
 //! One health check of one address.
 
-use super::limits::{CONNECT_MS, QUERY_MS, READ_BYTES, RESPONSE_MS};
+use super::limits::{CONNECT_MS, QUERY_MS, READ_CHUNK_BYTES, RESPONSE_MS};
 use super::{PREFER_MINIMAL, get, grpc, query};
 use nacre_runtime::executor::{Pollable, connect, with_timeout};
 use nacre_runtime::process::open_files;
@@ -41,7 +41,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     }
     let timeout = Duration::from_millis(RESPONSE_MS);
     let Probe::Get(get) = probe else { return ProbeOutcome::Passed };
-    match with_timeout(timeout, get::status(&peer, to, get)).await {
+    match with_timeout(timeout, get::fetch_status(&peer, to, get)).await {
         Some(Ok((status, read))) => {
             // The status counts even if the rest of the response does not arrive in time.
             let _ = with_timeout(timeout, get::drain(&peer, read)).await;
@@ -54,7 +54,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
 
 /// Exchanges bytes until there is an outcome.
 async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOutcome, Peer)> {
-    let (mut chunk, mut out) = ([0; READ_BYTES], Vec::new());
+    let (mut chunk, mut out) = ([0; READ_CHUNK_BYTES], Vec::new());
     loop {
         get::send(&peer, &out).await?;
         out.clear();

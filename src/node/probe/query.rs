@@ -31,7 +31,7 @@ const PACKET_BYTES_MAX: u32 = 1 << 24;
 const UTF8MB4: u8 = 45;
 
 /// Authentication plugins.
-const NATIVE: &[u8] = b"mysql_native_password";
+const NATIVE_PASSWORD: &[u8] = b"mysql_native_password";
 const CACHING_SHA2: &[u8] = b"caching_sha2_password";
 
 /// Commands.
@@ -40,7 +40,7 @@ const QUERY: u8 = 3;
 
 /// First bytes of response packets.
 const OK: u8 = 0x00;
-const MORE: u8 = 0x01;
+const AUTH_MORE_DATA: u8 = 0x01;
 const LOCAL_INFILE: u8 = 0xFB;
 const END: u8 = 0xFE;
 const ERROR: u8 = 0xFF;
@@ -122,7 +122,7 @@ impl<'a> Session<'a> {
                         false => ProbeOutcome::Passed,
                     });
                 }
-                if checks_read_only && text_at(packet, 1) == Some(b"ON") {
+                if checks_read_only && column_text(packet, 1) == Some(b"ON") {
                     return Err(ProbeOutcome::ReadOnly);
                 }
                 self.stage = Stage::Rows(count + 1);
@@ -151,12 +151,12 @@ impl<'a> Session<'a> {
         let plugin = rest.get(nonce_end..).unwrap_or_default();
         let plugin = plugin.split(|byte| *byte == 0).next().unwrap_or_default();
         // The server requests an auth switch if the user has another plugin.
-        let plugin = if plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE };
+        let plugin = if plugin == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE_PASSWORD };
         let mut flags =
             LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | capabilities & PLUGIN_AUTH;
         if capabilities & TLS != 0 {
             flags |= TLS;
-            output.packet(&login_prefix(flags));
+            output.write_packet(&login_prefix(flags));
             self.tls = Some(Box::new(handshake(self.to)?));
             output.plaintext_len = output.bytes.len();
         }
@@ -167,7 +167,7 @@ impl<'a> Session<'a> {
         login.extend_from_slice(&response);
         login.extend_from_slice(plugin);
         login.push(0);
-        output.packet(&login);
+        output.write_packet(&login);
         self.stage = Stage::Login;
         Some(())
     }
@@ -175,7 +175,7 @@ impl<'a> Session<'a> {
     /// The challenge response for the password. `None`: the plugin is unsupported.
     fn scramble(&self, plugin: &[u8]) -> Option<Vec<u8>> {
         let algorithm = match plugin {
-            NATIVE => &SHA1_FOR_LEGACY_USE_ONLY,
+            NATIVE_PASSWORD => &SHA1_FOR_LEGACY_USE_ONLY,
             CACHING_SHA2 => &SHA256,
             _ => return None,
         };
@@ -186,7 +186,7 @@ impl<'a> Session<'a> {
         let hash = digest(algorithm, self.query.password.as_bytes());
         let double_hash = digest(algorithm, hash.as_ref());
         let mixed = match plugin {
-            NATIVE => [&self.nonce, double_hash.as_ref()].concat(),
+            NATIVE_PASSWORD => [&self.nonce, double_hash.as_ref()].concat(),
             _ => [double_hash.as_ref(), &self.nonce].concat(),
         };
         let mask = digest(algorithm, &mixed);
@@ -202,7 +202,7 @@ impl<'a> Session<'a> {
         match first {
             OK => {
                 output.sequence = 0;
-                output.packet(&[&[QUERY], self.query.command.as_bytes()].concat());
+                output.write_packet(&[&[QUERY], self.query.command.as_bytes()].concat());
                 self.stage = Stage::Response;
             }
             // Auth switch request: another plugin and nonce.
@@ -211,15 +211,15 @@ impl<'a> Session<'a> {
                 let plugin = fields.next().unwrap_or_default();
                 self.nonce = fields.next().unwrap_or_default().to_vec();
                 self.nonce.truncate(20);
-                output.packet(&self.scramble(plugin).ok_or(ProbeOutcome::DatabaseError)?);
+                output.write_packet(&self.scramble(plugin).ok_or(ProbeOutcome::DatabaseError)?);
             }
             // Fast authentication succeeded; an OK packet follows.
-            MORE if packet.get(1) == Some(&3) => {}
+            AUTH_MORE_DATA if packet.get(1) == Some(&3) => {}
             // Full authentication, needed once after each server restart.
-            MORE if packet.get(1) == Some(&4) && self.tls.is_some() => {
-                output.packet(&[self.query.password.as_bytes(), &[0]].concat());
+            AUTH_MORE_DATA if packet.get(1) == Some(&4) && self.tls.is_some() => {
+                output.write_packet(&[self.query.password.as_bytes(), &[0]].concat());
             }
-            MORE => return Err(ProbeOutcome::DatabaseError),
+            AUTH_MORE_DATA => return Err(ProbeOutcome::DatabaseError),
             _ => return Err(ProbeOutcome::Failed),
         }
         Ok(())
@@ -259,7 +259,7 @@ impl Protocol for Session<'_> {
         }
         if outcome.is_some() {
             output.sequence = 0;
-            output.packet(&[QUIT]);
+            output.write_packet(&[QUIT]);
         }
         let Some(tls) = &mut self.tls else {
             out.append(&mut output.bytes);
@@ -288,7 +288,7 @@ struct Output {
 }
 
 impl Output {
-    fn packet(&mut self, payload: &[u8]) {
+    fn write_packet(&mut self, payload: &[u8]) {
         let [a, b, c, ..] = (payload.len() as u32).to_le_bytes();
         self.bytes.extend_from_slice(&[a, b, c, self.sequence]);
         self.bytes.extend_from_slice(payload);
@@ -314,9 +314,8 @@ fn is_end(packet: &[u8]) -> bool {
     packet[0] == END && packet.len() < END_BYTES_MAX
 }
 
-/// Returns a column of a row, provided that it and all earlier columns are strings shorter than 251
-/// bytes.
-fn text_at(mut row: &[u8], column: usize) -> Option<&[u8]> {
+/// Returns a column of a row, if it and all earlier columns are strings of under 251 bytes.
+fn column_text(mut row: &[u8], column: usize) -> Option<&[u8]> {
     for at in 0..=column {
         let (length, rest) = row.split_first()?;
         let text = rest.get(..usize::from(*length)).filter(|_| *length < LOCAL_INFILE)?;

@@ -20,13 +20,13 @@ fn check(to: SocketAddr, probe: Probe) -> ProbeOutcome {
     run(move || async move { peer::check(to, &probe).await })
 }
 
-fn get() -> Probe {
+fn http_probe() -> Probe {
     Probe::get("/up", "").unwrap()
 }
 
 /// A peer that reads the request of one connection and then runs the script.
 #[allow(clippy::disallowed_methods)]
-fn peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
+fn scripted_peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -45,8 +45,8 @@ fn peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
 }
 
 /// A peer that sends these bytes and closes.
-fn responding(response: &'static [u8]) -> SocketAddr {
-    peer(move |mut stream| {
+fn peer_with_response(response: &'static [u8]) -> SocketAddr {
+    scripted_peer(move |mut stream| {
         let _ = stream.write_all(response);
     })
 }
@@ -58,7 +58,7 @@ fn stream_socket() -> rustix::fd::OwnedFd {
 }
 
 /// An address where nothing listens. The returned socket keeps the port bound.
-fn closed() -> (SocketAddr, rustix::fd::OwnedFd) {
+fn bind_closed_port() -> (SocketAddr, rustix::fd::OwnedFd) {
     use rustix::net::{bind, getsockname};
     let held = stream_socket();
     bind(&held, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
@@ -72,9 +72,9 @@ fn tcp_check_passes_on_open_port_and_fails_on_closed_port() {
     assert_eq!(check(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let listener = TcpListener::bind("[::1]:0").unwrap();
     assert_eq!(check(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
-    let (address, _held) = closed();
+    let (address, _held) = bind_closed_port();
     assert_eq!(check(address, Probe::Connect), ProbeOutcome::Refused);
-    assert_eq!(check(address, get()), ProbeOutcome::Refused);
+    assert_eq!(check(address, http_probe()), ProbeOutcome::Refused);
 }
 
 #[test]
@@ -96,26 +96,32 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
     ];
     for (response, outcome) in table {
         let text = String::from_utf8_lossy(response);
-        assert_eq!(check(responding(response), get()), *outcome, "{text}");
+        assert_eq!(check(peer_with_response(response), http_probe()), *outcome, "{text}");
     }
 }
 
 #[test]
 fn status_204_passes_with_the_prefer_minimal_header() {
     let minimal = || Probe::get("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
-    assert_eq!(check(responding(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()), ProbeOutcome::Passed);
-    assert_eq!(check(responding(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()), ProbeOutcome::BadStatus);
+    assert_eq!(
+        check(peer_with_response(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()),
+        ProbeOutcome::Passed
+    );
+    assert_eq!(
+        check(peer_with_response(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()),
+        ProbeOutcome::BadStatus
+    );
 }
 
 #[test]
 fn a_redirect_is_not_followed() {
     let target = TcpListener::bind("127.0.0.1:0").unwrap();
     let to = target.local_addr().unwrap();
-    let moved = peer(move |mut stream| {
+    let moved = scripted_peer(move |mut stream| {
         let text = format!("HTTP/1.1 302 Found\r\nLocation: http://{to}/\r\n\r\n");
         let _ = stream.write_all(text.as_bytes());
     });
-    assert_eq!(check(moved, get()), ProbeOutcome::Busy);
+    assert_eq!(check(moved, http_probe()), ProbeOutcome::Busy);
     target.set_nonblocking(true).unwrap();
     assert!(target.accept().is_err(), "somebody came");
 }
@@ -123,12 +129,12 @@ fn a_redirect_is_not_followed() {
 #[test]
 fn hanging_or_slow_peer_times_out() {
     // Waits until the check has closed the connection.
-    let hangs = peer(|mut stream| {
+    let hangs = scripted_peer(|mut stream| {
         let _ = stream.read(&mut [0]);
     });
-    assert_eq!(check(hangs, get()), ProbeOutcome::TimedOut);
+    assert_eq!(check(hangs, http_probe()), ProbeOutcome::TimedOut);
     // Sends one byte at a time and never the whole line, while the check reads.
-    let drips = peer(|mut stream| {
+    let drips = scripted_peer(|mut stream| {
         let (sender, receiver) = sync_channel::<()>(1);
         let step = std::time::Duration::from_millis(60);
         for byte in b"HTTP/1.1 200 OK" {
@@ -139,12 +145,12 @@ fn hanging_or_slow_peer_times_out() {
         }
         drop(sender);
     });
-    assert_eq!(check(drips, get()), ProbeOutcome::TimedOut);
+    assert_eq!(check(drips, http_probe()), ProbeOutcome::TimedOut);
 }
 
 #[test]
 fn endless_response_is_truncated() {
-    let endless = peer(|mut stream| {
+    let endless = scripted_peer(|mut stream| {
         let mut written = 0;
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
         while stream.write_all(&[b'x'; 4_096]).is_ok() {
@@ -152,7 +158,7 @@ fn endless_response_is_truncated() {
         }
         assert!(written < 64 * 1024 * 1024);
     });
-    assert_eq!(check(endless, get()), ProbeOutcome::Passed);
+    assert_eq!(check(endless, http_probe()), ProbeOutcome::Passed);
 }
 
 #[test]
@@ -190,7 +196,7 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
     const PROBES: usize = 200;
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let open = listener.local_addr().unwrap();
-    let (closed_port, _held) = closed();
+    let (closed_port, _held) = bind_closed_port();
     let outcomes = run(move || async move {
         let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
         for slot in 0..PROBES as u32 {
@@ -200,7 +206,7 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
         }
         let mut outcomes = Vec::new();
         while outcomes.len() < PROBES {
-            match prober.take() {
+            match prober.take_result() {
                 Some((id, outcome)) => outcomes.push((id, outcome)),
                 None => executor::sleep(std::time::Duration::from_millis(1)).await,
             }

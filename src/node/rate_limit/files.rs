@@ -43,8 +43,7 @@ impl RuleTarget {
     }
 }
 
-/// The content of a point's rule file. Unknown fields, such as the per-key rules of 2.0, are
-/// ignored.
+/// A control point's rule file. Unknown fields, such as Nacos 2.0's per-key rules, are ignored.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct PointFile {
@@ -97,10 +96,7 @@ pub enum RuleError {
     Write { path: PathBuf, source: io::Error },
 }
 
-/// Validates, saves and applies a rule. An empty string removes the rule.
-///
-/// # Errors
-/// The rule is invalid or the file cannot be written. The previous rule then stays active.
+/// Validates, saves and applies a rule; empty text removes it. On error the old rule stays active.
 pub fn put(
     directory: &Path,
     limits: &RateLimits,
@@ -124,12 +120,12 @@ pub fn put(
     let save = || save().map_err(|source| RuleError::Write { path: path.clone(), source });
     match target {
         RuleTarget::Point(point) => {
-            let rule = point_rule(text)?;
+            let rule = parse_point_rule(text)?;
             save()?;
             limits.set(point, rule);
         }
         RuleTarget::Connections => {
-            let rule = connection_rule(text)?;
+            let rule = parse_connection_rule(text)?;
             if let Some(unknown) = rule.invalid.first() {
                 return Err(RuleError::Address(unknown.clone()));
             }
@@ -171,16 +167,16 @@ impl RuleFiles {
     /// previous one stays active. A missing or blank file removes its rule.
     pub fn reload(&mut self) {
         let now = now();
-        self.limits.measure(now.duration_since(self.reloaded_at));
+        self.limits.update_rates(now.duration_since(self.reloaded_at));
         self.reloaded_at = now;
         for point in Point::ALL {
             let path = RuleTarget::Point(*point).path(&self.directory);
             let limits = Arc::clone(&self.limits);
-            self.reload_file(path, point_rule, |rule| limits.set(*point, rule));
+            self.reload_file(path, parse_point_rule, |rule| limits.set(*point, rule));
         }
         let limits = Arc::clone(&self.limits);
         let path = RuleTarget::Connections.path(&self.directory);
-        self.reload_file(path.clone(), connection_rule, |rule| {
+        self.reload_file(path.clone(), parse_connection_rule, |rule| {
             if let Some(unknown) = rule.invalid.first() {
                 let shown = path.display();
                 tracing::warn!(
@@ -241,7 +237,7 @@ fn read(path: &Path) -> io::Result<String> {
     Ok(text.trim().to_owned())
 }
 
-fn point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
+fn parse_point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -268,7 +264,7 @@ fn point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
     Ok(max.ok().map(|max| Rule { max, period_ms, intercepts }))
 }
 
-fn connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
+fn parse_connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
     if text.is_empty() {
         return Ok(ConnectionRule { max: none(), monitored: Vec::new(), invalid: Vec::new() });
     }
@@ -292,16 +288,16 @@ mod tests {
         let text = r#"{"pointName":"ConfigPublish","pointRule":{"ruleName":"x","maxCount":100,
             "period":"SECONDS","monitorType":"intercept","model":"FUZZY"},"monitorKeyRule":{}}"#;
         let rule = Rule { max: 100, period_ms: 1_000, intercepts: true };
-        assert_eq!(point_rule(text).unwrap(), Some(rule));
+        assert_eq!(parse_point_rule(text).unwrap(), Some(rule));
         let text = r#"{"pointRule":{"maxCount":5,"period":"minutes"}}"#;
         let rule = Rule { max: 5, period_ms: 60_000, intercepts: false };
-        assert_eq!(point_rule(text).unwrap(), Some(rule));
+        assert_eq!(parse_point_rule(text).unwrap(), Some(rule));
         for none in ["", "{}", r#"{"pointRule":{"maxCount":-1,"monitorType":"intercept"}}"#] {
-            assert_eq!(point_rule(none).unwrap(), None, "{none}");
+            assert_eq!(parse_point_rule(none).unwrap(), None, "{none}");
         }
         for bad in ["{", r#"{"pointRule":{"period":"DAYS"}}"#, r#"{"pointRule":{"monitorType":1}}"#]
         {
-            assert!(point_rule(bad).is_err(), "{bad}");
+            assert!(parse_point_rule(bad).is_err(), "{bad}");
         }
         let rule = |max, watched: &[&str], unknown: &[&str]| ConnectionRule {
             max,
@@ -317,21 +313,22 @@ mod tests {
                 rule(7, &["1.2.3.4", "1.2.3.5"], &["me"]),
             ),
         ] {
-            assert_eq!(connection_rule(text).unwrap(), expected, "{text}");
+            assert_eq!(parse_connection_rule(text).unwrap(), expected, "{text}");
         }
-        assert!(connection_rule(r#"{"monitorIpList":"1.2.3.4"}"#).is_err());
+        assert!(parse_connection_rule(r#"{"monitorIpList":"1.2.3.4"}"#).is_err());
     }
 
     #[test]
     fn numbers_are_coerced_as_by_jackson() {
-        let rule =
-            |max: &str| point_rule(&format!(r#"{{"pointRule":{{"maxCount":{max},"period":4}}}}"#));
+        let rule = |max: &str| {
+            parse_point_rule(&format!(r#"{{"pointRule":{{"maxCount":{max},"period":4}}}}"#))
+        };
         for max in ["20", "20.0", "20.9", "2e1", r#""20""#, r#"" +20 ""#, r#"1,"maxCount":20"#] {
             let expected = Rule { max: 20, period_ms: 60_000, intercepts: false };
             assert_eq!(rule(max).unwrap(), Some(expected), "{max}");
             let connections = format!("\u{FEFF}{{\"countLimit\":{max}}}");
             let connections = connections.replace("maxCount", "countLimit");
-            assert_eq!(connection_rule(&connections).unwrap().max, 20, "{max}");
+            assert_eq!(parse_connection_rule(&connections).unwrap().max, 20, "{max}");
         }
         for max in ["null", r#""""#, r#""many""#, "true"] {
             assert!(rule(max).unwrap_err().to_string().contains("expected an integer"), "{max}");

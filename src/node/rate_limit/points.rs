@@ -58,8 +58,7 @@ impl Point {
     }
 }
 
-/// The control point of each request kind. Fails to compile if the request table names an unknown
-/// point.
+/// The control point of each request kind. An unknown point name is a compile error.
 static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     let mut points = [None; Kind::ALL.len()];
     let mut at = 0;

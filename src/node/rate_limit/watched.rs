@@ -17,20 +17,20 @@ const LINES_PER_SECOND_MAX: u32 = 500;
 #[derive(Debug)]
 pub struct MonitoredClients {
     /// Whether the list is non-empty. While it is empty, requests read only this flag.
-    is_on: AtomicBool,
+    is_enabled: AtomicBool,
     /// The monitored addresses, sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
     /// The current second (high 32 bits) and its line count.
-    lines: AtomicU64,
+    line_window: AtomicU64,
     pub suppressed: SharedCounter,
 }
 
 impl Default for MonitoredClients {
     fn default() -> Self {
         Self {
-            is_on: AtomicBool::new(false),
+            is_enabled: AtomicBool::new(false),
             addresses: ArcSwap::default(),
-            lines: AtomicU64::new(0),
+            line_window: AtomicU64::new(0),
             suppressed: SharedCounter::new(
                 "nacre_watched_lines_left_out",
                 "Log lines about monitored clients that were dropped by the rate limit",
@@ -50,7 +50,7 @@ impl MonitoredClients {
     pub fn set(&self, mut addresses: Vec<IpAddr>) {
         addresses.sort_unstable();
         addresses.dedup();
-        self.is_on.store(!addresses.is_empty(), Ordering::Relaxed);
+        self.is_enabled.store(!addresses.is_empty(), Ordering::Relaxed);
         self.addresses.store(Arc::new(addresses));
     }
 
@@ -60,7 +60,7 @@ impl MonitoredClients {
 
     #[inline]
     pub fn contains(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
-        self.is_on.load(Ordering::Relaxed)
+        self.is_enabled.load(Ordering::Relaxed)
             && client().is_some_and(|client| self.addresses.load().binary_search(&client).is_ok())
     }
 
@@ -76,7 +76,7 @@ impl MonitoredClients {
         if self.try_acquire(now_ms) {
             let direction =
                 if matches!(direction, MessageDirection::Received) { "received" } else { "sent" };
-            let named = Names::from_json(json).format();
+            let named = LoggedFields::from_json(json).format();
             tracing::info!(target: "nacre::watched", connection, %named, "{direction} {kind}");
         }
     }
@@ -103,7 +103,7 @@ impl MonitoredClients {
             let count = if window == second { count } else { 0 };
             (count < LINES_PER_SECOND_MAX).then(|| u64::from(second) << 32 | u64::from(count + 1))
         };
-        let counted = self.lines.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let counted = self.line_window.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
         if counted.is_err() {
             self.suppressed.inc();
         }
@@ -114,7 +114,7 @@ impl MonitoredClients {
 /// The fields that identify a message's resource. Other fields are skipped without being copied.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Names {
+struct LoggedFields {
     namespace: Option<String>,
     tenant: Option<String>,
     group: Option<String>,
@@ -142,7 +142,7 @@ struct Service {
     name: Option<String>,
 }
 
-impl Names {
+impl LoggedFields {
     fn from_json(json: &[u8]) -> Self {
         serde_json::from_slice(json).unwrap_or_default()
     }
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_listed_clients_are_watched() {
+    fn only_listed_clients_are_monitored() {
         let watched = MonitoredClients::default();
         assert!(!watched.contains(|| unreachable!("nobody is asked for while the list is empty")));
         let [one, other] = ["10.0.0.2", "::1"].map(|text| text.parse::<IpAddr>().unwrap());
@@ -214,7 +214,7 @@ mod tests {
             (r#"{"errorCode":503,"message":"no"}"#, r#"errorCode="503""#),
             ("{", ""),
         ] {
-            assert_eq!(Names::from_json(json.as_bytes()).format(), expected, "{json}");
+            assert_eq!(LoggedFields::from_json(json.as_bytes()).format(), expected, "{json}");
         }
     }
 }

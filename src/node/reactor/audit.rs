@@ -13,17 +13,16 @@ use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-/// Time after which an SDK call's entry expires, because a call on a closed connection gets no
-/// response.
+/// An SDK call's entry expires after this time, because a closed connection gets no response.
 const CALL_EXPIRY_MS: u64 = 60_000;
 
 /// The audited calls of one core. Empty while the audit log is disabled.
 #[derive(Debug, Default)]
 pub struct AuditTrail {
     /// Calls of tasks, by ticket.
-    tasks: RefCell<AHashMap<u32, Rc<Request>>>,
+    task_calls: RefCell<AHashMap<u32, Rc<Request>>>,
     /// Calls of SDKs, with their arrival time.
-    calls: RefCell<AHashMap<Waiter, (Rc<Request>, u64)>>,
+    sdk_calls: RefCell<AHashMap<Waiter, (Rc<Request>, u64)>>,
     next_expiry_ms: Cell<u64>,
     submissions: RefCell<AHashMap<Waiter, Submission>>,
 }
@@ -31,13 +30,13 @@ pub struct AuditTrail {
 impl AuditTrail {
     /// Attributes the call with this ticket to `request`.
     pub fn begin_task_call(&self, ticket: u32, request: Rc<Request>) {
-        self.tasks.borrow_mut().insert(ticket, request);
+        self.task_calls.borrow_mut().insert(ticket, request);
     }
 
     /// Removes a call that completed or was cancelled.
     #[inline]
     pub fn end_task_call(&self, ticket: u32) {
-        let mut tasks = self.tasks.borrow_mut();
+        let mut tasks = self.task_calls.borrow_mut();
         if !tasks.is_empty() {
             tasks.remove(&ticket);
         }
@@ -45,7 +44,7 @@ impl AuditTrail {
 
     /// Attributes an SDK's call to `request`, which is finished with the response.
     pub fn begin_sdk_call(&self, conn: ConnKey, stream: u32, request: Rc<Request>, now_ms: u64) {
-        let mut calls = self.calls.borrow_mut();
+        let mut calls = self.sdk_calls.borrow_mut();
         if now_ms >= self.next_expiry_ms.get() {
             self.next_expiry_ms.set(now_ms + CALL_EXPIRY_MS);
             calls.retain(|_, (_, arrival_ms)| now_ms < *arrival_ms + CALL_EXPIRY_MS);
@@ -65,10 +64,10 @@ impl AuditTrail {
                 ..
             } => self.submit(*waiter, *purpose, command),
             Effect::ApiReply { ticket, .. } => self.end_task_call(*ticket),
-            Effect::Reply { conn, stream, body, .. } if !self.calls.borrow().is_empty() => {
+            Effect::Reply { conn, stream, body, .. } if !self.sdk_calls.borrow().is_empty() => {
                 let waiter = Waiter { conn: *conn, stream: *stream };
-                if let Some((request, _)) = self.calls.borrow_mut().remove(&waiter) {
-                    request.finish(status(body.error_code));
+                if let Some((request, _)) = self.sdk_calls.borrow_mut().remove(&waiter) {
+                    request.finish(http_status(body.error_code));
                 }
             }
             _ => {}
@@ -96,8 +95,8 @@ impl AuditTrail {
             return;
         }
         let request = match waiter.conn.ticket() {
-            Some(ticket) => self.tasks.borrow_mut().remove(&ticket),
-            None => self.calls.borrow_mut().remove(&waiter).map(|(request, _)| request),
+            Some(ticket) => self.task_calls.borrow_mut().remove(&ticket),
+            None => self.sdk_calls.borrow_mut().remove(&waiter).map(|(request, _)| request),
         };
         if let Some(submission) = Submission::new(request, command) {
             self.submissions.borrow_mut().insert(waiter, submission);
@@ -106,7 +105,7 @@ impl AuditTrail {
 }
 
 /// The HTTP status that corresponds to the `errorCode` of a response.
-fn status(error_code: i32) -> u16 {
+fn http_status(error_code: i32) -> u16 {
     match error_code {
         0 => 200,
         400..600 => error_code as u16,

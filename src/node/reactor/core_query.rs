@@ -1,5 +1,4 @@
-//! Queries the cores one by one, in bounded steps. Each query is handled within one turn of the
-//! queried core, so a long list does not block other work.
+//! Queries the cores one by one, in steps of one event-loop iteration, so as not to block them.
 
 use super::shard_client::ShardClient;
 use futures_lite::future;
@@ -10,7 +9,7 @@ use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::message::result::CallResult;
 use std::time::Duration;
 
-/// The time limit of one query. A turn of a busy core takes milliseconds.
+/// The timeout of one query. An event-loop iteration of a busy core takes milliseconds.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Queries all cores on behalf of one task; cheap to clone.
@@ -21,8 +20,7 @@ pub struct CoreQuery {
 }
 
 impl CoreQuery {
-    /// `shard_client` belongs to the core of the caller; `cores` is the number of cores of the
-    /// node.
+    /// `shard_client` belongs to the caller's core; `cores` is the node's core count.
     pub fn new(shard_client: ShardClient, cores: u16) -> Self {
         Self { shard_client, map: CoreMap { cores } }
     }

@@ -1,5 +1,4 @@
-//! The state of one core: turns received bytes into messages for the shard, and the shard's effects
-//! into bytes.
+//! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
 use super::datagram::Datagrams;
 use super::deferred::{CallDecision, DeferredCall, DeferredCalls, read_rejection};
@@ -35,7 +34,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Requests and replies for other cores, in order. Their channels always have capacity (see
-/// `nacre_shards::limits`), so they stay here for one turn at most.
+/// `nacre_shards::limits`), so they are sent within one event-loop iteration.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     pub requests: Vec<(Core, CoreRequest)>,
@@ -87,14 +86,12 @@ pub struct CoreState {
     /// Runs health checks against instances.
     pub prober: Prober,
     pub task_calls: TaskCalls,
-    /// `None` if no UDP socket could be opened: clients of the HTTP API then get no pushes and see
-    /// changes when they poll.
+    /// `None` if no UDP socket could be opened: HTTP clients then only see changes by polling.
     pub datagrams: Option<Datagrams>,
     pub clock: Clock,
     pub now: Now,
-    /// The last precise clock reading, taken once per turn and after each received chunk. The end
-    /// of one chunk is the start of the next, so each call's latency includes only the work on its
-    /// own chunk.
+    /// The last precise clock reading, taken once per event-loop iteration and after each received
+    /// chunk, so that a call's latency includes only the work on its own chunk.
     pub read_ns: u64,
     pub metrics: metrics::Core,
     pub node: Arc<Node>,
@@ -174,7 +171,7 @@ impl CoreState {
                 }
                 CallDecision::Denied(denial) => AuthGate::Denied(*denial),
             };
-            let (conn, stream, started) = (call.conn, call.stream, self.shard.started());
+            let (conn, stream, started) = (call.conn, call.stream, self.shard.is_started());
             let mode = self.shard.function_mode();
             let message = match unary::translate(conn, stream, started, mode, gate, &call.bytes) {
                 (kind, Unary::Message(message)) => {
@@ -209,8 +206,7 @@ impl CoreState {
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
                 }
-                // The result was evicted from the cache before the call was retried: respond with
-                // 503, which clients retry.
+                // The result was evicted from the cache before the retry. Clients retry a 503.
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
@@ -233,17 +229,17 @@ impl CoreState {
     }
 
     /// True if more timers are due than [`CoreState::tick`] has run.
-    pub fn is_late(&self) -> bool {
-        self.shard.is_late(self.now)
+    pub fn has_overdue_timers(&self) -> bool {
+        self.shard.has_overdue_timers(self.now)
     }
 
     /// Sends delayed responses that are due and checks the protocol deadlines.
     pub fn run_timers(&mut self, sends: &mut Sends) {
-        for delayed in self.delayed.due(self.now.tick_ms) {
+        for delayed in self.delayed.take_due(self.now.tick_ms) {
             self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
         }
         while let Some(socket) = self.checks.take_due(&mut self.links, self.now.tick_ms) {
-            self.check(sends, socket);
+            self.check_deadlines(sends, socket);
         }
         self.run_effects(sends);
     }
@@ -273,7 +269,7 @@ impl CoreState {
 
     /// Runs `work` on a connection's protocol state, for received bytes or a deadline. Actions that
     /// `work` records in `postponed` run afterwards, so that the protocol code is never re-entered.
-    fn serve<T>(
+    fn drive_connection<T>(
         &mut self,
         sends: &mut Sends,
         socket: Socket,
@@ -337,7 +333,7 @@ impl CoreState {
     /// Handles decrypted bytes from a client.
     pub(super) fn receive(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let now_ms = self.now.tick_ms;
-        let progress = self.serve(sends, socket, |grpc, codec, out, incoming| {
+        let progress = self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
             grpc.receive(bytes, now_ms, codec, out, incoming)
         });
         if progress.is_some_and(|progress| progress.incomplete) {
@@ -349,8 +345,7 @@ impl CoreState {
         }
     }
 
-    /// Handles the client ending its bidirectional stream, which signals a disconnect. Like Nacos,
-    /// also completes the server's side.
+    /// Handles the client ending its bidirectional stream: a disconnect. Like Nacos, ends ours too.
     fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         link.closed_by_client |= !link.closing;
@@ -363,9 +358,9 @@ impl CoreState {
     }
 
     /// Checks the protocol deadlines of a connection.
-    fn check(&mut self, sends: &mut Sends, socket: Socket) {
+    fn check_deadlines(&mut self, sends: &mut Sends, socket: Socket) {
         let now_ms = self.now.tick_ms;
-        self.serve(sends, socket, |grpc, codec, out, incoming| {
+        self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
             grpc.check(now_ms, codec, out, incoming)
         });
     }
@@ -377,8 +372,7 @@ impl CoreState {
         self.checks.schedule(&mut self.links, socket, due_ms);
     }
 
-    /// Closes a connection that the protocol layer has ended, once the queued bytes that explain
-    /// the reason are sent.
+    /// Closes a connection after a protocol error, once the queued error frames are sent.
     pub(super) fn close_on_error(
         &mut self,
         sends: &mut Sends,

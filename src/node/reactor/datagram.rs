@@ -21,15 +21,13 @@ use std::rc::Rc;
 /// Datagrams of this size or more are compressed, as in Nacos.
 const PLAIN_BYTES_MAX: usize = 1_024;
 
-/// Buffer size for an acknowledgement; typical ones have 70 bytes. Longer ones are truncated and
-/// fail to parse.
+/// Typical acknowledgements have 70 bytes. Longer ones than this are truncated and dropped.
 const ACK_BYTES_MAX: usize = 512;
 
 /// Acknowledgements read before the executor's other tasks may run.
 const ACK_BATCH_MAX: usize = 64;
 
-/// One core's socket. The kernel chooses its port: clients acknowledge to the source address of the
-/// datagram.
+/// One core's socket, on an ephemeral port: clients acknowledge to the datagram's source.
 #[derive(Debug)]
 pub struct Datagrams {
     socket: UdpSocket,
@@ -53,8 +51,7 @@ impl Datagrams {
         self.dropped.get()
     }
 
-    /// Sends a list. If it cannot be sent it is dropped, as UDP may do anyway: the client polls
-    /// again.
+    /// Sends a list, or drops it on error, as UDP may do anyway: the client polls again.
     pub fn send(&mut self, to: SocketAddr, number: u64, list: &Bytes) {
         if self.last.0 != number {
             self.last = (number, encode(number, list));
@@ -66,8 +63,7 @@ impl Datagrams {
         }
     }
 
-    /// Returns an endless task that receives acknowledgements. Must be called on the core's
-    /// executor.
+    /// Returns an endless task that receives acknowledgements. Call it on the core's executor.
     pub fn receive(
         &self,
         shard_client: ShardClient,
@@ -88,7 +84,7 @@ fn receive_acks(socket: &UdpSocket, shard_client: &ShardClient) {
     for _ in 0..ACK_BATCH_MAX {
         let Ok((length, from)) = socket.recv_from(&mut bytes) else { return };
         let Ok(Some(ack)) = DatagramAck::parse(&bytes[..length]) else { continue };
-        if let Some(number) = ack.number() {
+        if let Some(number) = ack.push_number() {
             shard_client.queue_ack(from, number);
         }
     }

@@ -106,9 +106,8 @@ impl DeferredCalls {
         self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
     }
 
-    /// Returns the rejection for an instance list request while this node's lists are incomplete.
-    /// The reply is delayed, so that the SDK first follows its redirect and then retries on the
-    /// other node.
+    /// Rejects an instance list request while this node's lists are incomplete. The reply is
+    /// delayed, so that the SDK follows its redirect before it retries.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
         let reads_list =
             matches!(kind, Kind::ServiceQuery | Kind::SubscribeService | Kind::ServiceList);
@@ -117,8 +116,7 @@ impl DeferredCalls {
         Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }
 
-    /// Defers an authorized config query until it has passed the barrier. Returns the rejection if
-    /// the limit is reached.
+    /// Defers an authorized config query until it passes the barrier, or rejects it at the limit.
     pub fn linearize(
         &self,
         barrier: &ReadBarrier,
@@ -131,7 +129,8 @@ impl DeferredCalls {
                 CallDecision::Linearized(policy_decisions)
             })
         });
-        (!is_deferred).then(|| read_rejection(conn, stream, barrier.count(ReadError::QueueFull)))
+        (!is_deferred)
+            .then(|| read_rejection(conn, stream, barrier.count_rejection(ReadError::QueueFull)))
     }
 
     /// Defers a call while its password is verified. Returns false if the limit is reached.

@@ -1,12 +1,10 @@
-//! Delayed responses: Nacos sends errorCode 503 a second late, to slow down clients that retry
-//! immediately.
+//! Delayed responses. Like Nacos, sends errorCode 503 a second late, to slow down retries.
 
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::body::Body;
 use std::collections::BTreeMap;
 
-/// Maximum delayed responses per core. Further ones are sent immediately, so that no rejection is
-/// lost.
+/// Maximum delayed responses per core. Further ones are sent immediately.
 pub const DELAYED_REPLIES_MAX: usize = 65_536;
 
 #[derive(Debug)]
@@ -35,7 +33,7 @@ impl DelayedReplies {
     }
 
     /// Removes all responses due by `now_ms`, in order.
-    pub fn due(&mut self, now_ms: u64) -> Vec<DelayedReply> {
+    pub fn take_due(&mut self, now_ms: u64) -> Vec<DelayedReply> {
         if self.by_due.first_key_value().is_none_or(|(due, _)| *due > now_ms) {
             return Vec::new();
         }
@@ -70,8 +68,8 @@ mod tests {
             assert!(replies.schedule(due, reply(stream)).is_none(), "there is room");
         }
         assert_eq!(replies.next_due(), Some(10));
-        assert!(replies.due(9).is_empty());
-        let streams: Vec<u32> = replies.due(20).iter().map(|delayed| delayed.stream).collect();
+        assert!(replies.take_due(9).is_empty());
+        let streams: Vec<u32> = replies.take_due(20).iter().map(|delayed| delayed.stream).collect();
         assert_eq!(streams, [1, 2, 3]);
         assert_eq!(replies.next_due(), Some(30));
         assert_eq!(replies.len, 1);

@@ -3,7 +3,7 @@
 use super::core_state::CoreState;
 use super::delayed::DelayedReply;
 use super::incoming::Arrival;
-use super::limits::{CONGESTED_BYTES, RELIEVED_BYTES, RESPONSE_BYTES_MAX};
+use super::limits::{CONGESTED_BYTES, PUSH_RESUME_BYTES, RESPONSE_BYTES_MAX};
 use super::payload_calls::is_internal;
 use super::replica::{Proposal, ReadState};
 use super::responses::push_not_serving;
@@ -127,8 +127,7 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// Handles the outcome of a send: closes the connection if its unread bytes exceed the
-    /// protocol's limit, and otherwise updates its congestion state.
+    /// Closes the connection if a send exceeded its backlog limit, else updates its congestion.
     pub(super) fn after_send(
         &mut self,
         sends: &mut Sends,
@@ -180,12 +179,11 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// Notifies the shard when a client becomes congested or recovers. A congested client gets only
-    /// the latest state.
+    /// Notifies the shard when a client becomes congested, which coalesces its pushes, or recovers.
     pub(super) fn update_congestion(&mut self, conn: ConnKey, backlog: Option<usize>) {
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
         let pending = backlog.unwrap_or(0) + link.grpc.pending_bytes();
-        let bound = if link.congested { RELIEVED_BYTES } else { CONGESTED_BYTES };
+        let bound = if link.congested { PUSH_RESUME_BYTES } else { CONGESTED_BYTES };
         let congested = pending > bound;
         if congested != link.congested {
             link.congested = congested;
@@ -251,8 +249,7 @@ fn with_message<T>(
     }
 }
 
-/// Returns the counter for a rejection that the home shard does not count, because it was made
-/// before the shard saw the call or by another core.
+/// The counter for a rejection that the home shard never sees, and so does not count.
 fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {

@@ -65,7 +65,7 @@ impl EventReader {
         };
         let positions = match resume {
             "" => None,
-            text => Some(read_positions(text).ok_or_else(invalid_token)?),
+            text => Some(parse_positions(text).ok_or_else(invalid_token)?),
         };
         let is_lost =
             positions.as_ref().is_some_and(|positions| positions.len() != usize::from(cores));
@@ -75,7 +75,7 @@ impl EventReader {
                 Some(positions) => positions[usize::from(core)],
                 None => {
                     let read = EventRead { after: None, filter: filter.clone() };
-                    page(read_events(shard_client.clone(), Core(core), read).await)?.next
+                    into_page(read_events(shard_client.clone(), Core(core), read).await)?.next
                 }
             };
             cursors.push(Cursor { position, pending: None });
@@ -92,7 +92,7 @@ impl EventReader {
             return Ok(EventBatch { events: Vec::new(), is_lost: true });
         }
         let (core, reply) = poll_fn(|cx| self.poll(cx)).await;
-        let EventPage { events, next, is_lost } = page(reply)?;
+        let EventPage { events, next, is_lost } = into_page(reply)?;
         self.cursors[core].position = next;
         Ok(EventBatch { events, is_lost })
     }
@@ -124,7 +124,7 @@ impl EventReader {
     }
 }
 
-fn read_positions(text: &str) -> Option<Vec<Position>> {
+fn parse_positions(text: &str) -> Option<Vec<Position>> {
     let position = |part: &str| {
         let (journal, number) = part.split_once('-')?;
         let hex = |digits| u64::from_str_radix(digits, 16).ok();
@@ -139,7 +139,7 @@ async fn read_events(shard_client: ShardClient, core: Core, read: EventRead) -> 
     shard_client.call_cancellable(call, inspect(Inspection::CancelEvents)).await
 }
 
-fn page(result: CallResult) -> Result<EventPage, CallError> {
+fn into_page(result: CallResult) -> Result<EventPage, CallError> {
     match result {
         CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::Events(page) => Ok(page),
@@ -158,9 +158,9 @@ mod tests {
     fn parses_only_valid_resume_tokens() {
         let positions = [(1, 2), (u64::MAX, 0)];
         let positions = positions.map(|(journal, number)| Position { journal, number });
-        assert_eq!(read_positions("1-2.ffffffffffffffff-0"), Some(positions.to_vec()));
+        assert_eq!(parse_positions("1-2.ffffffffffffffff-0"), Some(positions.to_vec()));
         for text in ["", "1", "1-", "-1", "1-2.", "1-2-3", "x-1", "1-10000000000000000", "é-1"] {
-            assert_eq!(read_positions(text), None, "{text}");
+            assert_eq!(parse_positions(text), None, "{text}");
         }
     }
 }

@@ -16,12 +16,12 @@ pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToR
         }
         .map(StateReply::Row),
         StateQuery::Previous { id, .. } => {
-            previous(group, *id, selection).await.map(StateReply::Row)
+            read_previous(group, *id, selection).await.map(StateReply::Row)
         }
-        StateQuery::Recent { .. } => rows(group, &selection.numbers, false)
+        StateQuery::Recent { .. } => read_rows(group, &selection.numbers, false)
             .await
             .map(|rows| StateReply::Recent { rows, rest: selection.rest }),
-        _ => rows(group, &selection.numbers, false)
+        _ => read_rows(group, &selection.numbers, false)
             .await
             .map(|rows| StateReply::Page { total: selection.total, rows }),
     };
@@ -29,7 +29,7 @@ pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToR
 }
 
 /// Reads history rows by number, skipping rows that have been deleted.
-async fn rows(
+async fn read_rows(
     group: &Group<Replica>,
     numbers: &[u64],
     with_content: bool,
@@ -53,29 +53,29 @@ async fn row_with_content(
     number: u64,
     selection: &RowsToRead,
 ) -> Result<Option<Box<HistoryRow>>, StoreError> {
-    let Some(mut row) = rows(group, &[number], true).await?.pop() else { return Ok(None) };
+    let Some(mut row) = read_rows(group, &[number], true).await?.pop() else { return Ok(None) };
     row.content = match row.location {
         ContentLocation::Inline => row.content,
-        ContentLocation::Separate => content(group, number).await?,
-        ContentLocation::After => match next(group, &row, selection).await? {
-            Next::Row(next) if next.md5 != row.md5 => return Err(missing_content(number)),
-            Next::Row(next) => match next.location {
+        ContentLocation::Separate => read_content(group, number).await?,
+        ContentLocation::After => match read_successor(group, &row, selection).await? {
+            Successor::Row(next) if next.md5 != row.md5 => return Err(missing_content(number)),
+            Successor::Row(next) => match next.location {
                 ContentLocation::Inline => next.content,
-                _ => content(group, next.number).await?,
+                _ => read_content(group, next.number).await?,
             },
-            Next::None => selection.entry.as_ref().and_then(|entry| row.content_in(entry)),
-            Next::Dropped => None,
+            Successor::None => selection.entry.as_ref().and_then(|entry| row.content_in(entry)),
+            Successor::Dropped => None,
         },
     };
     // Content is deleted together with its row, so an existing row without content is an error.
-    if row.content.is_none() && !rows(group, &[number], false).await?.is_empty() {
+    if row.content.is_none() && !read_rows(group, &[number], false).await?.is_empty() {
         return Err(missing_content(number));
     }
     Ok(row.content.is_some().then(|| Box::new(row)))
 }
 
 /// The successor of a history row.
-enum Next {
+enum Successor {
     Row(Box<HistoryRow>),
     /// No newer row: the current config follows.
     None,
@@ -84,27 +84,27 @@ enum Next {
 }
 
 /// The next row of the same variant.
-async fn next(
+async fn read_successor(
     group: &Group<Replica>,
     row: &HistoryRow,
     selection: &RowsToRead,
-) -> Result<Next, StoreError> {
+) -> Result<Successor, StoreError> {
     let newer: Vec<u64> =
         selection.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
     for numbers in newer.chunks(HISTORY_ROWS_PER_JOB) {
-        let found = rows(group, numbers, true).await?;
+        let found = read_rows(group, numbers, true).await?;
         if found.len() < numbers.len() {
-            return Ok(Next::Dropped);
+            return Ok(Successor::Dropped);
         }
         if let Some(next) = found.into_iter().find(|newer| row.is_same_variant(newer)) {
-            return Ok(Next::Row(Box::new(next)));
+            return Ok(Successor::Row(Box::new(next)));
         }
     }
-    Ok(Next::None)
+    Ok(Successor::None)
 }
 
 /// The content of a row whose content is stored separately.
-async fn content(group: &Group<Replica>, number: u64) -> Result<Option<String>, StoreError> {
+async fn read_content(group: &Group<Replica>, number: u64) -> Result<Option<String>, StoreError> {
     let read = move |_, value: Option<&[u8]>| {
         let read = value.map(HistoryRow::read_content).transpose();
         read.map_err(|error| format!("content of history row {number}: {error}"))
@@ -120,9 +120,8 @@ fn missing_content(number: u64) -> StoreError {
     ))
 }
 
-/// Reads the row with `id`, or else the newest row with a lower number. Loads the content of that
-/// row only.
-async fn previous(
+/// Reads the row with `id`, or else the newest with a lower number, including its content.
+async fn read_previous(
     group: &Group<Replica>,
     id: u64,
     selection: RowsToRead,
@@ -130,7 +129,7 @@ async fn previous(
     let mut before = None;
     let mut found = None;
     for chunk in selection.numbers.chunks(HISTORY_ROWS_PER_JOB) {
-        for row in rows(group, chunk, false).await? {
+        for row in read_rows(group, chunk, false).await? {
             if row.id == id {
                 found = Some(row.number);
                 break;

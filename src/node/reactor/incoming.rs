@@ -1,5 +1,4 @@
-//! Handles the messages that the gRPC layer reads from one connection, and passes them to the
-//! shard.
+//! Passes the messages that the gRPC layer reads from one connection to the shard.
 
 use super::audit::AuditTrail;
 use super::deferred::{DeferredCall, DeferredCalls};
@@ -76,8 +75,7 @@ pub struct Incoming<'a> {
 /// Methods from this id on are handled by tasks.
 pub const FIRST_TASK_METHOD: u8 = 64;
 
-/// The header fields that may carry credentials.
-const CREDENTIALS: [&str; 4] = ["authorization", "accesstoken", "username", "password"];
+const CREDENTIAL_HEADERS: [&str; 4] = ["authorization", "accesstoken", "username", "password"];
 
 impl Service for Incoming<'_> {
     fn route(&mut self, path: &[u8]) -> Option<Method> {
@@ -95,7 +93,8 @@ impl Service for Incoming<'_> {
         if method.id < FIRST_TASK_METHOD {
             return;
         }
-        let is_credential = |name: &[u8]| CREDENTIALS.iter().any(|field| field.as_bytes() == name);
+        let is_credential =
+            |name: &[u8]| CREDENTIAL_HEADERS.iter().any(|field| field.as_bytes() == name);
         let text = |bytes| str::from_utf8(bytes).ok().map(str::to_owned);
         let metadata = fields.filter(|(name, _)| is_credential(name));
         let metadata = metadata.filter_map(|(name, value)| Some((text(name)?, text(value)?)));
@@ -108,16 +107,16 @@ impl Service for Incoming<'_> {
             self.log_received(message);
         }
         match method {
-            route::UNARY => self.unary(stream, message),
-            route::STREAM => self.streamed(stream, message),
+            route::UNARY => self.on_unary(stream, message),
+            route::STREAM => self.on_stream_message(stream, message),
             _ if method.id >= FIRST_TASK_METHOD => {
                 self.dispatch(Message::WithoutSetup { conn: self.conn });
                 let peer = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
-                self.task_calls.message((self.conn, stream), method, message, peer);
+                self.task_calls.deliver_message((self.conn, stream), method, message, peer);
             }
             _ => {
                 self.dispatch(Message::WithoutSetup { conn: self.conn });
-                let (serves, mode) = (self.shard.serves(), self.shard.function_mode());
+                let (serves, mode) = (self.shard.is_serving(), self.shard.function_mode());
                 let response = standard::respond(method, message, serves, mode);
                 self.postponed.responses.push((stream, response));
             }
@@ -129,7 +128,7 @@ impl Service for Incoming<'_> {
             self.postponed.stream_ended = true;
         }
         if method.id >= FIRST_TASK_METHOD {
-            return self.task_calls.half_closed(self.conn, stream);
+            return self.task_calls.on_half_close(self.conn, stream);
         }
         if let Some(response) = standard::half_closed(method) {
             self.postponed.responses.push((stream, response));
@@ -149,9 +148,9 @@ impl Service for Incoming<'_> {
 }
 
 impl Incoming<'_> {
-    fn unary(&mut self, stream: u32, bytes: &[u8]) {
+    fn on_unary(&mut self, stream: u32, bytes: &[u8]) {
         let (started, gate) =
-            (self.shard.started(), AuthGate::Authenticator(self.authenticator, self.now));
+            (self.shard.is_started(), AuthGate::Authenticator(self.authenticator, self.now));
         let mode = self.shard.function_mode();
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
         self.arrivals.push(Arrival { stream, kind, at_ns: self.now_ns });
@@ -224,8 +223,7 @@ impl Incoming<'_> {
         let Some(response_kind) = ai_response_kind(payload.kind) else { return };
         let conn = self.conn;
         if !self.shard.is_registered(conn) {
-            // Send an empty call, so that the shard returns its usual error for a call before the
-            // setup.
+            // An empty call makes the shard return its usual error for a call before the setup.
             let (app, tag, author, request) = (None, None, None, Ok(None));
             return self.dispatch(Message::Call { conn, stream, app, tag, author, request });
         }
@@ -256,11 +254,10 @@ impl Incoming<'_> {
         }
     }
 
-    fn streamed(&mut self, stream: u32, bytes: &[u8]) {
+    fn on_stream_message(&mut self, stream: u32, bytes: &[u8]) {
         match stream::translate(self.conn, bytes) {
             Ok(message) => {
-                // Pushes use the stream on which the setup arrived. It is set first, because the
-                // shard responds to the setup with a push.
+                // Set the push stream first, because the shard responds to the setup with a push.
                 if matches!(message, Message::Setup { .. }) && *self.push_stream == 0 {
                     *self.push_stream = stream;
                 }

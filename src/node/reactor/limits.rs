@@ -1,4 +1,4 @@
-//! Limits of the event loop, with their units and reasons.
+//! Limits of the event loop, with their units and reasons. A turn is one iteration of the loop.
 
 use nacre_runtime::engine::limits::EVENTS_PER_TURN_MAX;
 use nacre_shards::limits::{PUSH_WINDOW, PUSHES_PER_TURN_MAX};
@@ -8,7 +8,7 @@ use nacre_shards::limits::{PUSH_WINDOW, PUSHES_PER_TURN_MAX};
 pub const CONGESTED_BYTES: usize = 32 * 1024;
 
 /// Below this many unread bytes pushes resume.
-pub const RELIEVED_BYTES: usize = 8 * 1024;
+pub const PUSH_RESUME_BYTES: usize = 8 * 1024;
 
 /// Above this many bytes queued for all clients of a core, pushes are slowed down to
 /// [`BACKLOGGED_PUSHES_PER_TURN`]: bytes that the kernel has not accepted stay in our memory.
@@ -17,8 +17,8 @@ pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum size of one gRPC response: what a connection may hold, less space for the framing.
 pub const RESPONSE_BYTES_MAX: usize = nacre_transport::http2::limits::PENDING_BYTES_MAX - 1_024;
 
-/// TLS handshakes advanced in one turn. One takes 0.2 ms with an elliptic key and 1 ms with RSA, so
-/// this bounds the delay of other clients during a connection storm.
+/// TLS handshakes advanced per event-loop iteration. One takes 0.2 ms with an elliptic key and 1 ms
+/// with RSA, so this bounds the delay of other clients during a connection storm.
 pub const HANDSHAKES_PER_TURN_MAX: usize = 8;
 
 /// Task-handled calls per connection: one for each allowed stream.
@@ -57,20 +57,18 @@ pub const PUSHES_IN_LARGE_FAN_OUT: usize = 8;
 pub const PUSHES_PER_SUBMIT: usize = 64;
 
 /// Maximum messages from other cores handled per turn, so that sockets are not starved.
-pub const MESH_PER_TURN_MAX: usize = 4_096;
+pub const CORE_MESSAGES_PER_TURN_MAX: usize = 4_096;
 
-/// Milliseconds between two updates of the metrics.
-pub const GAUGES_MS: u64 = 100;
+pub const METRICS_INTERVAL_MS: u64 = 100;
 
 /// Extra milliseconds between metric updates while the core is idle.
-pub const QUIET_MS: u64 = 900;
+pub const IDLE_METRICS_DELAY_MS: u64 = 900;
 
 /// Number of accepted plus closed connections after which freed memory is returned to the system.
 /// Trimming takes milliseconds, so it does not pay off for fewer.
 pub const TRIM_CHURN_MIN: u64 = 4_096;
 
-/// Delay before a second trim, which is needed because the allocator retains freshly freed memory
-/// for a second.
+/// Delay before a second trim: the allocator retains freshly freed memory for a second.
 pub const TRIM_AGAIN_MS: u64 = 3_000;
 
 /// Services watched by xDS proxies on one core; each occupies a shard call.
@@ -87,8 +85,7 @@ pub const CALLS_IN_FLIGHT_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBE
 /// Maximum task calls handled per turn, so that sockets are not starved.
 pub const CALLS_PER_TURN_MAX: usize = 1_024;
 
-/// Maximum datagram acknowledgements queued for the reactor. Further ones are dropped, and their
-/// datagrams are resent.
+/// Maximum queued datagram acknowledgements. Further ones are dropped, which causes a resend.
 pub const DATAGRAMS_RECEIVED_MAX: usize = 1_024;
 
 /// Bytes of one UDP payload over IPv4.
@@ -117,11 +114,10 @@ pub const POLICY_CALL_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub const READS_WAITING_MAX: usize = 8_192;
 pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-const _: () = assert!(RELIEVED_BYTES < CONGESTED_BYTES, "or congestion would flap");
+const _: () = assert!(PUSH_RESUME_BYTES < CONGESTED_BYTES, "or congestion would flap");
 const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confirms a large config");
 
-/// Maximum time that a stopping core without clients waits for the last write of the `instances`
-/// file.
+/// How long a stopping core without clients waits for the last write of the `instances` file.
 pub const STOP_HOLD_MS_MAX: u64 = 5_000;
 
 /// Interval at which a stopping core checks whether it may end.

@@ -14,8 +14,7 @@ pub struct Link {
     pub push_stream: u32,
     /// True if the shard was notified that this client is congested.
     pub congested: bool,
-    /// True if the last backlog reported to `grpc` was non-zero, so it must be updated after the
-    /// next send.
+    /// True if a non-zero backlog was reported to `grpc`, and must be updated after the next send.
     pub has_backlog: bool,
     /// Being closed: further input is ignored.
     pub closing: bool,

@@ -40,9 +40,8 @@ const QUEUE_MS: u32 = 6_000;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Up to this many claims are admitted even above the state memory limit, using the reserve for
-/// small tenants.
-const FEW_CLAIMS: usize = 1_000;
+/// Up to this many claims are admitted even above the state memory limit, from its reserve.
+const RESERVED_CLAIMS: usize = 1_000;
 
 const STARTING: LockError = LockError::Uncommitted(CommitError::Starting);
 
@@ -107,7 +106,7 @@ impl LockService {
         let action = request.action;
         let cluster = match self.admit(&request) {
             Ok(cluster) => cluster,
-            Err(error) => return self.reply(waiter, self.conclude(action, Err(error))),
+            Err(error) => return self.reply(waiter, self.record_result(action, Err(error))),
         };
         let session = match (&request.connection, action) {
             (Some(connection), _) => {
@@ -123,7 +122,7 @@ impl LockService {
         let command = operation(&request, predecessor.as_ref(), session, cluster);
         if !matches!(action, LockAction::Renew { .. }) {
             return self.submit(command, move |result| {
-                service.reply(waiter, service.conclude(action, result));
+                service.reply(waiter, service.record_result(action, result));
             });
         }
         // Proposed before the task runs, so that a later request cannot overtake it.
@@ -131,12 +130,12 @@ impl LockService {
         let task = async move {
             let renewal = operation(&request, predecessor.as_ref(), session, cluster);
             let result = service.renew(renewal, first).await;
-            service.reply(waiter, service.conclude(action, result));
+            service.reply(waiter, service.record_result(action, result));
         };
         executor::spawn(task).detach();
     }
 
-    /// Checks a request before it is proposed. Returns [`Acquire::cluster`].
+    /// Checks a request before it is proposed. Returns [`Acquire::cluster_id`].
     fn admit(&self, request: &LockRequest) -> Result<u64, LockError> {
         if request.key.name.trim().is_empty() || request.key.name.len() > LOCK_NAME_BYTES_MAX {
             return Err(LockError::Name);
@@ -144,26 +143,25 @@ impl LockService {
         if request.owner.is_empty() || request.owner.len() > LOCK_OWNER_BYTES_MAX {
             return Err(LockError::Owner);
         }
-        let cluster = self.cluster()?;
+        let cluster = self.cluster_id()?;
         if matches!(request.action, LockAction::Release { .. } | LockAction::CancelWait) {
             return Ok(cluster);
         }
         if let Some(seconds @ 1..) = self.blocked_seconds()? {
             return Err(LockError::Restored { seconds });
         }
-        let claims = self.read(|locks| locks.table().claims())?;
+        let claims = self.read(|locks| locks.table().claim_count())?;
         let budget = self.replica.tables.budget();
         let is_acquire = matches!(request.action, LockAction::Acquire { .. });
-        if is_acquire && claims >= FEW_CLAIMS && budget.used() > budget.state_limit() {
+        if is_acquire && claims >= RESERVED_CLAIMS && budget.used() > budget.state_limit() {
             let rejection = budget.count_rejection(BudgetRejection::Memory);
             return Err(LockError::Uncommitted(CommitError::Rejected(rejection)));
         }
         Ok(cluster)
     }
 
-    /// Returns the lock's holder if it appears to be an earlier connection of the same client.
-    /// Clients before Nacos 3.3 send no owner, so only their address identifies them after a
-    /// reconnect.
+    /// The lock's holder, if it appears to be an earlier connection of the same client. Clients
+    /// before Nacos 3.3 send no owner, so only their address identifies them after a reconnect.
     fn predecessor(&self, request: &LockRequest, session: Session) -> Option<Claim> {
         let connection = request.connection.as_ref().filter(|it| !it.address.is_empty())?;
         if !matches!(request.action, LockAction::Renew { .. } | LockAction::Release { .. }) {
@@ -201,8 +199,7 @@ impl LockService {
                 result = match with_timeout(remaining.min(REFRESH_INTERVAL), &mut granted).await {
                     Some(Ok(grant)) => Ok(grant),
                     Some(Err(_cancelled)) => return,
-                    // Ending the session also releases a grant that was committed just before the
-                    // timeout.
+                    // Ending the session also releases a grant committed just before the timeout.
                     None if remaining <= REFRESH_INTERVAL => service
                         .propose(LockOperation::EndSession { session })
                         .await
@@ -211,7 +208,7 @@ impl LockService {
                 };
             }
             let reply = match service.sessions.borrow_mut().finish_call(waiter, session) {
-                true => service.conclude(request.action, result),
+                true => service.record_result(request.action, result),
                 false => LockReply::Pending,
             };
             if is_replied { service.notify(waiter, reply) } else { service.reply(waiter, reply) }
@@ -237,7 +234,11 @@ impl LockService {
     }
 
     /// Counts the result of a request and returns its reply.
-    fn conclude(&self, action: LockAction, result: Result<LockOutcome, LockError>) -> LockReply {
+    fn record_result(
+        &self,
+        action: LockAction,
+        result: Result<LockOutcome, LockError>,
+    ) -> LockReply {
         let counter = match (action, result) {
             (_, Err(LockError::Name | LockError::Owner)) => Some(Counter::LockInvalid),
             (_, Err(_)) => Some(Counter::LockUnavailable),
@@ -269,7 +270,7 @@ impl LockService {
                 }
             }
         }
-        let (claims, holders) = (locks.table().claims(), locks.table().holders());
+        let (claims, holders) = (locks.table().claim_count(), locks.table().holder_count());
         self.metrics.gauge(Gauge::LocksHeld, holders as u64);
         self.metrics.gauge(Gauge::LockWaiters, (claims - holders) as u64);
         if claims > 0 && !self.is_maintained.replace(true) {

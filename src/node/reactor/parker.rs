@@ -1,5 +1,4 @@
-//! The end of a turn: runs the core's other tasks, and sleeps in the socket engine if none is
-//! ready.
+//! Ends an event-loop iteration: runs ready tasks, or else sleeps in the socket engine.
 
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
@@ -16,15 +15,14 @@ pub struct Parker {
 }
 
 impl Parker {
-    /// Must be called on the core's executor. From now on, events of the executor's descriptors end
-    /// the engine's sleep.
+    /// Must be called on the core's executor, whose I/O events then also wake the engine.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
         engine.watch_tasks(executor::descriptor()?)?;
         Ok(Self { core_waker, epoch })
     }
 
-    /// Ends a turn. Runs the tasks that are ready. If there are none and the turn left no work,
-    /// sleeps until an event or `wake_at_ms`. Returns true if it slept.
+    /// Runs the ready tasks. If there are none and `turn` left no work, sleeps until an event or
+    /// `wake_at_ms`. Returns true if it slept.
     ///
     /// `is_idle` checks the channels from other cores. It runs after the [`CoreWaker`] has marked
     /// this core as asleep, so that no message is missed. Before this call, wake the cores to which
@@ -38,14 +36,14 @@ impl Parker {
         is_idle: impl FnOnce() -> bool,
     ) -> bool {
         executor::fire_timers();
-        if turn.tasks {
+        if turn.has_task_events {
             executor::poll_events();
         }
         if executor::has_ready() {
             executor::yield_now().await;
             return false;
         }
-        if turn.more {
+        if turn.has_more {
             return false;
         }
         self.core_waker.announce_sleep();

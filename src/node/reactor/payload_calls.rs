@@ -22,15 +22,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Timeout of an internal shard call. Needed because the shard does not respond once the connection
-/// has closed.
+/// Timeout of an internal shard call: the shard does not respond once the connection has closed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Contents up to this size are hashed in the turn that reads them, in half a millisecond.
+/// Contents up to this size are hashed inline, which takes half a millisecond.
 const INLINE_HASH_BYTES_MAX: usize = 256 << 10;
 
-/// Starts a task for a request. The handler must limit its tasks, because that also bounds this
-/// module's queues.
+/// Starts a task for a request. It must limit its tasks, which also bounds this module's queues.
 pub type Handler = Box<dyn Fn(PayloadCall<'_>)>;
 
 /// A request of a connection that has completed its setup. It is not authenticated yet.

@@ -71,7 +71,7 @@ mod tests {
     use super::super::link::Link;
     use super::*;
 
-    const HOURS_MS: u64 = 7_200_000;
+    const TWO_HOURS_MS: u64 = 7_200_000;
 
     fn open(links: &mut Links, slot: u32, generation: u32) -> Socket {
         let socket = Socket { slot, generation };
@@ -110,16 +110,16 @@ mod tests {
     fn connection_churn_keeps_heap_bounded() {
         let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let stays = open(&mut links, 0, 1);
-        checks.schedule(&mut links, stays, HOURS_MS);
+        checks.schedule(&mut links, stays, TWO_HOURS_MS);
         for generation in 1..100_000 {
             let socket = open(&mut links, 1, generation);
-            checks.schedule(&mut links, socket, HOURS_MS + u64::from(generation));
+            checks.schedule(&mut links, socket, TWO_HOURS_MS + u64::from(generation));
             links.remove(socket);
             checks.mark_stale(&mut links);
             assert!(checks.heap.len() <= 2 * STALE_MIN);
         }
         assert!(checks.heap.capacity() <= 4 * STALE_MIN);
-        assert_eq!(checks.take_due(&mut links, HOURS_MS), Some(stays));
+        assert_eq!(checks.take_due(&mut links, TWO_HOURS_MS), Some(stays));
     }
 
     /// The Go SDK sends a HealthCheck every five seconds with a deadline of three, on a connection
@@ -128,12 +128,12 @@ mod tests {
     fn call_deadlines_keep_heap_bounded() {
         let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let sockets: Vec<_> = (0..100).map(|slot| open(&mut links, slot, 1)).collect();
-        for now_ms in (0..20 * HOURS_MS).step_by(5_000) {
+        for now_ms in (0..20 * TWO_HOURS_MS).step_by(5_000) {
             for socket in &sockets {
                 checks.schedule(&mut links, *socket, now_ms + 3_000);
             }
             while let Some(socket) = checks.take_due(&mut links, now_ms + 3_000) {
-                checks.schedule(&mut links, socket, now_ms + HOURS_MS);
+                checks.schedule(&mut links, socket, now_ms + TWO_HOURS_MS);
             }
             assert!(checks.heap.len() <= 2 * STALE_MIN + sockets.len());
         }

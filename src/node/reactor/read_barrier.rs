@@ -94,8 +94,7 @@ impl ReadBarrier {
         self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
     }
 
-    /// Checks whether a request for instances may be served. If this node's lists are incomplete,
-    /// fails and redirects the client.
+    /// Fails and redirects the client if this node's instance lists are incomplete.
     pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
         self.0.readiness.check_lists().inspect_err(|_| {
             let reset = Reset {
@@ -112,10 +111,10 @@ impl ReadBarrier {
     /// Waits until the tables are current.
     pub async fn wait(&self) -> Result<(), ReadError> {
         if self.0.readiness.has(Impairment::Diverged) {
-            return Err(self.count(ReadError::Diverged));
+            return Err(self.count_rejection(ReadError::Diverged));
         }
         if self.0.queue.borrow().len() >= READS_WAITING_MAX {
-            return Err(self.count(ReadError::QueueFull));
+            return Err(self.count_rejection(ReadError::QueueFull));
         }
         let (sender, confirmed) = once();
         self.0.queue.borrow_mut().push(sender);
@@ -123,14 +122,13 @@ impl ReadBarrier {
             executor::spawn(self.0.clone().run_rounds()).detach();
         }
         if !confirmed.await.unwrap_or(false) {
-            return Err(self.count(ReadError::Unconfirmed));
+            return Err(self.count_rejection(ReadError::Unconfirmed));
         }
         self.0.metrics.inc(Counter::ReadsConfirmed);
         Ok(())
     }
 
-    /// Counts a rejected read.
-    pub fn count(&self, error: ReadError) -> ReadError {
+    pub fn count_rejection(&self, error: ReadError) -> ReadError {
         self.0.metrics.inc(match error {
             ReadError::Unconfirmed | ReadError::Diverged => Counter::ReadsUnconfirmed,
             ReadError::QueueFull => Counter::ReadsQueueFull,
@@ -149,8 +147,7 @@ impl Inner {
             let is_confirmed =
                 matches!(result, CallResult::StateReply(reply) if *reply == StateReply::Current);
             if !is_confirmed {
-                // Fail the queued reads too. Otherwise they would wait for two timeouts, which is
-                // longer than clients wait.
+                // Fail the queued reads too: clients would not wait for two timeouts.
                 reads.append(&mut self.queue.take());
             }
             for read in reads {

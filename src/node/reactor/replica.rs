@@ -76,7 +76,7 @@ impl Outbox {
     }
 }
 
-/// The cluster version as of the last settled batch.
+/// The cluster version as of the last applied batch.
 struct ClusterVersion {
     current: Cell<u16>,
     listener: OnceCell<Box<dyn Fn(u16)>>,
@@ -95,7 +95,7 @@ impl ClusterVersion {
     }
 }
 
-/// Called with the locks and their events after each settled batch.
+/// Called with the locks and their events after each applied batch.
 type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::LockEvent>)>>;
 
 /// The replicated state, as the group drives it.
@@ -104,8 +104,7 @@ pub struct Replica {
     outbox: Rc<Outbox>,
     version: Rc<ClusterVersion>,
     lock_listener: Rc<LockListener>,
-    /// The external database, if any, which stores configs, namespaces and users instead of the
-    /// log.
+    /// The external database, if it stores configs, namespaces and users instead of the log.
     database: Option<Rc<Database>>,
 }
 
@@ -126,7 +125,7 @@ impl Machine for Replica {
         self.state.apply(position, command, records)
     }
 
-    fn settle(&mut self) {
+    fn publish_applied(&mut self) {
         let removals = self.state.take_removals();
         let lock_events = self.state.take_lock_events();
         let changes = self.state.publish();
@@ -152,7 +151,7 @@ impl Machine for Replica {
         Ok(self.state.load(record)?)
     }
 
-    fn loaded(&mut self) {
+    fn finish_load(&mut self) {
         let changes = self.state.loaded();
         self.publish_locks(Vec::new());
         self.outbox.put_changes(changes, Vec::new(), self.state.take_touched_slots());
@@ -168,8 +167,7 @@ impl Replica {
         }
     }
 
-    /// Passes the token signing key from the log to the external database, if any, so that readers
-    /// find it in one table with the users.
+    /// Copies the token signing key to the external database, where readers find it with the users.
     fn share_signing_key(&self) {
         if let Some(database) = &self.database {
             database.copy_signing_key(self.state.identities());
@@ -238,8 +236,7 @@ impl ReplicaHandle {
         self.version.current.get()
     }
 
-    /// Calls `listener` whenever the cluster version changes. Call it once, before the group is
-    /// opened.
+    /// Calls `listener` on each cluster version change. Call it once, before opening the group.
     pub fn on_cluster_version(&self, listener: impl Fn(u16) + 'static) {
         let _ = self.version.listener.set(Box::new(listener));
     }
@@ -252,8 +249,7 @@ impl ReplicaHandle {
 
     /// Opens the Raft group with this node's state machine; see [`Group::open`].
     ///
-    /// A future is compiled in each crate that awaits it. This one contains the whole Raft engine,
-    /// so it is boxed, and compiled only here.
+    /// The future contains the whole Raft engine, so it is boxed to be compiled only in this crate.
     pub fn open_group(
         &self,
         disk: Disk,
@@ -271,8 +267,7 @@ impl ReplicaHandle {
         Replica { state, outbox, version, lock_listener: self.lock_listener.clone(), database }
     }
 
-    /// Keeps configs, namespaces and users in a database from now on. Call it before the group is
-    /// opened.
+    /// Stores configs, namespaces and users in a database. Call it before opening the group.
     pub fn use_database(&self, channels: DatabaseChannels) -> io::Result<Rc<Database>> {
         let outbox = self.outbox.clone();
         let on_changes = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
@@ -376,7 +371,7 @@ impl ReplicaHandle {
         }
         self.propose_to_group(command, move |outcome| {
             respond(outcome.map_err(|error| match error {
-                SubmitError::Group(error) => to_uncommitted(error),
+                SubmitError::Group(error) => to_commit_error(error),
                 SubmitError::Uncommitted(reason) => reason,
             }));
         });
@@ -429,8 +424,7 @@ impl ReplicaHandle {
         );
     }
 
-    /// Executes a query, from memory or from the disk. The reply arrives through
-    /// [`ReplicaHandle::take`].
+    /// Executes a query from memory or disk. The reply arrives through [`ReplicaHandle::take`].
     pub fn query(&self, read: ReadState) {
         let ReadState { from, waiter, query } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
@@ -537,7 +531,7 @@ fn notify_webhook(
 }
 
 /// Converts the error for shards and clients.
-fn to_uncommitted(error: ProposeError) -> CommitError {
+fn to_commit_error(error: ProposeError) -> CommitError {
     match error {
         ProposeError::Full => CommitError::Full,
         ProposeError::TooLarge(_) => CommitError::TooLarge,

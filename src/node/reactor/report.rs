@@ -1,7 +1,7 @@
 //! Copies one core's counters to the metrics, about ten times a second.
 
 use super::core_state::CoreState;
-use super::limits::{GAUGES_MS, QUIET_MS, TRIM_AGAIN_MS, TRIM_CHURN_MIN};
+use super::limits::{IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS, TRIM_AGAIN_MS, TRIM_CHURN_MIN};
 use super::replica::ReplicaHandle;
 use crate::telemetry::counter::{Counter, Gauge, Sources};
 use crate::telemetry::metrics;
@@ -32,7 +32,7 @@ impl MetricsReporter {
     /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
     pub fn wake_at_ms(&self, sends: &Sends) -> u64 {
         let is_stale = self.is_stale || self.activity != activity(sends);
-        if is_stale { self.next_ms } else { self.next_ms + QUIET_MS }
+        if is_stale { self.next_ms } else { self.next_ms + IDLE_METRICS_DELAY_MS }
     }
 
     /// Writes all metrics of the core.
@@ -43,11 +43,11 @@ impl MetricsReporter {
         replica: Option<&ReplicaHandle>,
         sends: &Sends,
     ) {
-        self.next_ms = now_ms + GAUGES_MS;
+        self.next_ms = now_ms + METRICS_INTERVAL_MS;
         (self.is_stale, self.activity) = (false, activity(sends));
         self.trimmer.update(now_ms, sends);
         let metrics = &core_state.metrics;
-        metrics.busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
+        metrics.add_busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
         metrics.rotate_window(now_ms);
         let status = replica.and_then(ReplicaHandle::group).map(|group| group.status());
         let database = replica.and_then(ReplicaHandle::database);
@@ -83,7 +83,7 @@ impl MetricsReporter {
             metrics.set(Counter::TokenKeysRefused, rejected);
         }
         if let Some(replica) = replica {
-            metrics.gauge(Gauge::Configs, replica.tables.configs() as u64);
+            metrics.gauge(Gauge::Configs, replica.tables.config_count() as u64);
             metrics.gauge(Gauge::ClusterVersion, replica.cluster_version().into());
             metrics.gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
         }
@@ -102,7 +102,7 @@ struct MemoryTrimmer {
     /// Connection churn when memory was last returned.
     trimmed_churn: u64,
     /// When to return memory a second time; 0 is never.
-    again_ms: u64,
+    retrim_at_ms: u64,
 }
 
 impl MemoryTrimmer {
@@ -112,10 +112,10 @@ impl MemoryTrimmer {
         let is_unchanged = churn == std::mem::replace(&mut self.last_churn, churn);
         if is_unchanged && churn - self.trimmed_churn >= TRIM_CHURN_MIN {
             self.trimmed_churn = churn;
-            self.again_ms = now_ms + TRIM_AGAIN_MS;
+            self.retrim_at_ms = now_ms + TRIM_AGAIN_MS;
             memory::release_free_pages();
-        } else if self.again_ms > 0 && now_ms >= self.again_ms {
-            self.again_ms = 0;
+        } else if self.retrim_at_ms > 0 && now_ms >= self.retrim_at_ms {
+            self.retrim_at_ms = 0;
             memory::release_free_pages();
         }
     }

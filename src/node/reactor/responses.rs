@@ -1,5 +1,4 @@
-//! Sends gRPC responses that do not come from the shard: errors for malformed calls, health,
-//! reflection and task output.
+//! Sends gRPC responses that bypass the shard: errors, health, reflection and task output.
 
 use super::core_state::CoreState;
 use super::limits::RESPONSE_BYTES_MAX;
@@ -103,7 +102,7 @@ impl CoreState {
             self.after_send(sends, conn, backlog, outcome);
             let link = self.links.get(conn.slot, conn.generation);
             if let Some(link) = link.as_ref().filter(|link| link.congested) {
-                self.task_calls.congested(conn, stream, link.grpc.pending_bytes());
+                self.task_calls.on_congested(conn, stream, link.grpc.pending_bytes());
             }
             match output {
                 // A congested client's stream resumes when it has caught up.

@@ -11,14 +11,13 @@ use std::collections::VecDeque;
 use std::fmt::Display;
 
 /// The first byte of a TLS connection; HTTP/2 begins with a letter.
-const HANDSHAKE: u8 = 22;
+const TLS_HANDSHAKE_BYTE: u8 = 22;
 
 /// Queues of TLS handshakes that have input to process.
 #[derive(Debug, Default)]
 pub struct Handshakes {
     /// Handshakes without any server response yet.
     new: VecDeque<Socket>,
-    /// Handshakes in progress.
     in_progress: VecDeque<Socket>,
     prefers_in_progress: bool,
     /// Reused buffer for decrypted bytes.
@@ -88,8 +87,7 @@ impl CoreState {
         match &mut link.tls {
             None => self.receive(sends, socket, bytes),
             Some(session) if session.is_open() => self.decrypt(sends, socket, bytes),
-            // A handshake's signature costs as much CPU as many calls, so handshakes are spread
-            // over turns.
+            // A handshake costs as much CPU as many calls, so spread them over loop iterations.
             Some(session) => {
                 if !session.buffer(bytes) {
                     self.reject_tls(
@@ -107,7 +105,7 @@ impl CoreState {
     /// Detects TLS from the first byte. Returns false if the client is rejected.
     fn detect_tls(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) -> bool {
         let Some(port) = &self.node.tls else { return true };
-        if bytes.first() == Some(&HANDSHAKE) {
+        if bytes.first() == Some(&TLS_HANDSHAKE_BYTE) {
             match Session::new(port.config()) {
                 Ok(session) => {
                     if let Some(link) = self.links.get(socket.slot, socket.generation) {
@@ -138,7 +136,7 @@ impl CoreState {
         send_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
     }
 
-    /// Continues handshakes, a bounded number per turn.
+    /// Continues a bounded number of handshakes per event loop iteration.
     pub fn advance_handshakes(&mut self, sends: &mut Sends) {
         for _ in 0..HANDSHAKES_PER_TURN_MAX {
             let Some(socket) = self.handshakes.next() else { return };

@@ -20,8 +20,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// Low bits of a ticket: the index in `pending`. The high bits distinguish successive calls that
-/// used the same index.
+/// A ticket's low bits are its index in `pending`; the high bits distinguish reuses of the index.
 const INDEX_BITS: u32 = 16;
 
 const _: () = assert!(CALLS_IN_FLIGHT_MAX <= 1 << INDEX_BITS);
@@ -87,10 +86,9 @@ impl ShardClient {
         self.start_call(call, Some(Box::new(cancel)))
     }
 
-    /// Like [`ShardClient::call`], but the reactor passes the reply to `then`, which is cheaper
-    /// than a task.
+    /// Like [`ShardClient::call`], but passes the reply to `then`, which is cheaper than a task.
     pub fn call_then(&self, call: Call, then: impl FnOnce(CallResult) + 'static) {
-        let Some(ticket) = self.allocate_ticket() else { return then(busy()) };
+        let Some(ticket) = self.allocate_ticket() else { return then(busy_result()) };
         self.0.inner.borrow_mut().pending[index_of(ticket)].then = Some(Box::new(then));
         self.submit(ticket, call);
     }
@@ -124,8 +122,7 @@ impl ShardClient {
         Some(generation | index)
     }
 
-    /// Queues the acknowledgement of a datagram. Beyond the limit it is dropped, as UDP may do
-    /// anyway.
+    /// Queues the acknowledgement of a datagram, or drops it if the queue is full, as UDP may.
     pub fn queue_ack(&self, from: SocketAddr, number: u64) {
         let mut inner = self.0.inner.borrow_mut();
         if inner.acks.len() < DATAGRAMS_RECEIVED_MAX {
@@ -135,12 +132,10 @@ impl ShardClient {
         }
     }
 
-    /// The next call, for the reactor.
     pub fn take_call(&self) -> Option<(u32, Call)> {
         self.0.inner.borrow_mut().calls.pop_front()
     }
 
-    /// The next acknowledgement, for the reactor.
     pub fn take_ack(&self) -> Option<(SocketAddr, u64)> {
         self.0.inner.borrow_mut().acks.pop_front()
     }
@@ -189,7 +184,7 @@ pub struct ReplyFuture<'a> {
     cancel: Option<Box<Call>>,
 }
 
-fn busy() -> CallResult {
+fn busy_result() -> CallResult {
     CallResult::Rejected(CallError::busy("Server is busy, please try again later."))
 }
 
@@ -203,7 +198,7 @@ impl Future for ReplyFuture<'_> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CallResult> {
         let shard_client = self.shard_client;
         let Some(ticket) = self.ticket else {
-            return Poll::Ready(busy());
+            return Poll::Ready(busy_result());
         };
         let mut inner = shard_client.0.inner.borrow_mut();
         let call = &mut inner.pending[index_of(ticket)];

@@ -1,5 +1,4 @@
-//! gRPC calls that are handled by tasks of the core. The reactor forwards requests to the tasks and
-//! sends their output.
+//! gRPC calls handled by tasks of the core, whose requests and output the reactor relays.
 //!
 //! A stream's task sends its next message only after the previous one was written and the client is
 //! not congested. A slow client therefore costs one message, and the task can skip outdated
@@ -69,8 +68,7 @@ pub struct EncodedMessage {
 }
 
 impl EncodedMessage {
-    /// Whether a connection can keep the message until its client has read it. Counts a rejection
-    /// otherwise.
+    /// Whether there is memory to buffer the message for its client. Counts a rejection if not.
     pub fn fits_in_memory(&self) -> bool {
         // The connection makes a copy of the head.
         heap::reserve(self.head.len()).is_some() && heap::admit_backlog(self.shared.len())
@@ -106,9 +104,8 @@ pub enum CallOutput {
     Fail { status: Status, text: String, details: Vec<u8> },
 }
 
-/// When a connection has this much pending output, its tasks build no further messages until the
-/// client has read it. The gap to the limit that closes the connection fits one turn's messages
-/// plus the largest config.
+/// Above this much pending output, a connection's tasks wait for the client to read. The gap to the
+/// limit that closes the connection fits one loop iteration's messages plus the largest config.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
 /// Messages up to this size do not wait for larger ones of other connections.
@@ -303,8 +300,7 @@ impl TaskCalls {
         }
         let mut all = self.0.metadata.borrow_mut();
         let calls = all.entry(conn).or_default();
-        // At the per-connection limit, the oldest call must have ended already, so drop its
-        // metadata.
+        // At the per-connection limit, the oldest call must have ended, so drop its metadata.
         if calls.len() >= TASK_CALLS_PER_CONNECTION_MAX {
             calls.pop_front();
         }
@@ -323,7 +319,7 @@ impl TaskCalls {
     }
 
     /// Passes a message to the task of its call. The first message starts the task.
-    pub(super) fn message(
+    pub(super) fn deliver_message(
         &self,
         (conn, stream): (ConnKey, u32),
         method: Method,
@@ -364,8 +360,7 @@ impl TaskCalls {
         calls.push(RunningCall { stream, flow, inbox: queue, _task });
     }
 
-    /// Handles the client half-closing a stream.
-    pub(super) fn half_closed(&self, conn: ConnKey, stream: u32) {
+    pub(super) fn on_half_close(&self, conn: ConnKey, stream: u32) {
         let all = self.0.running.borrow();
         let running = all.get(&conn).and_then(|all| all.iter().find(|call| call.stream == stream));
         if let Some(running) = running {
@@ -430,7 +425,7 @@ impl TaskCalls {
 
     /// Records that a stream's message left its connection congested, with `pending_bytes` of
     /// output waiting. The stream moves to the back, so that the others resume first.
-    pub(super) fn congested(&self, conn: ConnKey, stream: u32, pending_bytes: usize) {
+    pub(super) fn on_congested(&self, conn: ConnKey, stream: u32, pending_bytes: usize) {
         if pending_bytes >= PENDING_BYTES_MAX {
             self.0.blocked.borrow_mut().insert(conn);
         }
@@ -448,8 +443,7 @@ impl TaskCalls {
         }
     }
 
-    /// Resumes a stream after its message was written, or all streams once the client is no longer
-    /// congested.
+    /// Resumes one stream after its message was written, or all once congestion has ended.
     pub(super) fn resume(&self, conn: ConnKey, stream: Option<u32>) {
         self.unblock(conn);
         let all = self.0.running.borrow();

@@ -2,9 +2,9 @@
 
 use super::core_state::CoreState;
 use super::limits::{
-    BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, MESH_PER_TURN_MAX, OUTSTANDING_BYTES_MAX,
-    PUSH_BURST_MAX, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT, PUSHES_WITH_PENDING_INPUT,
-    STOP_HOLD_MS_MAX, STOP_POLL_MS,
+    BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, CORE_MESSAGES_PER_TURN_MAX,
+    OUTSTANDING_BYTES_MAX, PUSH_BURST_MAX, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT,
+    PUSHES_WITH_PENDING_INPUT, STOP_HOLD_MS_MAX, STOP_POLL_MS,
 };
 use super::locks::LockService;
 use super::parker::Parker;
@@ -51,7 +51,7 @@ pub struct Reactor {
     pub started: Option<StartupSender>,
 }
 
-/// See [`Reactor::started`].
+/// See [`Reactor::is_started`].
 pub type StartupSender = SyncSender<Result<(), FatalError>>;
 
 impl Reactor {
@@ -60,10 +60,8 @@ impl Reactor {
         Arc::clone(self.port.core_waker())
     }
 
-    /// Starts the event loop as a task, which ends when the node has stopped.
-    ///
-    /// Spawning here makes the future compile in this crate, which is optimized, instead of in the
-    /// caller's.
+    /// Starts the event loop as a task, which ends when the node has stopped. Spawning here
+    /// compiles the future in this crate, which is optimized, instead of in the caller's.
     pub fn spawn(self) -> Task<()> {
         executor::spawn(self.run())
     }
@@ -72,12 +70,11 @@ impl Reactor {
         let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
         while !self.has_stopped() {
             let started_ns = self.core_state.clock.precise_ns();
-            // Do not record turns before startup completes: loading the state takes long turns, but
-            // delays no client.
+            // Ignore iterations during startup: loading the state is slow, but delays no client.
             if let Some(cpu_us) =
-                timer.begin(started_ns).filter(|_| self.core_state.shard.started())
+                timer.begin(started_ns).filter(|_| self.core_state.shard.is_started())
             {
-                self.core_state.metrics.turn(cpu_us);
+                self.core_state.metrics.record_turn(cpu_us);
             }
             self.core_state.read_ns = started_ns;
             self.core_state.shard.set_turn_us(started_ns / 1_000);
@@ -111,7 +108,7 @@ impl Reactor {
         }
     }
 
-    /// One turn. Returns what the sockets did, and whether there is more to do.
+    /// Runs one event loop iteration. Returns what the sockets did, and whether work remains.
     fn turn(&mut self) -> Progress {
         self.read_clock();
         self.check_start();
@@ -122,8 +119,9 @@ impl Reactor {
         let messages = self.take_messages() + self.handle_raft_messages();
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.take_calls();
-        let all_input_seen =
-            !progress.more && messages < MESH_PER_TURN_MAX && calls < CALLS_PER_TURN_MAX;
+        let all_input_seen = !progress.has_more
+            && messages < CORE_MESSAGES_PER_TURN_MAX
+            && calls < CALLS_PER_TURN_MAX;
         let sends = self.engine.sends();
         if all_input_seen {
             // Idle clients are detected only after all their input was handled.
@@ -138,8 +136,9 @@ impl Reactor {
             self.report.write(now_ms, &self.core_state, replica, self.engine.sends());
         }
         self.report.is_stale |= messages + calls > 0;
-        progress.more |= self.core_state.shard.has_work() || self.core_state.is_late();
-        progress.more |= self.core_state.handshakes.has_pending();
+        progress.has_more |=
+            self.core_state.shard.has_work() || self.core_state.has_overdue_timers();
+        progress.has_more |= self.core_state.handshakes.has_pending();
         progress
     }
 
@@ -149,14 +148,14 @@ impl Reactor {
         self.core_state.codec.set_now(tick.now.tick_ms);
         if tick.stall_ms > 0 {
             self.core_state.metrics.inc(Counter::Stalls);
-            self.core_state.shard.stalled(tick.now, tick.stall_ms);
+            self.core_state.shard.on_stall(tick.now, tick.stall_ms);
         }
     }
 
-    /// Handles messages of other cores, a bounded number per turn.
+    /// Handles a bounded number of messages from other cores.
     fn take_messages(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
-        self.port.drain(MESH_PER_TURN_MAX, |from, message| {
+        self.port.drain(CORE_MESSAGES_PER_TURN_MAX, |from, message| {
             let message = match message {
                 MeshMessage::CoreRequest(core_request) => {
                     Message::CoreRequest { from, core_request }
@@ -167,16 +166,15 @@ impl Reactor {
         })
     }
 
-    /// Handles calls and results of this core's HTTP tasks and health checks, a bounded number per
-    /// turn.
+    /// Handles a bounded number of calls and results from this core's HTTP tasks and health checks.
     fn take_calls(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
         let mut count = core_state.resume_deferred(sends);
         while let Some((from, number)) = core_state.shard_client.take_ack() {
-            core_state.dispatch(sends, Message::Acknowledged { from, number });
+            core_state.dispatch(sends, Message::DatagramAck { from, number });
             count += 1;
         }
-        while let Some((ticket, outcome)) = core_state.prober.take() {
+        while let Some((ticket, outcome)) = core_state.prober.take_result() {
             core_state.dispatch(sends, Message::Checked { ticket, outcome });
             count += 1;
         }
@@ -192,7 +190,7 @@ impl Reactor {
     /// Opens the gRPC port only after the log is replayed: SDKs take longer to retry a server that
     /// rejected them than one that was unreachable.
     fn check_start(&mut self) {
-        if self.core_state.shard.started() || !self.tables.is_ready() {
+        if self.core_state.shard.is_started() || !self.tables.is_ready() {
             return;
         }
         self.core_state.dispatch(self.engine.sends(), Message::Started);
@@ -204,11 +202,11 @@ impl Reactor {
         }
     }
 
-    /// Handles messages of the Raft group, a bounded number per turn.
+    /// Handles a bounded number of messages from the Raft group.
     fn handle_raft_messages(&mut self) -> usize {
         let Some(replica) = &self.replica else { return 0 };
         let mut count = 0;
-        while count < MESH_PER_TURN_MAX
+        while count < CORE_MESSAGES_PER_TURN_MAX
             && let Some(message) = replica.take()
         {
             count += 1;
@@ -226,8 +224,7 @@ impl Reactor {
     ///   them all;
     /// * more than a thousand pushes wait, for the same reason.
     ///
-    /// Many pushes are submitted in steps, so that the first is on its way while the last is
-    /// written.
+    /// Pushes are submitted in batches, so the first is in flight while the last is written.
     fn send_outgoing(&mut self, all_input_seen: bool) {
         let is_backlogged = self.engine.sends().outstanding_bytes() > OUTSTANDING_BYTES_MAX;
         let mut pushes = match all_input_seen {
@@ -245,8 +242,7 @@ impl Reactor {
                 return;
             }
             if self.core_state.shard.has_more_pushes_than(self.push_budget) {
-                // The remaining pushes exceed the burst budget, so interleave them with other
-                // requests.
+                // The remaining pushes exceed the burst budget; interleave them with requests.
                 self.push_budget = 0;
             }
             if pushes == 0 || self.push_budget == 0 {
@@ -277,7 +273,7 @@ impl Reactor {
             assert!(sent.is_ok(), "the shard limits its pending requests to the queue size");
             self.core_state.metrics.inc(Counter::CoreRequests);
         }
-        self.port.wake_written();
+        self.port.wake_receivers();
         for proposal in outgoing.proposals.drain(..) {
             let replica = self.replica.as_ref();
             replica.expect("shards propose on the Raft core only").propose(proposal);

@@ -1,4 +1,4 @@
-//! Measures the CPU time of a core's turns, including the tasks that run between them.
+//! Measures the CPU time of a core's turns (event loop iterations), including tasks between them.
 
 use nacre_runtime::process::cpu_time::thread_cpu_us;
 
@@ -19,8 +19,7 @@ impl TurnTimer {
         Self { started_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
     }
 
-    /// Starts a turn. Returns the CPU time of the previous turn in microseconds, or `None` if no
-    /// sample is due yet.
+    /// Starts a turn. Returns the previous turn's CPU time in µs, or `None` if no sample is due.
     #[inline]
     pub fn begin(&mut self, now_ns: u64) -> Option<u64> {
         let wall_ns = now_ns - std::mem::replace(&mut self.started_ns, now_ns);

@@ -27,8 +27,7 @@ pub(crate) struct Sources<'a> {
 /// The exported name of a counter or gauge.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
-    /// The metric name, without a counter's `_total` suffix. Counters named `_seconds` are stored
-    /// in microseconds.
+    /// The metric name, without `_total`. Counters named `_seconds` are stored in microseconds.
     pub family: &'static str,
     pub labels: &'static [(&'static str, &'static str)],
     pub help: &'static str,
@@ -107,9 +106,9 @@ entries! {
         LimitFuzzyMatches ["limit" = "fuzzy_matches"],
         LimitListeners ["limit" = "listeners_per_connection"] = configs.listeners_rejected,
         LimitNotificationRepeats ["limit" = "notification_repeats"] = configs.repeats_exhausted,
-        LimitUnverifiedConfigs ["limit" = "unverified_configs"] = configs.unverified_over,
+        LimitUnverifiedConfigs ["limit" = "unverified_configs"] = configs.verify_overflows,
         LimitConfigPatterns ["limit" = "config_fuzzy_patterns"] = configs.patterns_rejected,
-        LimitConfigMatches ["limit" = "config_fuzzy_matches"] = configs.matches_over,
+        LimitConfigMatches ["limit" = "config_fuzzy_matches"] = configs.match_overflows,
         LimitCoreRequests ["limit" = "asks_under_way"] = home.rejections.queue_full,
         LimitPolls ["limit" = "long_polls"] = configs.polls_rejected,
         LimitPollReceipts ["limit" = "poll_receipts"] = shard.poll_receipts_evicted,
@@ -208,7 +207,7 @@ entries! {
     }
     "nacre_config_changes_refused", "Config changes rejected, by class" {
         ConfigRefused ["class" = "decided"] = configs.rejected,
-        ConfigUnready ["class" = "store"] = configs.unready,
+        ConfigUnready ["class" = "store"] = configs.commit_failures,
     }
     "nacre_config_listens", "Batch listens" { ConfigListens [] = configs.listens }
     "nacre_config_polls", "Long polls" { ConfigPolls [] = configs.polls }
@@ -278,7 +277,7 @@ entries! {
         DatabaseRefusedTimeout ["reason" = "timeout"] = database?.counters.rejected_timeout.get(),
     }
     "nacre_database_lost", "Times the external database became unavailable" {
-        DatabaseLost [] = database?.counters.lost.get()
+        DatabaseLost [] = database?.counters.connections_lost.get()
     }
     "nacre_client_detections", "Detection requests sent to idle clients" {
         Detections [] = home.detections
@@ -536,7 +535,7 @@ mod tests {
     use super::*;
     use std::collections::HashSet;
 
-    fn check(entries: &[Entry], counters: bool) {
+    fn assert_unique_and_grouped(entries: &[Entry], counters: bool) {
         let mut series = HashSet::new();
         let mut families = HashSet::new();
         let mut last = "";
@@ -550,8 +549,8 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_families_are_adjacent() {
-        check(&Counter::ENTRIES, true);
-        check(&Gauge::ENTRIES, false);
+        assert_unique_and_grouped(&Counter::ENTRIES, true);
+        assert_unique_and_grouped(&Gauge::ENTRIES, false);
         for (at, counter) in Counter::ALL.iter().enumerate() {
             assert_eq!(*counter as usize, at);
         }

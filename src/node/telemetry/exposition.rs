@@ -1,5 +1,4 @@
-//! Renders the Prometheus exposition: Nacos' metric names, which published dashboards use (`ops.md`
-//! 10), and our own.
+//! Renders Prometheus metrics: our own, and Nacos' for published dashboards (`ops.md` 10).
 
 mod cluster;
 mod reference;
@@ -7,7 +6,7 @@ mod reference;
 use crate::telemetry::counter::{CONNECTIONS, Counter, Entry, Gauge};
 use crate::telemetry::members::{Member, MemberStatus};
 use crate::telemetry::metrics::Metrics;
-use crate::telemetry::process::Process;
+use crate::telemetry::process::ProcessStats;
 use crate::telemetry::request::{self, BUCKET_BOUNDS_US, OUTCOMES};
 use crate::telemetry::shared_counter::{GaugeFamily, SharedCounter};
 use nacre_proto::request::Kind;
@@ -65,19 +64,19 @@ pub enum Page {
 /// request type and path in use adds to that.
 pub fn write(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
     let mut registry = Registry::default();
-    let scrape = Scrape { metrics: Arc::clone(metrics), process: Process::read(), page };
+    let scrape = Scrape { metrics: Arc::clone(metrics), process: ProcessStats::read(), page };
     registry.register_collector(Box::new(scrape));
     let mut out = String::with_capacity(64 * 1024);
     text::encode(&mut out, &registry).expect("writing to a String does not fail");
     match format {
         Format::OpenMetrics => out,
-        Format::Classic => classic(&out),
+        Format::Classic => to_classic_format(&out),
     }
 }
 
 /// Converts OpenMetrics to the older format, in which the comments of a counter include the
 /// `_total` suffix, and units and the end mark do not exist.
-fn classic(open: &str) -> String {
+fn to_classic_format(open: &str) -> String {
     let mut out = String::with_capacity(open.len());
     let mut lines = open.lines().peekable();
     while let Some(line) = lines.next() {
@@ -106,30 +105,30 @@ type Labels<'a> = &'a [(&'a str, &'a str)];
 #[derive(Debug)]
 struct Scrape {
     metrics: Arc<Metrics>,
-    process: Process,
+    process: ProcessStats,
     page: Page,
 }
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
         let out = &mut encoder;
-        self.counters(out)?;
-        self.gauges(out)?;
-        self.http2(out)?;
-        self.cores(out)?;
-        self.requests(out)?;
-        self.paths(out)?;
-        self.limits(out)?;
-        self.members(out)?;
-        self.handshakes(out)?;
-        self.sources(out)?;
+        self.write_counters(out)?;
+        self.write_gauges(out)?;
+        self.write_http2(out)?;
+        self.write_cores(out)?;
+        self.write_requests(out)?;
+        self.write_paths(out)?;
+        self.write_limits(out)?;
+        self.write_members(out)?;
+        self.write_handshakes(out)?;
+        self.write_sources(out)?;
         reference::write(self, out)?;
-        self.host(out)
+        self.write_host(out)
     }
 }
 
 impl Scrape {
-    fn counters(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_counters(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         for family in Counter::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
             let mut metric = describe(out, family[0].entry(), MetricType::Counter)?;
             for counter in family {
@@ -143,7 +142,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn gauges(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_gauges(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         for family in Gauge::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
             let mut metric = describe(out, family[0].entry(), MetricType::Gauge)?;
             for gauge in family {
@@ -153,7 +152,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn http2(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_http2(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Connections closed by the HTTP/2 layer, by reason";
         let mut metric =
             out.encode_descriptor("nacre_http2_closed", help, None, MetricType::Counter)?;
@@ -163,7 +162,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn cores(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_cores(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Time a core was busy";
         let mut metric =
             out.encode_descriptor("nacre_core_busy_seconds", help, None, MetricType::Counter)?;
@@ -180,9 +179,8 @@ impl Scrape {
         Ok(())
     }
 
-    /// Writes the request latency histograms. Types without requests are omitted, which avoids a
-    /// hundred empty series.
-    fn requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    /// Writes the request latency histograms, omitting a hundred series of unused request types.
+    fn write_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_request_duration_seconds";
         let help = "Latency from a request's last byte to its response, by type";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
@@ -202,7 +200,7 @@ impl Scrape {
     }
 
     /// The requests of the HTTP port, under Nacos' name. Paths without requests are left out.
-    fn paths(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_paths(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "http_server_requests_seconds";
         let help = "HTTP requests, by path, method and status";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
@@ -224,11 +222,11 @@ impl Scrape {
     }
 
     /// Writes the utilization of each limit. For per-core limits, reports the most loaded core.
-    fn limits(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_limits(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_limit_used_ratio";
         let help = "Utilization of a limit; for per-core limits, of the most loaded core";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (limit, used, max) in self.bounds() {
+        for (limit, used, max) in self.limit_usage() {
             if max > 0 {
                 write_gauge(&mut metric, &[("limit", limit)], used as f64 / max as f64)?;
             }
@@ -236,11 +234,10 @@ impl Scrape {
         Ok(())
     }
 
-    fn bounds(&self) -> [(&'static str, u64, u64); 12] {
+    fn limit_usage(&self) -> [(&'static str, u64, u64); 12] {
         let (metrics, bounds) = (&self.metrics, self.metrics.bounds());
         let (all, fullest) = (|gauge| metrics.gauge(gauge), |gauge| metrics.highest_gauge(gauge));
-        // The disk reserve is reported as the used part of the free space, because it is
-        // unavailable for data.
+        // The disk reserve is unavailable for data, so it counts as the used part of free space.
         let free = all(Gauge::StoreFreeBytes);
         [
             ("connections", CONNECTIONS.map(all).iter().sum(), bounds.connections),
@@ -262,7 +259,7 @@ impl Scrape {
         ]
     }
 
-    fn host(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_host(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let process = &self.process;
         let help = "CPU time of this process";
         let mut metric =
@@ -313,7 +310,7 @@ impl Scrape {
 
 /// Metrics of optional features: TLS and clustering.
 impl Scrape {
-    fn handshakes(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_handshakes(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let ports = &self.metrics.config().handshakes;
         if ports.is_empty() {
             return Ok(());
@@ -328,7 +325,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn sources(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_sources(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         for source in &self.metrics.config().sources {
             for family in source.counters().chunk_by(|one, next| one.family == next.family) {
                 let SharedCounter { family: name, help, .. } = family[0];
@@ -353,7 +350,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn members(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_members(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         cluster::write(self, out)?;
         let members = self.metrics.config().members.snapshot();
         if members.is_empty() {
@@ -447,8 +444,7 @@ fn write_histogram(
     metric.encode_family(&labels)?.encode_histogram::<[(&str, &str); 0]>(sum, count, buckets, None)
 }
 
-/// Writes a Nacos timer (count and sum) as a histogram with one bucket, because the library has no
-/// summary type.
+/// Writes a Nacos timer (count and sum) as a one-bucket histogram: the library has no summaries.
 fn write_timer(metric: &mut MetricEncoder, labels: Labels, sum_us: u64, count: u64) -> fmt::Result {
     write_histogram(metric, labels, seconds(sum_us), count, &[(f64::INFINITY, count)])
 }

@@ -129,8 +129,7 @@ pub enum Probe {
     Readiness,
 }
 
-/// The API generation of a health path. Each reports a failure differently (`http-api.md` 4.3, 5,
-/// 7.1, 8).
+/// A health path's API generation; each reports failure differently (`http-api.md` 4.3, 5, 7.1, 8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResponseFormat {
     /// v1 console: plain `OK`, or HTTP 500.

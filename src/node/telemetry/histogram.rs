@@ -3,7 +3,7 @@
 //! The buckets are those of an HdrHistogram with two significant digits: 32 ns wide up to 8 µs,
 //! then 128 for each power of two.
 
-use crate::telemetry::request::{self, KINDS};
+use crate::telemetry::request::{self, KIND_COUNT};
 use hdrhistogram::Histogram;
 use nacre_proto::request::Kind;
 use nacre_shards::config::function_mode::Module;
@@ -11,8 +11,7 @@ use nacre_shards::config::function_mode::Module;
 /// Longer latencies are clamped to this value, which is also the limit of `nacre-loadgen`.
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
-/// log2 of the narrowest bucket's width in ns. `PRECISION_BITS` is log2 of the buckets per power of
-/// two.
+/// log2 of the narrowest bucket's width in ns, and log2 of the buckets per power of two.
 const UNIT_BITS: u32 = 5;
 const PRECISION_BITS: u32 = 7;
 
@@ -62,7 +61,7 @@ pub enum Series {
 
 impl Series {
     pub(super) const PUSHES: [Self; 2] = [Self::Push(Module::Naming), Self::Push(Module::Config)];
-    pub(super) const COUNT: usize = KINDS + HTTP_NAMES.len() + Self::PUSHES.len();
+    pub(super) const COUNT: usize = KIND_COUNT + HTTP_NAMES.len() + Self::PUSHES.len();
 
     /// All series, with their tags in an export.
     pub(super) fn all() -> impl Iterator<Item = (Self, String)> {
@@ -76,7 +75,7 @@ impl Series {
     pub(super) fn index(self) -> usize {
         match self {
             Self::Grpc(kind) => kind.index(),
-            Self::Http(request) => KINDS + request as usize,
+            Self::Http(request) => KIND_COUNT + request as usize,
             Self::Push(Module::Naming) => Self::COUNT - 2,
             Self::Push(Module::Config) => Self::COUNT - 1,
         }

@@ -88,8 +88,7 @@ impl Sampler {
     }
 }
 
-/// Returns the larger of this node's unapplied entries and the largest follower lag, which only the
-/// leader knows.
+/// The larger of this node's unapplied entries and, on the leader, the largest follower lag.
 fn replication_lag(metrics: &Metrics) -> Option<u64> {
     let members = metrics.config().members.snapshot();
     let followers = members.iter().map(|member| member.lag.unwrap_or(0)).max()?;

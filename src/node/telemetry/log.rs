@@ -10,16 +10,15 @@ use std::sync::OnceLock;
 use tracing_subscriber::filter::{Directive, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
-/// The default filter: all warnings, the startup lines, and the writes of the Kubernetes sync. For
-/// openraft only errors: it warns ten times a second about an unreachable member, which this node
-/// logs once.
+/// All warnings, the startup lines, and the Kubernetes sync's writes. Only errors for openraft,
+/// which warns ten times a second about an unreachable member that this node logs once.
 const DEFAULT_FILTER: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
 /// Monitored clients are logged unless the filter disables them.
-const WATCHED: &str = "nacre::watched=info";
+const WATCHED_FILTER: &str = "nacre::watched=info";
 
 /// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
-const KUBE: &str = "kube_client=off,kube_runtime=off";
+const KUBE_FILTER: &str = "kube_client=off,kube_runtime=off";
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -51,7 +50,7 @@ pub fn init_with<W: io::Write + 'static>(
     json: bool,
     writer: fn() -> W,
 ) -> Result<(), LogError> {
-    let filter = format!("{WATCHED},{KUBE},{}", filter.unwrap_or(DEFAULT_FILTER));
+    let filter = format!("{WATCHED_FILTER},{KUBE_FILTER},{}", filter.unwrap_or(DEFAULT_FILTER));
     let filter = EnvFilter::builder().parse(filter)?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -71,10 +70,10 @@ pub fn init_with<W: io::Write + 'static>(
     result.map_err(LogError::Init)
 }
 
-type Change = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
+type FilterUpdate = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
 
 /// Changes the filter while the process runs.
-static FILTER: OnceLock<Box<Change>> = OnceLock::new();
+static FILTER: OnceLock<Box<FilterUpdate>> = OnceLock::new();
 
 fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     let change = move |directive: Directive| {

@@ -18,8 +18,7 @@ pub struct Member {
     pub is_voter: bool,
     /// The number of log entries that the member lacks; known only on the leader.
     pub lag: Option<u64>,
-    /// Number of slots whose ephemeral instances differed from this node's at the last digest
-    /// comparison.
+    /// Slots whose ephemeral instances differed from this node's at the last digest comparison.
     pub differing_slots: Option<usize>,
     /// The member's connected clients, if it is reachable.
     pub clients: Option<u64>,
@@ -37,8 +36,7 @@ pub enum MemberStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClusterHealth {
     pub has_quorum: bool,
-    /// True if a quorum may be running behind a partition, where it cannot see the heartbeats that
-    /// this node receives.
+    /// Whether a quorum may be running behind a partition, unaware of this node's heartbeats.
     pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.

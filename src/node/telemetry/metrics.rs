@@ -11,7 +11,7 @@ use crate::telemetry::histogram::{self, Counts, Series};
 use crate::telemetry::histogram_log::Baseline;
 use crate::telemetry::history::History;
 use crate::telemetry::members::Members;
-use crate::telemetry::request::{self, BUCKETS, KINDS, METHODS, OUTCOMES, STATUSES};
+use crate::telemetry::request::{self, BUCKETS, KIND_COUNT, METHODS, OUTCOMES, STATUSES};
 use crate::telemetry::shared_counter::MetricSource;
 use nacre_proto::request::Kind;
 use nacre_transport::tls::handshakes::HandshakeStats;
@@ -22,7 +22,7 @@ use std::sync::{Arc, OnceLock};
 /// The window of the maximum latencies. A reported maximum covers one to two windows.
 const MAX_WINDOW_MS: u64 = 60_000;
 
-/// The CPU time that a turn should not exceed.
+/// The CPU time that a turn (event loop iteration) should not exceed.
 const TURN_BUDGET_US: u64 = 5_000;
 
 /// An atomic counter that only one thread writes.
@@ -56,11 +56,10 @@ struct PerKind {
     sum_us: [Cell; OUTCOMES],
     buckets: [Cell; BUCKETS],
     max_us: Cell,
-    max_before_us: Cell,
+    previous_max_us: Cell,
 }
 
-/// The metrics of one path of the HTTP port, by method and status: 1.5 KiB, allocated on the first
-/// request.
+/// The metrics of one HTTP path, by method and status: 1.5 KiB, allocated on the first request.
 #[derive(Debug, Default)]
 struct PerPath {
     count: [[Cell; STATUSES]; METHODS],
@@ -73,9 +72,8 @@ struct PerPath {
 pub struct CoreMetrics {
     counters: [Cell; Counter::COUNT],
     gauges: [Cell; Gauge::COUNT],
-    kinds: [PerKind; KINDS],
-    /// Latency histograms, indexed by [`Series::index`]. Each takes 25 KiB and is allocated on
-    /// first use.
+    kinds: [PerKind; KIND_COUNT],
+    /// Latency histograms by [`Series::index`]: 25 KiB each, allocated on first use.
     histograms: [OnceLock<Box<[Cell]>>; Series::COUNT],
     /// HTTP metrics, indexed like [`MetricsConfig::paths`]. The last entry is for unknown paths.
     paths: Box<[OnceLock<Box<PerPath>>]>,
@@ -129,7 +127,7 @@ impl CoreMetrics {
     /// Counts a completed request. `error_code` is that of the response, 0 for success.
     pub fn request(&self, kind: Kind, error_code: i32, latency_us: u64) {
         let row = &self.kinds[request::tag(kind).index];
-        let column = request::outcome(error_code);
+        let column = request::outcome_index(error_code);
         row.count[column].add(1);
         row.sum_us[column].add(latency_us);
         row.buckets[request::bucket(latency_us)].add(1);
@@ -143,29 +141,27 @@ impl CoreMetrics {
     }
 
     /// Counts a completed HTTP request. An out-of-range `path` means an unknown path.
-    pub fn path(&self, path: usize, method: &str, status: u16, latency_us: u64) {
+    pub fn record_http(&self, path: usize, method: &str, status: u16, latency_us: u64) {
         let Some(row) = self.paths.get(path).or(self.paths.last()) else { return };
         let row = row.get_or_init(Box::default);
-        let (method, status) = (request::method(method), request::status(status));
+        let (method, status) = (request::method_index(method), request::status_index(status));
         row.count[method][status].add(1);
         row.sum_us[method][status].add(latency_us);
     }
 
-    /// Sets the totals of acknowledged pushes: the sum of their times from sending to
-    /// acknowledgement, their number, and the longest time.
+    /// Sets the sum, count and maximum of the latencies from push to acknowledgement.
     pub fn set_push_cost(&self, sum_us: u64, count: u64, max_us: u64) {
         self.push_cost_us.set(sum_us);
         self.push_cost_count.set(count);
         self.push_cost_max_us.set(max_us);
     }
 
-    /// Adds to the core's total busy time.
-    pub fn busy_us(&self, worked_us: u64) {
+    pub fn add_busy_us(&self, worked_us: u64) {
         self.busy_us.add(worked_us);
     }
 
-    /// Records the CPU time of a turn.
-    pub fn turn(&self, cpu_us: u64) {
+    /// Records the CPU time of one event loop iteration.
+    pub fn record_turn(&self, cpu_us: u64) {
         self.longest_turn_us[0].raise_to(cpu_us);
         if cpu_us > TURN_BUDGET_US {
             self.inc(Counter::LongTurns);
@@ -188,7 +184,7 @@ impl CoreMetrics {
         before.set(current.get());
         current.set(0);
         for row in &self.kinds {
-            row.max_before_us.set(row.max_us.get());
+            row.previous_max_us.set(row.max_us.get());
             row.max_us.set(0);
         }
     }
@@ -199,7 +195,7 @@ impl CoreMetrics {
 pub struct MetricsConfig {
     /// The reasons counted by [`CoreMetrics::set_http2_closed`].
     pub http2_reasons: Vec<&'static str>,
-    /// The paths of the HTTP port. [`CoreMetrics::path`] takes an index into this list.
+    /// The paths of the HTTP port. [`CoreMetrics::record_http`] takes an index into this list.
     pub paths: Vec<&'static str>,
     pub bounds: Bounds,
     /// The name of the socket engine, and why it is not io_uring.
@@ -343,8 +339,7 @@ impl Metrics {
         }
     }
 
-    /// Returns the count and total latency of the requests of `kind` in the error code column
-    /// `column`.
+    /// The count and total latency of `kind`'s requests in the error code column `column`.
     pub fn outcome(&self, kind: Kind, column: usize) -> (u64, u64) {
         let row = request::tag(kind).index;
         let count = self.sum(|core| core.kinds[row].count[column].get());
@@ -378,7 +373,7 @@ impl Metrics {
     pub fn max_us(&self, kind: Kind) -> u64 {
         let row = request::tag(kind).index;
         let core_max = |core: &CoreMetrics| {
-            core.kinds[row].max_us.get().max(core.kinds[row].max_before_us.get())
+            core.kinds[row].max_us.get().max(core.kinds[row].previous_max_us.get())
         };
         self.highest(core_max)
     }
@@ -432,8 +427,8 @@ mod tests {
         second.gauge(Gauge::Services, 1);
         first.set_http2_closed(1, 5);
         second.set_http2_closed(9, 5);
-        first.busy_us(10);
-        first.busy_us(5);
+        first.add_busy_us(10);
+        first.add_busy_us(5);
         assert_eq!(metrics.counter(Counter::Accepted), 3);
         assert_eq!(metrics.counter(Counter::SentBytes), 9);
         assert_eq!(metrics.gauge(Gauge::Services), 4);
@@ -449,8 +444,8 @@ mod tests {
         first.request(Kind::Instance, 0, 3);
         second.request(Kind::Instance, 0, 1_500);
         first.request(Kind::Instance, 503, 20_000_000);
-        assert_eq!(metrics.outcome(Kind::Instance, request::outcome(0)), (2, 1_503));
-        assert_eq!(metrics.outcome(Kind::Instance, request::outcome(503)), (1, 20_000_000));
+        assert_eq!(metrics.outcome(Kind::Instance, request::outcome_index(0)), (2, 1_503));
+        assert_eq!(metrics.outcome(Kind::Instance, request::outcome_index(503)), (1, 20_000_000));
         assert_eq!(metrics.outcome(Kind::HealthCheck, 0), (0, 0));
         let buckets = metrics.buckets(Kind::Instance);
         assert_eq!((buckets[2], buckets[10], buckets[BUCKETS - 1]), (1, 1, 1));
@@ -475,10 +470,10 @@ mod tests {
     fn counts_paths_by_method_and_status() {
         let config = MetricsConfig { paths: vec!["/a", "/b"], ..MetricsConfig::default() };
         let metrics = Metrics::with_config(2, config);
-        metrics.core(0).path(1, "GET", 200, 7);
-        metrics.core(1).path(1, "GET", 200, 5);
-        metrics.core(1).path(1, "POST", 418, 3);
-        metrics.core(0).path(99, "BREW", 404, 1);
+        metrics.core(0).record_http(1, "GET", 200, 7);
+        metrics.core(1).record_http(1, "GET", 200, 5);
+        metrics.core(1).record_http(1, "POST", 418, 3);
+        metrics.core(0).record_http(99, "BREW", 404, 1);
         let mut rows = Vec::new();
         metrics.paths(|path, method, status, count, sum_us| {
             let status = request::status_tag(status);

@@ -8,16 +8,15 @@ use std::sync::OnceLock;
 /// The start time of this program, in seconds since boot.
 static STARTED_AT: OnceLock<f64> = OnceLock::new();
 
-/// Records the start time of this program. The process may be older, because `cargo run` builds
-/// first and then execs the server.
+/// Records this program's start time. The process may be older: `cargo run` builds, then execs.
 pub fn record_start() {
     let since_boot = fs::read_to_string("/proc/uptime").unwrap_or_default();
     STARTED_AT.get_or_init(|| first_number(&since_boot));
 }
 
-/// The values of one scrape. Those that cannot be read are 0.
+/// Process statistics at one scrape. Unreadable values are 0.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct Process {
+pub struct ProcessStats {
     pub cpu_seconds: f64,
     pub resident_bytes: u64,
     pub virtual_bytes: u64,
@@ -36,14 +35,14 @@ pub struct Process {
     pub cpu_usage: f64,
 }
 
-/// Clock ticks a second, fixed in the kernel's interface to user space (`USER_HZ`).
-const TICKS: f64 = 100.0;
+/// The kernel's `USER_HZ`, which is fixed.
+const TICKS_PER_SEC: f64 = 100.0;
 
 /// The page size on the supported platforms.
 const PAGE_BYTES: u64 = 4_096;
 
-impl Process {
-    pub fn read() -> Process {
+impl ProcessStats {
+    pub fn read() -> ProcessStats {
         let file = |path| fs::read_to_string(path).unwrap_or_default();
         let mut process = parse(
             &file("/proc/self/stat"),
@@ -60,12 +59,12 @@ impl Process {
 }
 
 /// Share of the machine's memory in use, 0 to 1; 0 if it cannot be read.
-pub fn memory_share() -> f64 {
+pub fn memory_usage_ratio() -> f64 {
     used_share(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
 }
 
 fn used_share(meminfo: &str) -> f64 {
-    let (all, free) = (line(meminfo, "MemTotal:"), line(meminfo, "MemAvailable:"));
+    let (all, free) = (line_after(meminfo, "MemTotal:"), line_after(meminfo, "MemAvailable:"));
     match (all.map(first_number), free.map(first_number)) {
         (Some(all), Some(free)) if all > 0.0 => (all - free) / all,
         _ => 0.0,
@@ -79,33 +78,34 @@ fn parse(
     uptime: &str,
     load: &str,
     program_started: f64,
-) -> Process {
+) -> ProcessStats {
     // The second field is the program's name in parentheses, which may contain any character.
     let after_name = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
     let fields: Vec<&str> = after_name.split(' ').collect();
     // Numbered from 1 in proc(5); the state is field 3.
     let field =
         |number: usize| fields.get(number - 3).and_then(|text| text.parse().ok()).unwrap_or(0);
-    let cpu_seconds = (field(14) + field(15)) as f64 / TICKS;
+    let cpu_seconds = (field(14) + field(15)) as f64 / TICKS_PER_SEC;
     let since_boot = first_number(uptime);
-    let process_started = field(22) as f64 / TICKS;
+    let process_started = field(22) as f64 / TICKS_PER_SEC;
     let started = program_started.max(process_started);
     let age_seconds = since_boot - process_started;
-    let boot_time = line(system, "btime ").and_then(|text| text.parse().ok()).unwrap_or(0.0);
-    let busy: Vec<f64> = line(system, "cpu ")
+    let boot_time = line_after(system, "btime ").and_then(|text| text.parse().ok()).unwrap_or(0.0);
+    let busy: Vec<f64> = line_after(system, "cpu ")
         .map(|text| text.split_whitespace().filter_map(|number| number.parse().ok()).collect())
         .unwrap_or_default();
     // user nice system idle iowait irq softirq steal; guest time is within user.
     let all: f64 = busy.iter().take(8).sum();
     let idle: f64 = busy.iter().skip(3).take(2).sum();
     let per_cpu = |text: &&str| text.starts_with("cpu") && !text.starts_with("cpu ");
-    Process {
+    ProcessStats {
         cpu_seconds,
         resident_bytes: field(24) * PAGE_BYTES,
         virtual_bytes: field(23),
         threads: field(20),
         open_files: 0,
-        open_files_max: line(limits, "Max open files").map_or(0, |text| first_number(text) as u64),
+        open_files_max: line_after(limits, "Max open files")
+            .map_or(0, |text| first_number(text) as u64),
         start_seconds: boot_time + started,
         uptime_seconds: (since_boot - started).max(0.0),
         cpus: system.lines().filter(per_cpu).count() as u64,
@@ -115,7 +115,7 @@ fn parse(
     }
 }
 
-fn line<'a>(text: &'a str, start: &str) -> Option<&'a str> {
+fn line_after<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(start)).map(str::trim)
 }
 
@@ -133,7 +133,7 @@ mod tests {
         let limits = "Limit  Soft\nMax open files            20000                1048576  files\n";
         let system = "cpu  100 0 100 700 100 0 0 0 0 0\ncpu0 1\ncpu1 1\nbtime 1700000000\n";
         let process = parse(own, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 0.0);
-        let expected = Process {
+        let expected = ProcessStats {
             cpu_seconds: 4.0,
             resident_bytes: 300 * 4_096,
             virtual_bytes: 8_192_000,
@@ -154,14 +154,14 @@ mod tests {
 
     #[test]
     fn reads_current_process() {
-        let process = Process::read();
+        let process = ProcessStats::read();
         assert!(process.resident_bytes > 0 && process.open_files > 0 && process.cpus > 0);
         assert!(process.start_seconds > 1.6e9 && process.open_files_max > 0, "{process:?}");
     }
 
     #[test]
     fn unreadable_proc_files_yield_zeros() {
-        assert_eq!(parse("", "", "", "", "", 0.0), Process::default());
+        assert_eq!(parse("", "", "", "", "", 0.0), ProcessStats::default());
         assert_eq!(
             (used_share(""), used_share("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),
             (0.0, 0.25)

@@ -1,5 +1,4 @@
-//! The labels of requests in the metrics. Types and error codes come from fixed lists, so that
-//! clients cannot create new time series.
+//! Request labels for metrics. They come from fixed lists, so clients cannot create time series.
 
 use nacre_proto::request::{Kind, Module};
 
@@ -12,8 +11,7 @@ pub struct KindTag {
     pub module: &'static str,
 }
 
-/// Number of rows: one per [`Kind`].
-pub const KINDS: usize = Kind::ALL.len();
+pub const KIND_COUNT: usize = Kind::ALL.len();
 
 pub const fn tag(kind: Kind) -> KindTag {
     let class = match kind {
@@ -52,7 +50,7 @@ const CODES: [(i32, &str); 11] = [
 pub const OUTCOMES: usize = CODES.len() + 1;
 
 /// Returns the counter index (column) for a response's `errorCode`. Code 0 is success.
-pub fn outcome(error_code: i32) -> usize {
+pub fn outcome_index(error_code: i32) -> usize {
     CODES.iter().position(|(code, _)| *code == error_code).unwrap_or(CODES.len())
 }
 
@@ -61,8 +59,7 @@ pub fn outcome_tag(column: usize) -> &'static str {
     CODES.get(column).map_or("other", |(_, text)| text)
 }
 
-/// HTTP statuses that are counted separately, with Nacos' `outcome` label. All other statuses are
-/// counted as "other".
+/// Separately counted HTTP statuses, with Nacos' `outcome` label. The rest count as "other".
 const STATUS_TAGS: [(u16, &str, &str); 13] = [
     (200, "200", "SUCCESS"),
     (304, "304", "REDIRECTION"),
@@ -82,7 +79,7 @@ const STATUS_TAGS: [(u16, &str, &str); 13] = [
 /// Number of status labels: those in `STATUS_TAGS`, and "other".
 pub const STATUSES: usize = STATUS_TAGS.len() + 1;
 
-pub fn status(status: u16) -> usize {
+pub fn status_index(status: u16) -> usize {
     STATUS_TAGS.iter().position(|(known, ..)| *known == status).unwrap_or(STATUS_TAGS.len())
 }
 
@@ -96,8 +93,7 @@ pub const METHOD_TAGS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "PAT
 
 pub const METHODS: usize = METHOD_TAGS.len();
 
-/// The index of a method in [`METHOD_TAGS`].
-pub fn method(method: &str) -> usize {
+pub fn method_index(method: &str) -> usize {
     METHOD_TAGS.iter().position(|known| *known == method).unwrap_or(METHODS - 1)
 }
 
@@ -137,10 +133,10 @@ mod tests {
 
     #[test]
     fn unlisted_error_codes_are_labelled_other() {
-        assert_eq!(outcome_tag(outcome(0)), "0");
-        assert_eq!(outcome_tag(outcome(503)), "503");
-        assert_eq!(outcome_tag(outcome(-401)), "other");
-        assert_eq!(outcome(12345), OUTCOMES - 1);
+        assert_eq!(outcome_tag(outcome_index(0)), "0");
+        assert_eq!(outcome_tag(outcome_index(503)), "503");
+        assert_eq!(outcome_tag(outcome_index(-401)), "other");
+        assert_eq!(outcome_index(12345), OUTCOMES - 1);
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! Atomic counters and gauges for any thread. Cores use [`metrics`](super::metrics), which are
-//! cheaper.
+//! Atomic counters and gauges for any thread. Cores use the cheaper [`metrics`](super::metrics).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,5 +1,4 @@
-//! `nacre tuning`: compares the settings of this host with those recommended for a number of
-//! clients.
+//! `nacre tuning`: compares this host's settings with those recommended for a client count.
 //!
 //! [`HostInfo`] reads the host and [`evaluate`] only compares, so each row can be tested. The
 //! reasons and the measured effect of each setting are in `tuning/README.md`.

@@ -123,8 +123,7 @@ impl Simulation {
         }
     }
 
-    /// One pass of the protocol. With `winner`, a user resolves a conflict. Returns whether there
-    /// was no conflict.
+    /// Runs one reconciliation pass; `winner` resolves a conflict. Returns false on a conflict.
     fn reconcile(&mut self, winner: Option<Replica>) -> bool {
         let [local, remote] =
             self.servers.each_ref().map(|it| Version { digest: it.state.content, revision: None });
@@ -184,7 +183,8 @@ impl Simulation {
         }
         self.write(index(target), seen.version(target.other()).digest, Origin::Reconciler);
         // A client's registration that a user has overwritten is no longer protected.
-        self.servers[index(target)].state.is_claimed &= self.registrations.on(target).is_claimed;
+        self.servers[index(target)].state.is_claimed &=
+            self.registrations.for_side(target).is_claimed;
         if !self.crashes() {
             let (source, written) = (self.stamp(target.other()), self.stamp(target));
             let registrations = self.registrations.after_write(target, source, written);

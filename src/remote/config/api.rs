@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
 
-const CONFIG: &str = "/v3/console/cs/config";
+const CONFIG_PATH: &str = "/v3/console/cs/config";
 
 /// A config's name within a namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,8 +26,7 @@ impl Key {
         self.data_id.starts_with("cipher-")
     }
 
-    /// Returns the query parameters that identify this config.
-    pub fn pairs<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
+    pub fn query_params<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
         [("namespaceId", &session.namespace), ("groupName", &self.group), ("dataId", &self.data_id)]
     }
 }
@@ -131,12 +130,11 @@ pub struct HistoryEntry {
 }
 
 pub fn read(session: &Session, key: &Key) -> Result<Option<Config>, Error> {
-    let config = session.client.find(CONFIG, &key.pairs(session));
+    let config = session.client.find(CONFIG_PATH, &key.query_params(session));
     config.map_err(|error| error.during(format_args!("failed to read {key}")))
 }
 
-/// Lists the readable configs, sorted by name. Uses a single request, because concurrent changes
-/// could shift a config between pages.
+/// Lists readable configs by name, in one request, since concurrent changes would shift pages.
 pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Error> {
     let namespace = &*session.namespace;
     // The server uses the group only for authorization.
@@ -175,10 +173,10 @@ pub fn publish(
     comment: Option<&str>,
 ) -> Result<(), Error> {
     let fields = publish_fields(content, metadata);
-    let mut pairs = [&key.pairs(session)[..], &fields].concat();
+    let mut pairs = [&key.query_params(session)[..], &fields].concat();
     pairs.extend(comment.map(|comment| ("comment", comment)));
     let headers = [("casMd5", replaces.unwrap_or(NO_CONTENT_MD5))];
-    match session.client.call(|http| http.json(Method::Post, CONFIG, &pairs, &headers)) {
+    match session.client.call(|http| http.json(Method::Post, CONFIG_PATH, &pairs, &headers)) {
         // An attempt whose response was lost may have succeeded.
         Err(Error::Conflict(_)) => match read(session, key)? {
             Some(config) if config.content == content && config.metadata == *metadata => Ok(()),
@@ -207,9 +205,9 @@ fn verify_comment(session: &Session, key: &Key, comment: &str) {
 }
 
 pub fn delete(session: &Session, key: &Key) -> Result<(), Error> {
-    let pairs = key.pairs(session);
+    let pairs = key.query_params(session);
     check_write(
-        session.client.call(|http| http.json(Method::Delete, CONFIG, &pairs, &[])),
+        session.client.call(|http| http.json(Method::Delete, CONFIG_PATH, &pairs, &[])),
         "delete",
         key,
     )
@@ -232,11 +230,11 @@ pub fn changed_concurrently(key: &Key) -> Error {
 
 /// Returns up to `limit` history entries, newest first.
 pub fn history(session: &Session, key: &Key, limit: usize) -> Result<Vec<HistoryEntry>, Error> {
-    session.client.pages("/v3/console/cs/history/list", &key.pairs(session), limit)
+    session.client.get_paged("/v3/console/cs/history/list", &key.query_params(session), limit)
 }
 
 pub fn history_entry(session: &Session, key: &Key, id: &str) -> Result<HistoryEntry, Error> {
-    let pairs = [&key.pairs(session)[..], &[("nid", id)]].concat();
+    let pairs = [&key.query_params(session)[..], &[("nid", id)]].concat();
     let entry = session.client.find("/v3/console/cs/history", &pairs)?;
     entry.ok_or_else(|| Error::NotFound(format!("{key} has no history entry {id}")))
 }

@@ -8,8 +8,7 @@ use nacre_shards::naming::check::{is_blank, is_longer};
 use nacre_shards::validate;
 use std::io::Read;
 
-/// Maximum file size. It exceeds the server's default limit of 10 Mi UTF-16 units at three bytes
-/// each.
+/// Maximum file size. Exceeds the server's default limit of 10 Mi UTF-16 units at 3 bytes each.
 const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Returns the syntax errors of a content (second argument) for a config type (first argument).

@@ -14,8 +14,8 @@ use std::time::Duration;
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
-/// A version that listeners must receive.
-pub struct Expected {
+/// A config version that listeners must receive.
+pub struct ExpectedVersion {
     pub key: Key,
     /// Empty for a deletion.
     pub md5: String,
@@ -27,11 +27,10 @@ pub struct Expected {
 /// clients poll again.
 #[derive(Default)]
 pub struct Pollers {
-    /// The server does not report outdated long-polling clients, so this command counts them.
+    /// True if the server does not report outdated long-polling clients, so this command counts.
     is_counted_here: bool,
     count: u64,
-    /// The clients' addresses. Includes gRPC listeners, because the route does not distinguish
-    /// them.
+    /// The clients' addresses, including gRPC listeners, which the route does not distinguish.
     addresses: Vec<String>,
     replaced_md5: String,
 }
@@ -79,7 +78,7 @@ struct NodeVersion {
 impl Pollers {
     /// Takes the snapshot. Call this before the config with `replaced_md5` is changed.
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
-        let report = report(session, key)?;
+        let report = fetch_report(session, key)?;
         if report.versions.is_none() {
             return Err(Error::Request("--wait requires a newer server".to_owned()));
         }
@@ -90,26 +89,26 @@ impl Pollers {
         Ok(Self {
             is_counted_here,
             count: report.long_polls,
-            addresses: addresses(session, key)?.into_keys().collect(),
+            addresses: listener_md5s(session, key)?.into_keys().collect(),
             replaced_md5: replaced_md5.unwrap_or_default().to_owned(),
         })
     }
 }
 
-fn report(session: &Session, key: &Key) -> Result<Report, Error> {
-    let pairs = [&key.pairs(session)[..], &[("outdatedPolls", "true")]].concat();
+fn fetch_report(session: &Session, key: &Key) -> Result<Report, Error> {
+    let pairs = [&key.query_params(session)[..], &[("outdatedPolls", "true")]].concat();
     session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
 
 /// Returns the config's MD5 at each listener address.
-fn addresses(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
+fn listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Response {
         listeners_status: BTreeMap<String, String>,
     }
     let path = "/v3/console/cs/config/listener";
-    Ok(session.client.get::<Response>(path, &key.pairs(session))?.listeners_status)
+    Ok(session.client.get::<Response>(path, &key.query_params(session))?.listeners_status)
 }
 
 /// The nodes and listeners that are not known to have the version.
@@ -151,11 +150,10 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     lagging
 }
 
-/// Returns the nodes and listeners that still lack the version, and the number of visible
-/// listeners.
-fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64), Error> {
-    let Expected { key, md5, pollers } = expected;
-    let report = report(session, key)?;
+/// Returns the nodes and listeners that still lack the version, and the visible listener count.
+fn pending(session: &Session, expected: &ExpectedVersion) -> Result<(Vec<String>, u64), Error> {
+    let ExpectedVersion { key, md5, pollers } = expected;
+    let report = fetch_report(session, key)?;
     let mut lagging = outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
@@ -165,7 +163,7 @@ fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64),
     if pollers.count == 0 || pollers.replaced_md5 == *md5 {
         return Ok((lagging, listeners));
     }
-    let current = addresses(session, key)?;
+    let current = listener_md5s(session, key)?;
     let missing = pollers.count.saturating_sub(report.long_polls);
     if missing > 0 {
         lagging
@@ -182,9 +180,12 @@ fn pending(session: &Session, expected: &Expected) -> Result<(Vec<String>, u64),
     Ok((lagging, listeners))
 }
 
-/// Waits for all versions to be delivered. Returns the nodes and listeners still outdated at the
-/// timeout.
-pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) -> Vec<String> {
+/// Waits until all versions are delivered. Returns the nodes and listeners outdated at the timeout.
+pub fn wait(
+    session: &Session,
+    expected: Vec<ExpectedVersion>,
+    timeout_seconds: u64,
+) -> Vec<String> {
     let deadline = now() + Duration::from_secs(timeout_seconds);
     let mut waiting: Vec<_> =
         expected.iter().map(|it| (it, vec!["not checked in time".to_owned()])).collect();
@@ -221,7 +222,7 @@ pub fn wait(session: &Session, expected: Vec<Expected>, timeout_seconds: u64) ->
 }
 
 /// Fails with `Error::Undelivered` unless `pending` is empty.
-pub fn result(pending: &[String]) -> Result<(), Error> {
+pub fn check_delivered(pending: &[String]) -> Result<(), Error> {
     let heading = "the change is stored, but --wait timed out for";
     if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(listing(heading, pending))) }
 }

@@ -10,11 +10,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const BATCH: &str = "/v3/console/cs/config/batch";
-const BASELINES: &str = "/v3/console/cs/config/baselines";
+const BATCH_PATH: &str = "/v3/console/cs/config/batch";
+const BASELINES_PATH: &str = "/v3/console/cs/config/baselines";
 
-/// Upper bound of the bytes that the server adds to an item: the namespace, the author and the
-/// current limits.
+/// Upper bound of what the server adds to an item: namespace, author and current limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
 /// The MD5 of a config when it was last in sync with a source.
@@ -62,7 +61,7 @@ pub struct Baselines {
 pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result<Baselines, Error> {
     let group = group.unwrap_or_default();
     let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
-    let all = session.client.get_if_supported(BASELINES, &pairs);
+    let all = session.client.get_if_supported(BASELINES_PATH, &pairs);
     let all = all.map_err(|error| error.during("failed to read the baselines"))?;
     Ok(all.unwrap_or(Baselines { unsupported: Some(Unsupported::Release), ..Baselines::default() }))
 }
@@ -120,9 +119,9 @@ pub fn send(
     };
     let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", dry_run)];
     let body = format!(r#"{{"apply":{entry},"items":[{}]}}"#, items.join(","));
-    match session.client.call(|http| http.post_json(BATCH, &pairs, &body))? {
+    match session.client.call(|http| http.post_json(BATCH_PATH, &pairs, &body))? {
         Value::Bool(true) => Ok(()),
-        other => Err(Error::Request(format!("unexpected response to {BATCH}: {other}"))),
+        other => Err(Error::Request(format!("unexpected response to {BATCH_PATH}: {other}"))),
     }
 }
 

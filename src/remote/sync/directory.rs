@@ -13,12 +13,11 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// Maximum total size of the files. They are held in memory, so that exactly the validated content
-/// is published.
+/// Maximum total file size. Files stay in memory, so that exactly what was validated is published.
 const TOTAL_BYTES_MAX: usize = 1 << 30;
 
 /// The temporary file for atomic writes. Scans ignore it.
-const TEMPORARY: &str = ".nacre-tmp";
+const TEMP_FILE: &str = ".nacre-tmp";
 
 pub struct Directory {
     file: File,
@@ -99,16 +98,16 @@ impl Directory {
         let old = self.open_file(name)?;
         let write = || -> io::Result<()> {
             // Remove any temporary file that an interrupted run has left.
-            let _ = at::unlinkat(&self.file, TEMPORARY, AtFlags::empty());
+            let _ = at::unlinkat(&self.file, TEMP_FILE, AtFlags::empty());
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
             let mut file =
-                File::from(at::openat(&self.file, TEMPORARY, flags, Mode::from_raw_mode(0o666))?);
+                File::from(at::openat(&self.file, TEMP_FILE, flags, Mode::from_raw_mode(0o666))?);
             if let Some(old) = &old {
                 file.set_permissions(old.metadata()?.permissions())?;
             }
             file.write_all(content)?;
             file.sync_all()?;
-            Ok(at::renameat(&self.file, TEMPORARY, &self.file, name)?)
+            Ok(at::renameat(&self.file, TEMP_FILE, &self.file, name)?)
         };
         write().map_err(|error| self.error(name, error))
     }

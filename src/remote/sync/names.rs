@@ -31,8 +31,7 @@ pub fn path(key: &Key) -> String {
     format!("{}/{}", encode(&key.group), encode(&key.data_id))
 }
 
-/// Checks that each config can have a file of its own, also in a checkout on a file system that
-/// ignores case.
+/// Checks that each config gets a distinct file name, even on a case-insensitive file system.
 pub fn check<'a>(keys: impl Iterator<Item = &'a Key>) -> Result<(), Error> {
     let (mut seen, mut problems) = (HashMap::new(), BTreeSet::new());
     for key in keys {

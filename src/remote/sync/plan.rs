@@ -5,7 +5,7 @@ use nacre_reconcile::Replica::{Local, Remote};
 use nacre_reconcile::{Baseline, ClusterId, Conflict, Decision, Observation, Version};
 
 /// The reason for keeping a config that `--prune` would delete.
-pub const NO_FILE: &str = "has no file; --prune deletes the config";
+pub const REASON_NO_FILE: &str = "has no file; --prune deletes the config";
 /// The reason for keeping a config that this directory does not manage.
 pub const UNMANAGED: &str = "not applied or pulled by this source";
 
@@ -39,22 +39,22 @@ impl Versions {
     }
 
     /// Returns the versions as they will be once `diff` has recorded the server's version.
-    pub fn diffed(&self) -> Self {
+    pub fn after_diff(&self) -> Self {
         let mut versions = self.clone();
         versions.record.diffed = Some(self.server.clone().unwrap_or_default());
         versions
     }
 
     /// The server's version that `apply` may replace.
-    fn replaceable(&self) -> Option<&str> {
+    fn replaceable_md5(&self) -> Option<&str> {
         let Self { file, server, record, baseline, .. } = self;
         if !self.is_tracked {
-            return record.expected();
+            return record.last_seen_md5();
         }
         // This working copy has pulled the server's change, and the file does not just revert it.
         let is_adopted = record.base == *server && file != baseline;
         // Another checkout has applied a version that this working copy has not seen.
-        let is_behind = baseline == server && record.expected() != server.as_deref();
+        let is_behind = baseline == server && record.last_seen_md5() != server.as_deref();
         match record.base.as_deref() {
             Some(base) if is_adopted || is_behind || baseline.is_none() => Some(base),
             _ => baseline.as_deref(),
@@ -161,13 +161,13 @@ pub fn pull(versions: &Versions, prune: bool, force: bool) -> Action {
 
 pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
     let Versions { file, server, owner, .. } = versions;
-    match decide(versions, versions.replaceable()) {
+    match decide(versions, versions.replaceable_md5()) {
         Decision::InSync => Action::Unchanged,
         _ if file.is_none() && !versions.is_managed() => Action::Keep(UNMANAGED),
         _ if file.is_none() && matches!(owner, Owner::Other(_)) => {
             Action::Keep("belongs to another source")
         }
-        _ if file.is_none() && !prune => Action::Keep(NO_FILE),
+        _ if file.is_none() && !prune => Action::Keep(REASON_NO_FILE),
         _ if force => Action::copy(file, server),
         Decision::Copy { to: Local } | Decision::Delete { from: Local } => {
             Action::copy(file, server)
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn only_force_overwrites_a_version_that_was_not_recorded() {
+    fn unrecorded_version_is_not_overwritten_without_force() {
         for it in all_versions() {
             let is_recorded = |md5| md5 == &it.record.base || md5 == &it.baseline;
             assert!(!pull(&it, true, false).is_write() || is_recorded(&it.file), "{it:?}");
@@ -210,7 +210,7 @@ mod tests {
                 assert!(is_recorded(&it.server), "{it:?}");
                 assert!(it.file.is_none() || it.file != it.baseline, "it reverts: {it:?}");
             } else if apply(&it, true, false).is_write() {
-                assert_eq!(it.server.as_deref(), it.record.expected(), "{it:?}");
+                assert_eq!(it.server.as_deref(), it.record.last_seen_md5(), "{it:?}");
             }
         }
     }

@@ -16,7 +16,7 @@ pub struct Report {
     error: Option<Error>,
 }
 
-pub fn entry(item: &Item) -> Value {
+pub fn change_json(item: &Item) -> Value {
     json!({
         "group": item.key.group,
         "dataId": item.key.data_id,
@@ -26,7 +26,7 @@ pub fn entry(item: &Item) -> Value {
 }
 
 /// Describes a conflict for an error message.
-pub fn describe(item: &Item) -> String {
+pub fn describe_conflict(item: &Item) -> String {
     let reason = item.action.reason().unwrap_or_default();
     match &item.versions.owner {
         Owner::Other(source) => format!("{}: {reason} (last applied by source {source})", item.key),
@@ -46,11 +46,10 @@ impl Report {
         let unchanged = files.filter(|item| item.action == Action::Unchanged).count();
         let mut report = Self { output, dry_run, changes: Vec::new(), unchanged, error: None };
         let conflicts = items.iter().filter(|item| item.action.is_conflict());
-        let lines: Vec<_> = conflicts.clone().map(describe).collect();
+        let lines: Vec<_> = conflicts.clone().map(describe_conflict).collect();
         if lines.is_empty() {
             let kept = items.iter().filter(|item| matches!(item.action, Action::Keep(_)));
-            // A shared namespace may have thousands of unmanaged configs, so only the JSON output
-            // lists them.
+            // A shared namespace may have thousands of unmanaged configs, so only JSON lists them.
             let (unmanaged, kept): (Vec<_>, Vec<_>) =
                 kept.partition(|item| item.action == Action::Keep(UNMANAGED) && !output.json);
             if !unmanaged.is_empty() {
@@ -59,15 +58,14 @@ impl Report {
             kept.into_iter().for_each(|item| report.add(item));
             return Ok(report);
         }
-        report.changes = conflicts.map(entry).collect();
+        report.changes = conflicts.map(change_json).collect();
         let text = format!("{}\n{remedy}", listing("conflicts; nothing was changed", &lines));
         report.finish(Err(Error::Conflict(text)), &[]).map(|()| report)
     }
 
-    /// Records an item. Text output is printed immediately, so that an interrupted run shows its
-    /// progress.
+    /// Records an item. Text is printed immediately, so that an interrupted run shows its progress.
     pub fn add(&mut self, item: &Item) {
-        self.changes.push(entry(item));
+        self.changes.push(change_json(item));
         if !self.output.json && self.error.is_none() {
             let reason = item.action.reason().map(|it| format!(" ({it})")).unwrap_or_default();
             let line = || format!("{} {}{reason}\n", item.action.name(), item.key);

@@ -12,7 +12,7 @@ pub fn name(directory: &Path) -> Result<String, Error> {
     let in_repository = checkout_root(&path).and_then(|root| {
         let (_, common) = git_directories(root);
         let config = fs::read_to_string(common.join("config")).ok()?;
-        let mut name = PathBuf::from(repository(remote_url(&config)?));
+        let mut name = PathBuf::from(normalize_url(remote_url(&config)?));
         name.extend(path.strip_prefix(root).ok()?);
         Some(name)
     });
@@ -43,7 +43,7 @@ pub fn check_complete(directory: &Path, group: Option<&str>) -> Result<(), Error
     let (own, common) = git_directories(&root);
     let read = |path: PathBuf| fs::read_to_string(path).unwrap_or_default();
     let config = [common.join("config"), own.join("config.worktree")].map(read).join("\n");
-    if !is_sparse(&config) || includes(&read(own.join("info/sparse-checkout")), &root, &path) {
+    if !is_sparse(&config) || is_included(&read(own.join("info/sparse-checkout")), &root, &path) {
         return Ok(());
     }
     let reason = "the sparse checkout may omit files, whose configs --prune would delete; check out \
@@ -60,7 +60,7 @@ fn is_sparse(config: &str) -> bool {
 }
 
 /// Whether a pattern names `path` or one of its parents, and no exclusion follows that pattern.
-fn includes(patterns: &str, root: &Path, path: &Path) -> bool {
+fn is_included(patterns: &str, root: &Path, path: &Path) -> bool {
     let last = patterns.lines().rev().take_while(|line| !line.starts_with('!'));
     last.filter(|line| !line.is_empty())
         .any(|line| path.starts_with(root.join(line.trim_end_matches('*').trim_matches('/'))))
@@ -97,9 +97,8 @@ fn remote_url(config: &str) -> Option<&str> {
     first
 }
 
-/// Normalizes a remote's URL by removing the parts that differ between clones: protocol,
-/// credentials, port and suffix.
-fn repository(url: &str) -> String {
+/// Removes the URL parts that differ between clones: protocol, credentials, port and suffix.
+fn normalize_url(url: &str) -> String {
     let (authority, path) = match url.split_once("://") {
         Some((_, rest)) => rest.split_once('/').unwrap_or((rest, "")),
         None if url.starts_with('/') => ("", url),
@@ -123,10 +122,10 @@ mod tests {
             "ssh://git@git.example.com:2222/team/app.git",
             "git@git.example.com:team/app.git",
         ] {
-            assert_eq!(repository(url), "git.example.com/team/app", "{url}");
+            assert_eq!(normalize_url(url), "git.example.com/team/app", "{url}");
         }
         for url in ["/srv/app", "/srv/app/.git", "/srv/app/.", "file:///srv/app.git"] {
-            assert_eq!(repository(url), "/srv/app", "{url}");
+            assert_eq!(normalize_url(url), "/srv/app", "{url}");
         }
         let config = "[submodule \"s\"]\n\turl = s\n[remote \"fork\"]\n\turl = f\n";
         assert_eq!(remote_url(config), Some("f"));

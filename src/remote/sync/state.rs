@@ -8,7 +8,7 @@ use std::io::{BufReader, Read};
 
 const DIRECTORY: &str = ".nacre";
 const FILE: &str = "state.json";
-const FORMAT: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,14 +42,14 @@ pub struct Record {
 
 impl Record {
     /// The server's version that this working copy saw last; `None` if the config did not exist.
-    pub fn expected(&self) -> Option<&str> {
+    pub fn last_seen_md5(&self) -> Option<&str> {
         self.diffed.as_deref().or(self.base.as_deref()).filter(|md5| !md5.is_empty())
     }
 }
 
 impl Default for State {
     fn default() -> Self {
-        Self { format: FORMAT, source: None, applied: None, targets: BTreeMap::new() }
+        Self { format: FORMAT_VERSION, source: None, applied: None, targets: BTreeMap::new() }
     }
 }
 
@@ -65,7 +65,7 @@ impl State {
     fn parse(source: impl Read) -> Result<Self, String> {
         let state: Self = serde_json::from_reader(source).map_err(|error| error.to_string())?;
         match state.format {
-            FORMAT => Ok(state),
+            FORMAT_VERSION => Ok(state),
             other => Err(format!("format {other} is not supported")),
         }
     }
@@ -90,7 +90,7 @@ mod tests {
         let fixture = include_str!("state-1.json");
         let state = State::parse(fixture.as_bytes()).unwrap();
         let expected: Vec<_> =
-            state.targets.values().flat_map(BTreeMap::values).map(Record::expected).collect();
+            state.targets.values().flat_map(BTreeMap::values).map(Record::last_seen_md5).collect();
         let [pulled, diffed] =
             ["0cc175b9c0f1b6a831c399e269772661", "92eb5ffee6ae2fec3ad71c777531578f"];
         assert_eq!(expected, [Some(pulled), Some(diffed), None]);

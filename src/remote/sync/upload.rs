@@ -23,8 +23,7 @@ pub fn write_changes(
     let mut entry = workspace.log_entry();
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    // Deletions go last, so that across several batches a renamed config is created before its old
-    // name is deleted.
+    // Delete last, so that across batches a renamed config is created before its old name goes.
     items.sort_by_key(|item| item.action == Action::Delete);
     let encoded = encode(session, &mut items, comment)?;
     let batches = batch::split(&encoded);
@@ -114,7 +113,7 @@ fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result
 
 /// Verifies the unchanged configs through the Raft log if the apply wrote nothing. Otherwise the
 /// plan could rest on the stale state of an isolated node.
-pub fn confirm(session: &Session, workspace: &Workspace) -> Result<(), Error> {
+pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Workspace { items, unsupported, .. } = workspace;
     if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
         return Ok(());
@@ -178,13 +177,13 @@ pub fn record_unchanged(session: &Session, workspace: &Workspace, force: bool) {
             };
         (claims || versions.baseline != versions.file).then_some((item, claims))
     });
-    record(session, workspace, &outdated.collect::<Vec<_>>());
+    record_baselines(session, workspace, &outdated.collect::<Vec<_>>());
 }
 
 /// Records the server's versions as baselines. Each group has its own batches, because a user may
 /// have read-only groups. A missing baseline causes a conflict, never an overwrite, so a failure is
 /// only a warning.
-pub fn record(session: &Session, workspace: &Workspace, items: &[(&Item, bool)]) {
+pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Item, bool)]) {
     if workspace.unsupported.is_some() {
         return;
     }
@@ -194,8 +193,7 @@ pub fn record(session: &Session, workspace: &Workspace, items: &[(&Item, bool)])
             batch::encode(item, if *claims { "claim" } else { "keep" }, None)
         };
         for encoded in batch::split(&group.iter().map(encode).collect::<Vec<_>>()) {
-            // Stop sending once the server is unavailable, because every further request would time
-            // out.
+            // Stop sending once the server is unavailable: every further request would time out.
             let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
                 && batch::send(session, &workspace.source, encoded, Purpose::Write(None))
                     .map_err(|error| first_error.get_or_insert(error))

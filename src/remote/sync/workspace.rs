@@ -3,7 +3,7 @@
 use super::batch::{self, Baseline, Baselines, Unsupported};
 use super::directory::Directory;
 use super::order::{Applied, Candidate, Outdated};
-use super::plan::{Action, NO_FILE, Owner, Versions};
+use super::plan::{Action, Owner, REASON_NO_FILE, Versions};
 use super::revision::Checkout;
 use super::state::{Record, State};
 use super::{names, source};
@@ -85,8 +85,7 @@ impl Workspace {
             (None, Some(_)) => default_source(scope, &state)?,
             (None, None) => String::new(),
         };
-        // Read the baselines after the configs, so that the log includes every apply that the
-        // configs reflect.
+        // Read baselines after configs, so that the log includes every apply that they reflect.
         let Baselines { unsupported, items: mut baselines, applies } =
             batch::baselines(session, group, &source)?;
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
@@ -163,7 +162,7 @@ impl Workspace {
         let (last, revision) = (self.applies.last(), checkout.revision.to_string());
         let is_known = last
             .is_some_and(|it| (&it.group, &it.digest, &it.revision) == (group, digest, &revision));
-        let lacks_files = self.items.iter().any(|item| item.action == Action::Keep(NO_FILE));
+        let lacks_files = self.items.iter().any(|item| item.action == Action::Keep(REASON_NO_FILE));
         let is_outdated =
             self.outdated.is_some_and(|it| it == Outdated::OlderCommit || lacks_files);
         let after = last.map_or(0, |last| last.number);
@@ -177,8 +176,7 @@ impl Workspace {
         self.state.applied = Some(self.candidate.digest.clone()).filter(|it| !it.is_empty());
     }
 
-    /// Rejects a directory that has only been used with other clusters or namespaces, as after a
-    /// forgotten `--namespace`.
+    /// Rejects a directory used only with other clusters or namespaces (a forgotten `--namespace`).
     pub fn check_target(&self, remedy: &str) -> Result<(), Error> {
         if self.state.targets.is_empty() || self.state.targets.contains_key(&self.target) {
             return Ok(());
@@ -245,8 +243,7 @@ fn pair_with_server(
     Ok(kept)
 }
 
-/// Whether a config belongs to a user. Lists have no tags, so the config is read if its class
-/// depends on them.
+/// Whether this is a user config. Lists omit tags, so the config is read if its class needs them.
 fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     let is_user = |tags: &str| ConfigClass::new(&key.group, &key.data_id, tags).is_user();
     if is_user("") == is_user(AGENT_TAG) {

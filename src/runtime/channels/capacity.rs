@@ -1,10 +1,8 @@
-//! Capacity accounting for one channel between two cores. The messages themselves are in the
-//! receiver's queue.
+//! Capacity accounting for one channel between two cores. The receiver's queue holds the messages.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The sender's message count of a channel. The receiver counts consumed messages in an atomic;
-/// both wrap.
+/// The sender's count of a channel's messages. The receiver's count is an atomic; both wrap.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct SendWindow {
     sent: u32,

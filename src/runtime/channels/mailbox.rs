@@ -42,10 +42,10 @@ struct ReceivedCounts {
 struct Peer {
     requests: SendWindow,
     replies: SendWindow,
-    /// Whether the peer is in [`Port::written`].
-    is_written: bool,
-    /// Whether the peer is in [`Port::unsettled`].
-    is_unsettled: bool,
+    /// Whether the peer is in [`Port::to_wake`].
+    needs_wake: bool,
+    /// Whether the peer is in [`Port::to_report`].
+    needs_report: bool,
 }
 
 /// One core's end of the mesh. Moves to its core's thread and stays there.
@@ -57,9 +57,9 @@ pub struct Port<A, T> {
     /// Indexed by core. This core's entry is unused, because a core calls its own shard directly.
     peers: Vec<Peer>,
     /// Cores that were sent messages since they were last woken.
-    written: Vec<Core>,
+    to_wake: Vec<Core>,
     /// Cores whose reply channel was not reported as empty since its last message.
-    unsettled: Vec<Core>,
+    to_report: Vec<Core>,
 }
 
 /// The ports of all cores, in order. `core_wakers[i]` wakes core `i`.
@@ -77,9 +77,9 @@ pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -> Vec<P
         core,
         sizes,
         inboxes: inboxes.clone(),
-        peers: vec![Peer { is_unsettled: true, ..Peer::default() }; cores],
-        written: Vec::new(),
-        unsettled: all().filter(|other| *other != core).collect(),
+        peers: vec![Peer { needs_report: true, ..Peer::default() }; cores],
+        to_wake: Vec::new(),
+        to_report: all().filter(|other| *other != core).collect(),
     };
     all().map(port).collect()
 }
@@ -98,9 +98,7 @@ impl<A, T> Port<A, T> {
     }
 
     /// Sends a request; returns it if the channel is full. Panics if `to` is this core or does not
-    /// exist, because such a message would never get a reply.
-    ///
-    /// [`Self::wake_written`] wakes the other core, once for all messages sent before it.
+    /// exist. Call [`Self::wake_receivers`] afterwards, once for all messages.
     pub fn send_request(&mut self, to: Core, core_request: A) -> Result<(), A> {
         let capacity = self.sizes.requests_max;
         let (peer, received) = self.peer(to);
@@ -118,8 +116,8 @@ impl<A, T> Port<A, T> {
         if !peer.replies.reserve(capacity, &received.replies) {
             return Err(core_reply);
         }
-        if !std::mem::replace(&mut peer.is_unsettled, true) {
-            self.unsettled.push(to);
+        if !std::mem::replace(&mut peer.needs_report, true) {
+            self.to_report.push(to);
         }
         self.enqueue(to, MeshMessage::CoreReply(core_reply));
         Ok(())
@@ -127,22 +125,22 @@ impl<A, T> Port<A, T> {
 
     fn enqueue(&mut self, to: Core, message: MeshMessage<A, T>) {
         self.inboxes[usize::from(to.0)].queue.push((self.core, message));
-        if !std::mem::replace(&mut self.peers[usize::from(to.0)].is_written, true) {
-            self.written.push(to);
+        if !std::mem::replace(&mut self.peers[usize::from(to.0)].needs_wake, true) {
+            self.to_wake.push(to);
         }
     }
 
     /// Reports how many replies can be sent now, for each core for which this may have changed
     /// since the last call. The first call reports all other cores.
     pub fn report_reply_capacity(&mut self, mut report: impl FnMut(Core, usize)) {
-        let Self { core, sizes, inboxes, peers, unsettled, .. } = self;
+        let Self { core, sizes, inboxes, peers, to_report: unsettled, .. } = self;
         unsettled.retain(|to| {
             let peer = &mut peers[usize::from(to.0)];
             let received = &inboxes[usize::from(to.0)].received[usize::from(core.0)];
             let queued = peer.replies.queued(&received.replies);
             report(*to, sizes.replies_max - queued);
-            peer.is_unsettled = queued > 0;
-            peer.is_unsettled
+            peer.needs_report = queued > 0;
+            peer.needs_report
         });
     }
 
@@ -157,8 +155,7 @@ impl<A, T> Port<A, T> {
         while count < budget
             && let Some((from, message)) = inbox.queue.pop()
         {
-            // Release the capacity before handling the message, because its effects may make the
-            // sender send another.
+            // Release the capacity first: handling the message may make the sender send another.
             let received = &inbox.received[usize::from(from.0)];
             capacity::release(match message {
                 MeshMessage::CoreRequest(_) => &received.requests,
@@ -175,11 +172,11 @@ impl<A, T> Port<A, T> {
         self.inbox().queue.is_empty()
     }
 
-    /// Wakes the sleeping cores to which messages were sent. Call it once at the end of a turn;
-    /// without it a message waits until its receiver wakes for another reason.
-    pub fn wake_written(&mut self) {
-        for to in self.written.drain(..) {
-            self.peers[usize::from(to.0)].is_written = false;
+    /// Wakes the sleeping cores that were sent messages. Call it at the end of each event-loop
+    /// iteration; otherwise a message waits until its receiver wakes for another reason.
+    pub fn wake_receivers(&mut self) {
+        for to in self.to_wake.drain(..) {
+            self.peers[usize::from(to.0)].needs_wake = false;
             self.inboxes[usize::from(to.0)].core_waker.wake_if_asleep();
         }
     }

@@ -25,14 +25,12 @@ impl CoreWaker {
         fence(Ordering::SeqCst);
     }
 
-    /// Marks this core as awake. The eventfd stays readable, because the engine reacts to each
-    /// write.
+    /// Marks this core as awake. The eventfd stays readable: the engine is edge-triggered.
     pub fn end_sleep(&self) {
         self.asleep.store(false, Ordering::Relaxed);
     }
 
-    /// Resets the eventfd, for callers that use level-triggered polling. Returns true if it had
-    /// been written.
+    /// Resets the eventfd, for level-triggered polling. Returns true if it had been written.
     pub fn clear(&self) -> bool {
         (&self.fd).read(&mut [0; 8]).is_ok()
     }
@@ -66,8 +64,7 @@ impl CoreWaker {
 
     /// Wakes the core unconditionally. For signals and other callers outside the mesh.
     pub fn wake(&self) {
-        // One write is enough to wake the core, and the counter cannot overflow: it holds 2^64 - 1
-        // writes.
+        // One write wakes the core, and the 64-bit counter cannot overflow.
         let _ = (&self.fd).write(&1_u64.to_ne_bytes());
     }
 

@@ -3,15 +3,13 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A forward clock step larger than this is unconfirmed at first. One day exceeds any time zone
-/// error.
+/// A larger forward clock step is unconfirmed at first. One day exceeds any time zone error.
 pub const CLOCK_JUMP_MS: u64 = 86_400_000;
 
 /// How long a large forward step stays unconfirmed, and a backward step is reported.
 pub const CLOCK_JUMP_CONFIRM_MS: u64 = 3_600_000;
 
-/// Smaller backward steps are ignored. Must exceed the time between reading the clocks and
-/// publishing the result.
+/// Smaller backward steps are ignored. Must exceed the delay from reading a clock to publishing it.
 const SLACK_MS: u64 = 50;
 
 /// The current Unix time: read by all cores, written by one [`ClockFollower`].
@@ -79,8 +77,7 @@ impl ClockFollower {
         Self { unix_time, latest_ms: unix_time.at(unix_time.behind_ms()), stepped_ms: None }
     }
 
-    /// Updates the time from `wall_ms`, a reading of the system clock taken `elapsed_ms` after the
-    /// start.
+    /// Updates the time from `wall_ms`, the system clock read `elapsed_ms` after the start.
     pub fn follow(&mut self, elapsed_ms: u64, wall_ms: u64) -> ClockStep {
         let unix_time = self.unix_time;
         let (mut expected_ms, start_ms) =

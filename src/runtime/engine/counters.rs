@@ -4,7 +4,7 @@
 pub struct Counters {
     /// Connections passed to the handler.
     pub accepted: u64,
-    /// Connections accepted and closed at once because no slot was free.
+    /// Connections accepted and immediately closed because no slot was free.
     pub rejected: u64,
     /// Accepts that failed (too many open files, no memory, or the peer gave up).
     pub accept_errors: u64,

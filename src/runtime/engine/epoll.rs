@@ -34,8 +34,7 @@ const SOCKET_EVENTS: EventFlags =
 
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
-/// Event data of sources other than sockets. A socket's event data has a non-zero generation in its
-/// upper 32 bits.
+/// Event data of non-socket sources. A socket's has a non-zero generation in its upper 32 bits.
 mod source {
     pub const CORE_WAKER: u64 = 0;
     pub const TASKS: u64 = 1;
@@ -61,13 +60,12 @@ pub(super) struct Engine {
     unread: Vec<Socket>,
     /// Completed sends to report to the handler, each with the remaining backlog.
     sent: Vec<(Socket, usize)>,
-    is_sent_awaited: bool,
+    is_notify_urgent: bool,
     /// No connection is accepted before this time.
     accept_retry_ms: u64,
-    /// A reserve descriptor, closed to accept and reject a connection when no other descriptor is
-    /// left.
+    /// Closed to accept and reject a connection when no other descriptor is left.
     reserve_fd: Option<OwnedFd>,
-    received: Box<[u8]>,
+    receive_buffer: Box<[u8]>,
 }
 
 impl Engine {
@@ -90,10 +88,10 @@ impl Engine {
             fetched: Vec::with_capacity(EVENTS_PER_POLL),
             unread: Vec::new(),
             sent: Vec::new(),
-            is_sent_awaited: false,
+            is_notify_urgent: false,
             accept_retry_ms: 0,
             reserve_fd: accept::open_reserve_fd(),
-            received: vec![0; RECEIVE_BYTES].into(),
+            receive_buffer: vec![0; RECEIVE_BYTES].into(),
         })
     }
 
@@ -142,7 +140,7 @@ impl Engine {
             while let Some(event) = self.events.pop_front() {
                 self.handle(event, &mut progress, handler);
                 if progress.events >= EVENTS_PER_TURN_MAX {
-                    progress.more = true;
+                    progress.has_more = true;
                     return progress;
                 }
             }
@@ -151,18 +149,18 @@ impl Engine {
                 break;
             }
         }
-        progress.more |= !self.unread.is_empty();
+        progress.has_more |= !self.unread.is_empty();
         progress
     }
 
     pub fn send_now(&mut self) {
-        self.send_listed();
+        self.send_dirty();
     }
 
     pub fn wait(&mut self, now_ms: u64, timeout: Option<Duration>) {
         self.sends.now_ms = now_ms;
         self.flush();
-        let has_more = self.is_sent_awaited || !self.unread.is_empty() || !self.events.is_empty();
+        let has_more = self.is_notify_urgent || !self.unread.is_empty() || !self.events.is_empty();
         if has_more || self.sends.has_work() {
             return;
         }
@@ -191,7 +189,7 @@ impl Engine {
         let data = event.data.u64();
         match data {
             source::CORE_WAKER => {}
-            source::TASKS => progress.tasks = true,
+            source::TASKS => progress.has_task_events = true,
             _ if data >> 32 == 0 => self.accept((data - source::LISTENER) as usize, handler),
             _ => {
                 let socket = Socket { slot: data as u32, generation: (data >> 32) as u32 };
@@ -214,13 +212,13 @@ impl Engine {
     fn flush(&mut self) {
         self.sends.expire_lingering();
         self.resume_accepting();
-        self.send_listed();
+        self.send_dirty();
         self.flush_quick_acks();
         self.advance_closing();
     }
 
     fn notify_sent(&mut self, progress: &mut Progress, handler: &mut impl Handler) {
-        self.is_sent_awaited = false;
+        self.is_notify_urgent = false;
         let mut sent = std::mem::take(&mut self.sent);
         for (socket, backlog) in sent.drain(..) {
             if self.sends.table.open_entry(socket).is_some() {

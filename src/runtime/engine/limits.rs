@@ -4,9 +4,8 @@
 /// address; 64 of them took 100,000 connections in 3.8 s, as fast as multishot.
 pub const ACCEPTS_IN_FLIGHT: usize = 64;
 
-/// Slots of each ring that are reserved for rejecting connections: if all others are in use, a
-/// connection is accepted into one of these and closed immediately, so that no client hangs in the
-/// listen backlog.
+/// Slots per ring reserved for accepting and immediately closing connections when all others are in
+/// use, so that no client hangs in the listen backlog.
 pub const REJECT_SLOTS: u32 = 64;
 
 /// Maximum slots of one ring. The kernel's table of cancellable requests has one bucket for each 32
@@ -19,10 +18,9 @@ pub const RINGS_MAX: usize = 64;
 
 /// Free slots tolerated below the highest used one before the kernel's slot search is restarted at
 /// the lowest. Large enough that a burst of disconnects does not trigger it.
-pub const SPARE_SLOTS_MAX: u32 = 512;
+pub const SLOT_GAP_MAX: u32 = 512;
 
-/// Submission queue entries of a ring. If a turn needs more, it submits in between; nothing is
-/// dropped.
+/// Submission queue entries of a ring. A full queue is submitted early; nothing is dropped.
 pub const SUBMISSIONS_MAX: u32 = 512;
 
 /// Completion queue entries of a ring. The kernel keeps further completions until they are fetched.
@@ -39,7 +37,7 @@ pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 pub const RECEIVE_BUFFERS: u16 = 256;
 
 /// Capacity that a ring's queue of sockets without a buffer keeps after a burst (8 bytes each).
-pub const SPARE_UNBUFFERED: usize = 512;
+pub const UNBUFFERED_CAPACITY_KEPT: usize = 512;
 
 /// Size of one receive buffer. Small requests touch only its first cache lines; a 16 KiB HTTP/2
 /// frame takes four buffers. A ring has 1 MiB in total, resident only once used.
@@ -57,11 +55,11 @@ pub const BACKLOG_BYTES_MAX: usize = 12 * 1_024 * 1_024;
 pub const KERNEL_UNSENT_BYTES_MAX: i32 = 64 * 1_024;
 
 /// Bytes of empty send buffers kept for reuse per core; more is returned to the allocator.
-pub const SPARE_BYTES_MAX: usize = 512 * 1_024;
+pub const POOL_BYTES_MAX: usize = 512 * 1_024;
 
 /// A buffer that grew beyond this many bytes is freed, not kept. One turn's responses to a busy
 /// connection fit: a handful of lists of ten instances is 20 KiB.
-pub const SPARE_BUFFER_BYTES_MAX: usize = 64 * 1_024;
+pub const POOLED_BUFFER_BYTES_MAX: usize = 64 * 1_024;
 
 /// Initial capacity of a send buffer, in bytes: most responses of a turn fit without growing.
 pub const SEND_BUFFER_BYTES: usize = 512;

@@ -50,13 +50,12 @@ pub fn check_free(address: SocketAddr) -> Result<(), EngineError> {
     bind(&fd, address).map_err(failed("bind"))
 }
 
-/// Creates a socket for listening. IPv6 sockets are IPv6-only, so that both `0.0.0.0` and `::` can
-/// be bound.
+/// Creates a socket for listening. Sets IPV6_V6ONLY, so that `0.0.0.0` and `::` can both be bound.
 pub fn socket(address: SocketAddr) -> io::Result<OwnedFd> {
     let family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let kind = libc::SOCK_STREAM | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
-    // SAFETY: no pointer is passed; the result is checked by `own`.
-    let fd = sys::own(unsafe { libc::socket(family, kind, 0) })?;
+    // SAFETY: no pointer is passed; the result is checked by `owned_fd`.
+    let fd = sys::owned_fd(unsafe { libc::socket(family, kind, 0) })?;
     set_option(&fd, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
     if address.is_ipv6() {
         set_option(&fd, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, 1)?;
@@ -121,20 +120,17 @@ pub(super) fn empty_address() -> libc::sockaddr_storage {
     unsafe { std::mem::zeroed() }
 }
 
-/// Converts a socket address from the kernel. An unknown family, impossible with TCP, becomes
-/// `[::]:0`.
+/// Converts a kernel socket address. An unknown family, impossible with TCP, becomes `[::]:0`.
 pub(super) fn decode(storage: &libc::sockaddr_storage) -> SocketAddr {
     match i32::from(storage.ss_family) {
         libc::AF_INET => {
-            // SAFETY: the family says sockaddr_in, which is smaller than the storage and may sit
-            // at its alignment.
+            // SAFETY: the family is sockaddr_in, whose size and alignment the storage covers.
             let raw =
                 unsafe { &*(storage as *const libc::sockaddr_storage).cast::<libc::sockaddr_in>() };
             SocketAddr::from((raw.sin_addr.s_addr.to_ne_bytes(), u16::from_be(raw.sin_port)))
         }
         libc::AF_INET6 => {
-            // SAFETY: the family says sockaddr_in6, which is smaller than the storage and may sit
-            // at its alignment.
+            // SAFETY: the family is sockaddr_in6, whose size and alignment the storage covers.
             let raw = unsafe {
                 &*(storage as *const libc::sockaddr_storage).cast::<libc::sockaddr_in6>()
             };

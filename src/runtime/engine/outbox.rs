@@ -4,7 +4,7 @@
 //! `in_flight`, which belongs to the kernel until the completion. The memory of a `Vec` does not
 //! move with the `Vec`, so the pool itself may grow in the meantime.
 
-use super::limits::{SEND_BUFFER_BYTES, SPARE_BUFFER_BYTES_MAX, SPARE_BYTES_MAX};
+use super::limits::{POOL_BYTES_MAX, POOLED_BUFFER_BYTES_MAX, SEND_BUFFER_BYTES};
 
 /// The buffers of one connection.
 #[derive(Default)]
@@ -28,9 +28,9 @@ impl Outbox {
 pub(super) struct Outboxes {
     boxes: Vec<Outbox>,
     free: Vec<u32>,
-    spare: Vec<Vec<u8>>,
-    /// Total capacity of the spare buffers, in bytes.
-    spare_bytes: usize,
+    pool: Vec<Vec<u8>>,
+    /// Total capacity of the pooled buffers.
+    pool_bytes: usize,
     /// Sum of all backlogs, in bytes.
     outstanding: usize,
 }
@@ -43,8 +43,8 @@ impl Outboxes {
         Self {
             boxes: Vec::new(),
             free: Vec::new(),
-            spare: Vec::new(),
-            spare_bytes: 0,
+            pool: Vec::new(),
+            pool_bytes: 0,
             outstanding: 0,
         }
     }
@@ -73,8 +73,8 @@ impl Outboxes {
         let outbox = &mut self.boxes[index as usize];
         if outbox.waiting.capacity() == 0 {
             outbox.waiting =
-                self.spare.pop().unwrap_or_else(|| Vec::with_capacity(SEND_BUFFER_BYTES));
-            self.spare_bytes = self.spare_bytes.saturating_sub(outbox.waiting.capacity());
+                self.pool.pop().unwrap_or_else(|| Vec::with_capacity(SEND_BUFFER_BYTES));
+            self.pool_bytes = self.pool_bytes.saturating_sub(outbox.waiting.capacity());
         }
         let before = outbox.waiting.len();
         write(&mut outbox.waiting);
@@ -130,19 +130,19 @@ impl Outboxes {
     fn recycle(&mut self, mut buffer: Vec<u8>) {
         let capacity = buffer.capacity();
         if capacity > 0
-            && capacity <= SPARE_BUFFER_BYTES_MAX
-            && self.spare_bytes + capacity <= SPARE_BYTES_MAX
+            && capacity <= POOLED_BUFFER_BYTES_MAX
+            && self.pool_bytes + capacity <= POOL_BYTES_MAX
         {
             buffer.clear();
-            self.spare_bytes += capacity;
-            self.spare.push(buffer);
+            self.pool_bytes += capacity;
+            self.pool.push(buffer);
         }
     }
 
     /// Returns the memory allocated by the pool, in bytes.
     #[cfg(test)]
-    pub fn held_bytes(&self) -> usize {
-        let spare: usize = self.spare.iter().map(Vec::capacity).sum();
+    pub fn allocated_bytes(&self) -> usize {
+        let spare: usize = self.pool.iter().map(Vec::capacity).sum();
         let queued: usize =
             self.boxes.iter().map(|b| b.in_flight.capacity() + b.waiting.capacity()).sum();
         spare + queued + self.boxes.capacity() * size_of::<Outbox>() + self.free.capacity() * 4
@@ -187,6 +187,6 @@ mod tests {
             pool.release(index);
         }
         assert_eq!(pool.outstanding(), 0);
-        assert!(pool.held_bytes() < 600_000, "{}", pool.held_bytes());
+        assert!(pool.allocated_bytes() < 600_000, "{}", pool.allocated_bytes());
     }
 }

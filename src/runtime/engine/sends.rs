@@ -24,10 +24,10 @@ pub struct Sends {
     pub(super) table: Table,
     pub(super) outboxes: Outboxes,
     /// Sockets with new bytes to send, each once.
-    pub(super) listed: Vec<Socket>,
+    pub(super) dirty: Vec<Socket>,
     /// Closing sockets that can advance.
     pub(super) closing: Vec<Socket>,
-    /// Sockets whose received bytes should be acknowledged at once.
+    /// Sockets whose received bytes should be acknowledged immediately.
     pub(super) quick_acks: Vec<Socket>,
     /// Ended connections to report to the handler.
     pub(super) ended: Vec<(Socket, CloseCause)>,
@@ -43,7 +43,7 @@ impl Sends {
         Self {
             table: Table::new(),
             outboxes: Outboxes::new(),
-            listed: Vec::new(),
+            dirty: Vec::new(),
             closing: Vec::new(),
             quick_acks: Vec::new(),
             ended: Vec::new(),
@@ -63,8 +63,7 @@ impl Sends {
         self.send_with(socket, |out| out.extend_from_slice(bytes))
     }
 
-    /// Like [`Self::send`], but `write` appends directly to the send buffer, which saves a copy. It
-    /// must only append.
+    /// Like [`Self::send`], but saves a copy: `write` appends to the send buffer, and only appends.
     pub fn send_with(&mut self, socket: Socket, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
         let entry = self.table.open_entry(socket).filter(|entry| !entry.write_failed)?;
         if entry.outbox == NO_OUTBOX {
@@ -81,9 +80,9 @@ impl Sends {
             self.end(socket, CloseCause::BacklogFull, CloseMode::Reset);
             return None;
         }
-        if !entry.listed {
-            entry.listed = true;
-            self.listed.push(socket);
+        if !entry.is_dirty {
+            entry.is_dirty = true;
+            self.dirty.push(socket);
         }
         Some(backlog)
     }
@@ -107,8 +106,8 @@ impl Sends {
         self.end(socket, CloseCause::Requested, mode);
     }
 
-    /// Makes the kernel acknowledge received bytes at once. Use it for partial requests: a peer
-    /// without TCP_NODELAY holds back the rest until the acknowledgement, up to 40 ms.
+    /// Makes the kernel acknowledge input immediately. Use it for partial requests: a peer without
+    /// TCP_NODELAY delays the rest until the acknowledgement, for up to 40 ms.
     pub fn quick_ack(&mut self, socket: Socket) {
         if self.table.open_entry(socket).is_some() && self.quick_acks.last() != Some(&socket) {
             self.quick_acks.push(socket);
@@ -131,7 +130,7 @@ impl Sends {
         entry.reset = mode == CloseMode::Reset || (mode == CloseMode::Now && entry.sending);
         entry.state = match mode {
             CloseMode::Graceful => State::Draining,
-            CloseMode::WhenDrained => State::DrainingLast,
+            CloseMode::AfterPeerFin => State::DrainingLast,
             CloseMode::Now | CloseMode::Reset => State::Cancelling,
         };
         if entry.state < State::Cancelling {
@@ -173,8 +172,7 @@ impl Sends {
         }
     }
 
-    /// Reports ended connections to the handler. Their slots cannot have been reused yet, because
-    /// that requires a flush.
+    /// Reports ended connections to the handler. Their slots are not reused before the next flush.
     pub(super) fn notify_closed(&mut self, handler: &mut impl Handler) {
         while !self.ended.is_empty() {
             let mut ended = std::mem::take(&mut self.ended);
@@ -195,7 +193,7 @@ impl Sends {
 
     /// True if a flush would do something.
     pub(super) fn has_work(&self) -> bool {
-        !(self.listed.is_empty()
+        !(self.dirty.is_empty()
             && self.closing.is_empty()
             && self.quick_acks.is_empty()
             && self.ended.is_empty())
@@ -208,7 +206,7 @@ pub(super) enum CloseMode {
     /// Send queued bytes, send FIN, await the peer's FIN.
     Graceful,
     /// Send queued bytes and FIN: the peer's FIN has arrived already.
-    WhenDrained,
+    AfterPeerFin,
     /// FIN, or a reset if the peer was not reading.
     Now,
     Reset,
@@ -228,7 +226,7 @@ mod tests {
             assert_eq!(sends.table.get(socket).map(|entry| entry.outbox), Some(NO_OUTBOX));
         }
         assert!(!sends.has_work(), "nothing is to be sent");
-        assert!(sends.outboxes.held_bytes() < 2_000, "{}", sends.outboxes.held_bytes());
+        assert!(sends.outboxes.allocated_bytes() < 2_000, "{}", sends.outboxes.allocated_bytes());
         let socket = sends.table.open(7_000);
         assert_eq!(sends.send(socket, b"some"), Some(4));
         assert_eq!(sends.send_with(socket, |_| {}), Some(4), "what waits still waits");

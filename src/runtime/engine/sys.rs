@@ -15,11 +15,11 @@ pub(super) fn soft_limit(resource: Resource) -> u64 {
 pub fn event_fd() -> io::Result<OwnedFd> {
     // SAFETY: no pointer is passed; the result is checked before it is used.
     let fd = unsafe { libc::eventfd(0, libc::EFD_NONBLOCK | libc::EFD_CLOEXEC) };
-    own(fd)
+    owned_fd(fd)
 }
 
 /// Takes ownership of a descriptor that a system call has returned.
-pub(super) fn own(fd: RawFd) -> io::Result<OwnedFd> {
+pub(super) fn owned_fd(fd: RawFd) -> io::Result<OwnedFd> {
     if fd < 0 {
         return Err(io::Error::last_os_error());
     }

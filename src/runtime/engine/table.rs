@@ -8,8 +8,7 @@ use std::mem::size_of;
 /// A `Socket` may outlive its connection: calls with an old generation have no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Socket {
-    /// The slot index across all rings (ring × slots per ring + index in the ring). Dense enough to
-    /// index a table.
+    /// Ring × slots per ring + index in the ring. Dense enough to index a table.
     pub slot: u32,
     /// Distinguishes the connections that reuse a slot. Never 0.
     pub generation: u32,
@@ -40,8 +39,7 @@ pub(super) enum State {
     Free,
     /// In use by the handler.
     Open,
-    /// Released by the handler. The engine sends the queued bytes and FIN, then awaits the peer's
-    /// FIN.
+    /// Released by the handler. The queued bytes and FIN are sent, then the peer's FIN is awaited.
     Draining,
     /// Draining after the peer's FIN: closed as soon as the queued bytes are sent.
     DrainingLast,
@@ -72,7 +70,7 @@ pub(super) struct Entry {
     /// A send is pending.
     pub sending: bool,
     /// In the list of sockets with new bytes to send.
-    pub listed: bool,
+    pub is_dirty: bool,
     /// Sending has failed; the active receive will report the reason.
     pub write_failed: bool,
     /// Close with a reset, so that the kernel frees what the peer has not read.
@@ -90,19 +88,19 @@ impl Entry {
         receiving: false,
         unbuffered: false,
         sending: false,
-        listed: false,
+        is_dirty: false,
         write_failed: false,
         reset: false,
     };
 }
 
 /// Entries are allocated in chunks of this size, when a slot in the chunk is first used.
-const CHUNK: u32 = 512;
-const _: () = assert!(RING_SLOTS_MAX.is_multiple_of(CHUNK));
+const CHUNK_ENTRIES: u32 = 512;
+const _: () = assert!(RING_SLOTS_MAX.is_multiple_of(CHUNK_ENTRIES));
 
 /// All slots of one core.
 pub(super) struct Table {
-    chunks: Vec<Option<Box<[Entry; CHUNK as usize]>>>,
+    chunks: Vec<Option<Box<[Entry; CHUNK_ENTRIES as usize]>>>,
     generation: u32,
 }
 
@@ -113,15 +111,15 @@ impl Table {
 
     /// Assigns the slot to a new connection.
     pub fn open(&mut self, slot: u32) -> Socket {
-        let chunk = (slot / CHUNK) as usize;
+        let chunk = (slot / CHUNK_ENTRIES) as usize;
         if self.chunks.len() <= chunk {
             self.chunks.resize_with(chunk + 1, || None);
         }
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         let generation = self.generation;
-        let chunk =
-            self.chunks[chunk].get_or_insert_with(|| Box::new([Entry::FREE; CHUNK as usize]));
-        let entry = &mut chunk[(slot % CHUNK) as usize];
+        let chunk = self.chunks[chunk]
+            .get_or_insert_with(|| Box::new([Entry::FREE; CHUNK_ENTRIES as usize]));
+        let entry = &mut chunk[(slot % CHUNK_ENTRIES) as usize];
         assert!(entry.state == State::Free, "the kernel gave out a slot that is still in use");
         *entry = Entry { generation, state: State::Open, ..Entry::FREE };
         Socket { slot, generation }
@@ -129,8 +127,8 @@ impl Table {
 
     /// The entry of this connection in any state; `None` if the slot belongs to another one.
     pub fn get(&mut self, socket: Socket) -> Option<&mut Entry> {
-        let chunk = self.chunks.get_mut((socket.slot / CHUNK) as usize)?.as_mut()?;
-        let entry = &mut chunk[(socket.slot % CHUNK) as usize];
+        let chunk = self.chunks.get_mut((socket.slot / CHUNK_ENTRIES) as usize)?.as_mut()?;
+        let entry = &mut chunk[(socket.slot % CHUNK_ENTRIES) as usize];
         (entry.generation == socket.generation && entry.state != State::Free).then_some(entry)
     }
 

@@ -1,5 +1,4 @@
-//! Tests of the engine with real sockets on loopback. They wait for conditions, never for a fixed
-//! time.
+//! Tests of the engine with real loopback sockets. They wait for conditions, not fixed times.
 
 /// Defines two tests, one per engine, for each listed function.
 macro_rules! on_both_engines {
@@ -47,7 +46,7 @@ type Responder = Box<dyn FnMut(&mut Sends, Socket, &[u8])>;
 /// Records all events, and replies with `responder`.
 #[derive(Default)]
 pub(super) struct Recorder {
-    pub seen: HashMap<Socket, ConnectionLog>,
+    pub logs: HashMap<Socket, ConnectionLog>,
     pub order: Vec<Socket>,
     pub live: HashMap<u32, Socket>,
     pub responder: Option<Responder>,
@@ -58,12 +57,12 @@ impl Handler for Recorder {
         let former = self.live.insert(socket.slot, socket);
         assert!(former.is_none(), "slot {} given out while {former:?} has it", socket.slot);
         let seen = ConnectionLog { peer: Some(peer), ..ConnectionLog::default() };
-        assert!(self.seen.insert(socket, seen).is_none(), "accepted twice");
+        assert!(self.logs.insert(socket, seen).is_none(), "accepted twice");
         self.order.push(socket);
     }
 
     fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
-        let seen = self.seen.get_mut(&socket).expect("accepted before");
+        let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.is_none(), "bytes after the end");
         seen.bytes.extend_from_slice(bytes);
         seen.chunks += 1;
@@ -73,14 +72,14 @@ impl Handler for Recorder {
     }
 
     fn sent(&mut self, _: &mut Sends, socket: Socket, backlog_bytes: usize) {
-        let seen = self.seen.get_mut(&socket).expect("accepted before");
+        let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.is_none(), "sent after the end");
         seen.backlog = Some(backlog_bytes);
     }
 
     fn closed(&mut self, _: &mut Sends, socket: Socket, cause: CloseCause) {
         assert_eq!(self.live.remove(&socket.slot), Some(socket));
-        let seen = self.seen.get_mut(&socket).expect("accepted before");
+        let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.replace(cause).is_none(), "closed twice");
     }
 }
@@ -134,7 +133,7 @@ impl Harness {
                 return;
             }
             assert!(now() < deadline, "never: {what}; {:?}", self.engine.sends().counters);
-            if !turn.more {
+            if !turn.has_more {
                 // A lost wake-up makes the test slow and then fail.
                 self.engine.wait(self.now_ms(), Some(Duration::from_millis(50)));
             }
@@ -150,19 +149,19 @@ impl Harness {
     }
 
     /// Connects a client, and returns its stream and its socket in the engine.
-    pub fn pair(&mut self) -> (TcpStream, Socket) {
+    pub fn connect_pair(&mut self) -> (TcpStream, Socket) {
         let stream = self.connect();
         let local = stream.local_addr().unwrap();
         let mut found = None;
         self.run_until("accepted", |_, record| {
-            found = record.order.iter().copied().rev().find(|s| record.seen[s].peer == Some(local));
+            found = record.order.iter().copied().rev().find(|s| record.logs[s].peer == Some(local));
             found.is_some()
         });
         (stream, found.unwrap())
     }
 
-    pub fn seen(&self, socket: Socket) -> &ConnectionLog {
-        &self.record.seen[&socket]
+    pub fn log(&self, socket: Socket) -> &ConnectionLog {
+        &self.record.logs[&socket]
     }
 }
 

@@ -49,8 +49,7 @@ pub(super) struct Engine {
 }
 
 impl Engine {
-    /// Creates the first ring. `core_waker` is an eventfd that other threads write to wake the
-    /// core; it need not be read.
+    /// Creates the first ring. `core_waker` is an eventfd that wakes the core; it need not be read.
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
         let files = sys::soft_limit(Resource::Nofile);
         let slots_max = config.ring_slots.unwrap_or(RING_SLOTS_MAX).min(RING_SLOTS_MAX);
@@ -112,15 +111,15 @@ impl Engine {
                     break false;
                 }
             };
-            progress.more |= has_more;
+            progress.has_more |= has_more;
         }
         self.first_ring = (self.first_ring + 1) % self.rings.len();
-        progress.more |= self.has_unbuffered();
+        progress.has_more |= self.has_unbuffered();
         progress
     }
 
     pub fn send_now(&mut self) {
-        self.send_listed();
+        self.send_dirty();
         for ring in &mut self.rings {
             ring.submit(&mut self.sends.counters);
         }
@@ -144,7 +143,7 @@ impl Engine {
     /// Turns the operations queued since the last flush into io_uring requests.
     fn flush(&mut self) {
         self.sends.expire_lingering();
-        self.send_listed();
+        self.send_dirty();
         self.flush_quick_acks();
         self.resume_receives();
         self.advance_closing();
@@ -172,7 +171,9 @@ impl Engine {
                     Op::Close => self.on_close(ring, tag),
                     Op::Install => self.on_install(ring, tag, result),
                     Op::Cancel => self.on_cancel_failed(ring, tag),
-                    Op::Watch => progress.tasks |= self.on_watch(tag, flags) == wait::TASKS,
+                    Op::Watch => {
+                        progress.has_task_events |= self.on_watch(tag, flags) == wait::TASKS
+                    }
                     Op::Option => self.sends.counters.quick_acks_failed += 1,
                     Op::Ignored => {}
                 }
@@ -224,8 +225,7 @@ impl Drop for Engine {
             is_quiesced &= ring.quiesce();
         }
         if is_quiesced {
-            // SAFETY: dropped once, here; no request refers to the send buffers any more. When one
-            // does after all, they are leaked.
+            // SAFETY: dropped only here, and only when no request refers to the send buffers.
             unsafe { ManuallyDrop::drop(&mut self.sends) };
         }
     }

@@ -29,7 +29,7 @@ impl Worker {
     fn jobs(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
         let start = || {
             let (jobs, receiver) = sync_channel(JOBS_MAX);
-            let body = move || work(cpus, &receiver);
+            let body = move || run_jobs(cpus, &receiver);
             let thread = Builder::new().name(self.name.to_owned()).spawn(body);
             // If no thread could be started the receiver is gone, and jobs run on the core.
             drop(thread);
@@ -39,7 +39,7 @@ impl Worker {
     }
 }
 
-fn work(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
+fn run_jobs(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
     if let Some(cpus) = cpus {
         // Undo the inherited pinning to the core's CPU. The thread still works if this fails.
         let _ = sched_setaffinity(None, &cpus);

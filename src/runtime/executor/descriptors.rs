@@ -31,7 +31,7 @@ pub trait Listener {
 pub(super) struct Descriptors {
     epoll: OwnedFd,
     listeners: RefCell<HashMap<u64, Rc<dyn Listener>, ahash::RandomState>>,
-    next: Cell<u64>,
+    next_id: Cell<u64>,
     events: RefCell<Vec<epoll::Event>>,
 }
 
@@ -41,15 +41,19 @@ impl Descriptors {
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, &remote.core_waker, epoll::EventData::new_u64(CORE_WAKER), flags)?;
         let events = RefCell::new(Vec::with_capacity(EVENTS_PER_POLL));
-        Ok(Self { epoll, listeners: RefCell::default(), next: Cell::new(CORE_WAKER + 1), events })
+        Ok(Self {
+            epoll,
+            listeners: RefCell::default(),
+            next_id: Cell::new(CORE_WAKER + 1),
+            events,
+        })
     }
 
     pub fn descriptor(&self) -> io::Result<OwnedFd> {
         self.epoll.try_clone()
     }
 
-    /// Fetches events and calls their listeners. Blocks up to `duration`; `None` blocks until an
-    /// event.
+    /// Fetches events and calls their listeners. Blocks up to `duration`, or forever if `None`.
     pub fn poll_events(&self, duration: Option<Duration>) {
         let mut events = self.events.take();
         let timeout = duration.map(|time| Timespec {
@@ -67,8 +71,7 @@ impl Descriptors {
         self.events.replace(events);
     }
 
-    /// Wakes all waiting tasks. A task may hold its own waker, and is dropped only after it was
-    /// woken.
+    /// Wakes all waiting tasks: one that holds its own waker is dropped only after a wake-up.
     pub fn clear(&self) {
         let listeners = self.listeners.take();
         for listener in listeners.values() {
@@ -102,9 +105,9 @@ pub fn watch(
     listener: Rc<dyn Listener>,
 ) -> io::Result<WatchGuard> {
     let local = current();
-    let id = local.descriptors.next.get();
+    let id = local.descriptors.next_id.get();
     epoll::add(&local.descriptors.epoll, fd, epoll::EventData::new_u64(id), flags)?;
-    local.descriptors.next.set(id + 1);
+    local.descriptors.next_id.set(id + 1);
     local.descriptors.listeners.borrow_mut().insert(id, listener);
     Ok(WatchGuard { local, id })
 }
@@ -115,8 +118,7 @@ pub struct Pollable<T: AsFd> {
     sides: Rc<Directions>,
 }
 
-/// Removes a descriptor from the epoll instance before closing it, because copies of it may stay
-/// open.
+/// Removes a descriptor from epoll before closing it, because copies of it may stay open.
 struct Registered<T: AsFd> {
     watched: WatchGuard,
     inner: T,
@@ -131,8 +133,7 @@ impl<T: AsFd> Drop for Registered<T> {
 #[derive(Default)]
 struct Readiness {
     waker: RefCell<Option<Waker>>,
-    /// The number of events so far. A waiting task compares it with the count when it began to
-    /// wait.
+    /// The number of events so far, which a task compares with the count when it began to wait.
     events: Cell<u64>,
     /// The kernel will report an event. Any event resets this for both directions.
     armed: Cell<bool>,
@@ -154,8 +155,7 @@ impl Listener for Directions {
             if is_closed || flags.intersects(interest) {
                 side.events.set(side.events.get() + 1);
             }
-            // Wake the waiters of both directions, so that the one without an event re-arms the
-            // one-shot registration.
+            // Wake both directions, so that the one without an event re-arms the registration.
             if let Some(waker) = side.waker.take() {
                 waker.wake();
             }
@@ -164,8 +164,7 @@ impl Listener for Directions {
 }
 
 impl<T: AsFd> Pollable<T> {
-    /// Takes a descriptor, which should be non-blocking. Call it on the thread that will wait for
-    /// it.
+    /// Wraps a non-blocking descriptor. Call it on the thread that will wait for it.
     pub fn new(inner: T) -> io::Result<Self> {
         let sides = Rc::new(Directions::default());
         // No events are requested until a task waits.

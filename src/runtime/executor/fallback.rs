@@ -29,7 +29,7 @@ pub async fn connect_any<T, C: Future<Output = io::Result<T>>, D: Future>(
         attempts.extend(untried.next().map(|address| Box::pin(connect(address))));
         if attempts.is_empty() {
             let unknown = "the host name does not resolve to an address";
-            let error = errors.into_iter().min_by_key(rank);
+            let error = errors.into_iter().min_by_key(error_priority);
             return Err(error.unwrap_or_else(|| io::Error::new(ErrorKind::NotFound, unknown)));
         }
         let is_last = untried.len() == 0;
@@ -75,8 +75,7 @@ fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses.into_iter().map(|(_, address)| address).collect()
 }
 
-/// Ranks connection errors. The error with the lowest rank is reported.
-fn rank(error: &io::Error) -> u8 {
+fn error_priority(error: &io::Error) -> u8 {
     match Errno::from_io_error(error) {
         // This host cannot use the address, usually because it has no IPv6.
         Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL | Errno::NETUNREACH) => 2,

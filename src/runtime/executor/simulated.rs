@@ -9,9 +9,8 @@ use std::future::Future;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// The duration of one round of tasks, so that code that polls the clock without a timer also
-/// terminates.
-const ROUND: Duration = Duration::from_micros(1);
+/// The time that a round of tasks takes, so that code that polls the clock also terminates.
+const ROUND_DURATION: Duration = Duration::from_micros(1);
 
 /// Maximum duration of a simulated disk operation, ms.
 const DISK_MS_MAX: u64 = 4;
@@ -53,7 +52,7 @@ pub fn is_on() -> bool {
 }
 
 pub fn advance_round() {
-    advance(ROUND);
+    advance(ROUND_DURATION);
 }
 
 pub fn advance(time: Duration) {

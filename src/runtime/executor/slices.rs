@@ -4,7 +4,7 @@ use super::{current, now, yield_now};
 use std::time::Duration;
 
 /// The time that all sliced work of a thread shares in one round of its executor.
-const SLICE: Duration = Duration::from_micros(500);
+const TIME_SLICE: Duration = Duration::from_micros(500);
 
 /// Items between two readings of the clock.
 const ITEMS_PER_STEP: usize = 64;
@@ -25,7 +25,7 @@ pub async fn cooperate() {
 /// Returns true if this round's slice has ended. The first call in a round starts the slice.
 fn has_slice_ended() -> bool {
     let (local, now) = (current(), now());
-    let end = local.slice_end.get().unwrap_or(now + SLICE);
+    let end = local.slice_end.get().unwrap_or(now + TIME_SLICE);
     local.slice_end.set(Some(end));
     now >= end
 }
@@ -51,7 +51,7 @@ mod tests {
     fn polling_again_in_the_same_round_does_not_extend_the_slice() {
         let work = async {
             cooperate().await;
-            std::thread::sleep(SLICE);
+            std::thread::sleep(TIME_SLICE);
             let mut next = std::pin::pin!(cooperate());
             for _ in 0..3 {
                 assert_eq!(futures_lite::future::poll_once(&mut next).await, None);
@@ -68,7 +68,7 @@ mod tests {
             let observed = Rc::clone(&seen);
             let other = spawn(async move { observed.get() });
             let slow = |_| {
-                std::thread::sleep(SLICE / 32);
+                std::thread::sleep(TIME_SLICE / 32);
                 seen.set(seen.get() + 1);
             };
             for_each(0..4 * ITEMS_PER_STEP, slow).await;

@@ -13,15 +13,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Wake;
 
-/// The ready tasks of one thread. Each is queued at most once, so there are never more entries than
-/// tasks.
+/// The ready tasks of one thread. Each is queued at most once, which bounds the queue.
 pub(super) struct Tasks {
     ready: RefCell<VecDeque<Runnable>>,
     remote: Arc<Remote>,
 }
 
-/// The part of an executor that other threads use: the tasks they woke, and the eventfd that
-/// reports them.
+/// The part of an executor that other threads use: the tasks they woke, and an eventfd.
 pub(super) struct Remote {
     woken: SegQueue<Runnable>,
     is_signalled: AtomicBool,
@@ -56,8 +54,7 @@ impl Tasks {
         Self { ready: RefCell::default(), remote }
     }
 
-    /// Spawns a task. The future is boxed, so that the task machinery is compiled once per output
-    /// type.
+    /// Spawns a task. Boxing the future compiles the task machinery only once per output type.
     pub fn spawn<T: 'static>(&self, future: BoxedLocal<T>) -> Task<T> {
         let remote = Arc::clone(&self.remote);
         let schedule = move |task: Runnable| {

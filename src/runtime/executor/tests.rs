@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc::sync_channel;
 
-const SHORT: Duration = Duration::from_millis(2);
+const SHORT_SLEEP: Duration = Duration::from_millis(2);
 
 #[test]
 fn yielding_tasks_run_round_robin() {
@@ -73,7 +73,7 @@ fn timers_fire_in_order_and_not_early() {
 #[test]
 fn dropped_timer_is_removed() {
     run(async {
-        future::or(sleep(Duration::from_secs(3_600)), sleep(SHORT)).await;
+        future::or(sleep(Duration::from_secs(3_600)), sleep(SHORT_SLEEP)).await;
         assert_eq!(next_timer(), None);
         assert_eq!(future::poll_once(sleep(Duration::MAX)).await, None, "for ever is no panic");
     })
@@ -93,7 +93,7 @@ fn reader_and_writer_wait_independently() {
         let (reader, writer) = (ours.clone(), ours.clone());
         let reading = spawn(async move { reader.readable().await });
         let writing = spawn(async move { writer.writable().await });
-        sleep(SHORT).await;
+        sleep(SHORT_SLEEP).await;
         assert!(!reading.is_finished() && !writing.is_finished());
         // The writer's wait must survive an event of the reader.
         theirs.write_all(b"x").unwrap();
@@ -134,7 +134,7 @@ fn blocking_work_does_not_block_the_executor() {
         let (go, wait) = sync_channel::<()>(1);
         let work = spawn(run_blocking(move || wait.recv().is_ok()));
         // The job waits for this task, so it cannot have finished.
-        sleep(SHORT).await;
+        sleep(SHORT_SLEEP).await;
         let begun = !work.is_finished();
         go.send(()).unwrap();
         let many = (0..500).map(|number| spawn(run_blocking(move || number))).collect::<Vec<_>>();
@@ -171,7 +171,7 @@ fn remaining_tasks_are_dropped_on_exit() {
             reading.await;
         })
         .detach();
-        sleep(SHORT).await;
+        sleep(SHORT_SLEEP).await;
     })
     .unwrap();
     drop(held);

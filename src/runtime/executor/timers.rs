@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 #[derive(Default)]
 pub(super) struct Timers {
     waiting: RefCell<BTreeMap<(Instant, u64), Waker>>,
-    next: Cell<u64>,
+    next_id: Cell<u64>,
 }
 
 impl Timers {
@@ -45,8 +45,8 @@ impl Timers {
     }
 
     fn add(&self, at: Instant, waker: Waker) -> u64 {
-        let number = self.next.get();
-        self.next.set(number + 1);
+        let number = self.next_id.get();
+        self.next_id.set(number + 1);
         self.waiting.borrow_mut().insert((at, number), waker);
         number
     }

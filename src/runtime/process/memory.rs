@@ -18,8 +18,7 @@ pub fn release_program_pages() {
     unsafe { libc::dl_iterate_phdr(Some(program_pages), std::ptr::null_mut()) };
 }
 
-/// Callback for each loaded object. The first one is the program itself; the iteration stops after
-/// it.
+/// Callback for each loaded object. Stops after the first, which is the program itself.
 unsafe extern "C" fn program_pages(
     info: *mut libc::dl_phdr_info,
     _bytes: libc::size_t,

@@ -19,8 +19,7 @@ impl MemoryLimit {
             ("physical memory", kib_field("/proc/meminfo", "MemTotal:")),
             ("cgroup", cgroup_limit(Path::new("/sys/fs/cgroup"), &membership)),
             ("RLIMIT_DATA", getrlimit(Resource::Data).current),
-            // Only half of this limit is usable, because the allocator reserves address space that
-            // it does not use.
+            // Only half is usable, because the allocator reserves address space it does not use.
             ("RLIMIT_AS", getrlimit(Resource::As).current.map(|bytes| bytes / 2)),
         ];
         let candidates = limits.into_iter().filter_map(|(source, bytes)| Some((bytes?, source)));
@@ -28,8 +27,7 @@ impl MemoryLimit {
     }
 }
 
-/// Returns the memory that counts against `limit`: mapped data for an rlimit, otherwise anonymous
-/// resident memory.
+/// The memory that counts against `limit`: mapped data for an rlimit, else anonymous RSS.
 pub fn charged_bytes(limit: Option<MemoryLimit>) -> u64 {
     let is_rlimit = limit.is_some_and(|limit| limit.source.starts_with("RLIMIT"));
     kib_field("/proc/self/status", if is_rlimit { "VmData:" } else { "RssAnon:" }).unwrap_or(0)

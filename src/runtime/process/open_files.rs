@@ -23,7 +23,7 @@ pub fn reserve(limit: u64) -> u64 {
 /// Returns true if a client's descriptor is below the reserved range. Otherwise counts a rejection.
 pub fn admit_client(socket: impl AsFd) -> bool {
     let limit = limit();
-    record_admission(number(socket) < limit - reserve(limit))
+    record_admission(fd_number(socket) < limit - reserve(limit))
 }
 
 /// Returns true if a health check or a forwarded query may open a socket. Otherwise counts a
@@ -31,7 +31,7 @@ pub fn admit_client(socket: impl AsFd) -> bool {
 pub fn admit_outbound() -> bool {
     let limit = limit();
     record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
-        Ok(lowest_free) => number(lowest_free) < limit - reserve(limit) / 2,
+        Ok(lowest_free) => fd_number(lowest_free) < limit - reserve(limit) / 2,
         Err(error) => error != Errno::MFILE,
     })
 }
@@ -46,7 +46,7 @@ pub fn rejections() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
-fn number(descriptor: impl AsFd) -> u64 {
+fn fd_number(descriptor: impl AsFd) -> u64 {
     descriptor.as_fd().as_raw_fd() as u64
 }
 

@@ -60,8 +60,7 @@ impl Signals {
         };
         let mut entries = [entry(self.fd.as_fd()), entry(other)];
         loop {
-            // SAFETY: `entries` is an array of two valid pollfds; both descriptors outlive the
-            // call.
+            // SAFETY: `entries` holds two valid pollfds, whose descriptors outlive the call.
             let ready = unsafe { libc::poll(entries.as_mut_ptr(), 2, -1) };
             if ready < 0 {
                 let error = io::Error::last_os_error();

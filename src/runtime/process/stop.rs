@@ -1,7 +1,6 @@
 //! Signals shutdown to every core, and notifies the main thread when a core has ended.
 //!
-//! One of the few things that cores share: a flag that is written at most twice in the life of a
-//! process.
+//! One of the few things that cores share: a flag that is written at most twice per process.
 
 use crate::executor::Pollable;
 use crate::process::signals::{Signals, WaitEvent};
@@ -16,7 +15,7 @@ pub enum Phase {
     Running = 0,
     /// Stop accepting, notify the clients, and wait a limited time for them to disconnect.
     Drain = 1,
-    /// End at once.
+    /// Stop immediately.
     Now = 2,
 }
 
@@ -33,8 +32,7 @@ struct StopState {
     running: AtomicUsize,
     /// The number of [`Hold`]s.
     holds: AtomicUsize,
-    /// One eventfd per core. It is never cleared, so it stays readable once a stop has been
-    /// requested.
+    /// One eventfd per core. Never cleared, so it stays readable after a stop request.
     requested: Box<[OwnedFd]>,
     /// Readable when a core has ended since it was last cleared.
     ended: OwnedFd,
@@ -53,8 +51,7 @@ impl Stop {
         Ok(Stop { shared: Arc::new(shared) })
     }
 
-    /// The current phase. Cheap enough for every turn: one load of a cache line that hardly ever
-    /// changes.
+    /// The current phase. Cheap enough for every loop iteration: one load of a stable cache line.
     pub fn phase(&self) -> Phase {
         match self.shared.phase.load(Ordering::Acquire) {
             0 => Phase::Running,
@@ -84,8 +81,7 @@ impl Stop {
         Ok(())
     }
 
-    /// Returns a guard that keeps all cores running, for a limited time, after a stop was
-    /// requested.
+    /// Returns a guard that keeps all cores running for a limited time after a stop request.
     pub fn hold(&self) -> Hold {
         self.shared.holds.fetch_add(1, Ordering::AcqRel);
         Hold { stop: self.clone() }
@@ -105,10 +101,9 @@ impl Stop {
         self.shared.ended.as_fd()
     }
 
-    /// Waits for signals and for the end of cores, until no core runs. This is all the main thread
-    /// does while the node runs. The first signal requests an orderly stop, the second an immediate
-    /// one. If a core ends by itself, the others are stopped as well, because a node without one of
-    /// its cores would serve only some of its services.
+    /// The main thread's loop: waits for signals and core exits until no core runs. The first
+    /// signal requests a graceful stop, the second an immediate one. If a core exits by itself, the
+    /// others are stopped too, because the node would serve only some of its services.
     pub fn watch(&self, signals: &Signals) -> io::Result<StopReason> {
         let mut reason = StopReason::Requested;
         if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == Phase::Running {

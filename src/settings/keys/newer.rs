@@ -1,4 +1,4 @@
-//! The names that some keys have since Nacos 3.3.
+//! Key names introduced in Nacos 3.3.
 
 use crate::settings::keys::{self, Key};
 

@@ -2,8 +2,7 @@
 
 use super::{DAY_MS, ValueType, count, ms};
 
-/// Accepted keys that have no effect yet, with the type their value must have later. A value of
-/// another type causes a warning, not an error.
+/// Keys accepted without effect, with their value type. An invalid value causes only a warning.
 pub const TOLERATED: &[(&str, ValueType)] = &[
     ("nacos.inetutils.prefer-hostname-over-ip", ValueType::Flag),
     ("nacos.preferHostnameOverIp", ValueType::Flag),
@@ -105,7 +104,7 @@ pub const UNSUPPORTED: &[(&str, ValueType)] = &[
     ("nacos.custom.environment.enabled", ValueType::Flag),
     ("useAddressServer", ValueType::Flag),
     ("spring.datasource.url", ValueType::Text("a JDBC URL")),
-    // Settings that name further sources.
+    // Settings that point to additional configuration sources.
     ("CUSTOM_SEARCH_LOCATIONS", ValueType::Text("directories")),
     ("CUSTOM_SEARCH_NAMES", ValueType::Text("names")),
     ("nacos.home", ValueType::Text("a directory")),

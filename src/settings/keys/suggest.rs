@@ -1,7 +1,7 @@
 //! Finds the known key that an unknown name was probably meant to be.
 
 use super::reference::{TOLERATED, UNSUPPORTED};
-use super::{NEWER, USED, relaxed};
+use super::{NEWER, USED, relaxed_name};
 
 /// Maximum edit distance of a misspelling.
 const TYPO_EDITS_MAX: usize = 2;
@@ -12,18 +12,19 @@ const TYPO_CHARACTERS_MIN: usize = 8;
 /// The known key with the most similar name; `None` if less than half of it matches.
 pub fn nearest(name: &str) -> Option<&'static str> {
     let tolerated = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| (*name, *name));
-    closest(name, used().chain(tolerated)).map(|(_, key)| key)
+    closest(name, supported_names().chain(tolerated)).map(|(_, key)| key)
 }
 
 /// Returns the supported key that `name` is a misspelling of, if any.
 pub fn misspelling_of(name: &str) -> Option<&'static str> {
-    let (edits, key) = closest(name, used())?;
-    let is_typo = edits <= TYPO_EDITS_MAX && relaxed(name).chars().count() >= TYPO_CHARACTERS_MIN;
+    let (edits, key) = closest(name, supported_names())?;
+    let is_typo =
+        edits <= TYPO_EDITS_MAX && relaxed_name(name).chars().count() >= TYPO_CHARACTERS_MIN;
     is_typo.then_some(key)
 }
 
 /// Returns every name and alias of the supported keys, paired with the key's canonical name.
-fn used() -> impl Iterator<Item = (&'static str, &'static str)> {
+fn supported_names() -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = USED.iter().flat_map(|key| {
         std::iter::once(&key.name).chain(key.aliases).map(|name| (*name, key.name))
     });
@@ -34,10 +35,10 @@ fn closest(
     name: &str,
     known: impl Iterator<Item = (&'static str, &'static str)>,
 ) -> Option<(usize, &'static str)> {
-    let name = relaxed(name);
+    let name = relaxed_name(name);
     let edits_max = name.len() / 2;
     known
-        .map(|(known, key)| (relaxed(known), key))
+        .map(|(known, key)| (relaxed_name(known), key))
         .filter(|(known, _)| known.len().abs_diff(name.len()) <= edits_max)
         .map(|(known, key)| (strsim::osa_distance(&known, &name), key))
         .min_by_key(|(edits, _)| *edits)

@@ -10,7 +10,7 @@ fn no_two_keys_share_a_relaxed_name() {
         .flat_map(|key| std::iter::once(&key.name).chain(key.aliases));
     let others = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| name);
     for name in used.chain(NEWER.iter().map(|(name, _)| name)).chain(others) {
-        assert!(seen.insert(relaxed(name)), "{name} is there twice");
+        assert!(seen.insert(relaxed_name(name)), "{name} is there twice");
     }
 }
 
@@ -18,7 +18,7 @@ fn no_two_keys_share_a_relaxed_name() {
 fn defaults_are_valid() {
     for key in USED {
         let unset = key.default.is_empty();
-        assert!(unset || key.value_type.fits(key.default), "{}", key.name);
+        assert!(unset || key.value_type.accepts(key.default), "{}", key.name);
         assert!(key.help.ends_with('.'), "{}", key.name);
     }
 }
@@ -56,16 +56,16 @@ fn relaxed_spellings_resolve_to_their_key() {
     }
 }
 
-/// All keys in the files that any version of Nacos shipped, and in its documentation of
-/// authentication.
+/// Covers the files shipped by every Nacos version, and its authentication documentation.
 #[test]
 fn all_keys_shipped_by_nacos_are_known() {
     let is_known = |name: &&str| lookup(name) != KeyLookup::Unknown;
-    let unknown: Vec<_> = SHIPPED.split_whitespace().filter(|name| !is_known(name)).collect();
+    let unknown: Vec<_> =
+        NACOS_SHIPPED_KEYS.split_whitespace().filter(|name| !is_known(name)).collect();
     assert_eq!(unknown, [""; 0]);
 }
 
-const SHIPPED: &str = "
+const NACOS_SHIPPED_KEYS: &str = "
     address.server.domain address.server.port address.server.url db.num db.password
     db.password.0 db.pool.config.connectionTimeout db.pool.config.maximumPoolSize
     db.pool.config.minimumIdle db.pool.config.validationTimeout db.url.0 db.url.1 db.user
@@ -206,6 +206,6 @@ fn value_types_accept_only_values_in_range() {
         (ValueType::OneOf(&["text", "json"]), "JSON", true),
         (ValueType::OneOf(&["text", "json"]), "xml", false),
     ] {
-        assert_eq!(value_type.fits(value), fits, "{value_type:?} {value}");
+        assert_eq!(value_type.accepts(value), fits, "{value_type:?} {value}");
     }
 }

@@ -31,12 +31,11 @@ impl ValueType {
         }
     }
 
-    /// The error message for a value that does not fit.
-    pub fn invalid(self) -> String {
+    pub fn error_message(self) -> String {
         format!("invalid value; allowed: {}", self.allowed())
     }
 
-    pub fn fits(self, value: &str) -> bool {
+    pub fn accepts(self, value: &str) -> bool {
         match self {
             ValueType::Flag => flag(value).is_some(),
             ValueType::Integer { min, max, .. } => {

@@ -1,13 +1,13 @@
 //! Users, roles and permissions.
 
-use super::{TransactionResult, decide};
+use super::{TransactionResult, evaluate};
 use crate::rows::Tenants;
 use crate::session::{Session, SqlError};
 use crate::statements as sql;
 use nacre_shards::auth::identities::{Permission, User};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::IdentityChange;
-use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow, permission};
+use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow, parse_permission};
 use nacre_shards::key::PUBLIC;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +22,7 @@ pub struct Accounts {
     pub problems: Vec<String>,
 }
 
-/// Reads the three tables. Roles of unknown users, and actions that Nacos does not have, are
-/// skipped.
+/// Reads the three account tables. Skips roles of unknown users, and actions that Nacos lacks.
 pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
     let mut accounts = Accounts::default();
     for mut row in session.read(sql::USERS, &[])? {
@@ -42,7 +41,7 @@ pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
     }
     for mut row in session.read(sql::PERMISSIONS, &[])? {
         let (role, resource, action) = (row.text(), row.text(), row.text());
-        match permission(&resource, &action) {
+        match parse_permission(&resource, &action) {
             Some(valid) => accounts.permissions.entry(role.into()).or_default().push(valid),
             None => accounts.problems.push(format!(
                 "permissions: the row of role {role:?} for {resource:?} is ignored: action is \
@@ -116,7 +115,7 @@ fn apply(
 ) -> Result<TransactionResult, SqlError> {
     let existing = read(session)?;
     let evaluation =
-        decide(scratch, &Command::Identity(change), existing.rows(), QuotaUsage::default())?;
+        evaluate(scratch, &Command::Identity(change), existing.rows(), QuotaUsage::default())?;
     for row in &evaluation.rows {
         match row {
             StoredRow::User { name, user } => {

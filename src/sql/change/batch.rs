@@ -1,6 +1,6 @@
 //! An atomic batch as one transaction.
 
-use super::{TransactionResult, configs, decide};
+use super::{TransactionResult, configs, evaluate};
 use crate::entry::Entry;
 use crate::rows::Tenants;
 use crate::session::{Session, SqlError};
@@ -29,9 +29,9 @@ pub fn change(
     let has_quotas = |it| matches!(it, Command::Publish(it) if it.limits.quotas.is_some());
     if batch.commands().any(has_quotas) {
         rows.extend(super::capacities(session, tenants)?);
-        usage = configs::count(session, tenants, batch.namespace)?;
+        usage = configs::quota_usage(session, tenants, batch.namespace)?;
     }
-    let evaluation = decide(scratch, &Command::Batch(*batch), rows, usage)?;
+    let evaluation = evaluate(scratch, &Command::Batch(*batch), rows, usage)?;
     let mut done = TransactionResult::new(evaluation.reply, Vec::new());
     if matches!(done.reply, CommandReply::Rejected(_)) {
         // The client must be able to read the conflicting contents immediately.

@@ -1,9 +1,11 @@
 //! Configs and their gray variants.
 
-use super::{TransactionResult, decide, legacy_grays};
+use super::{TransactionResult, evaluate, legacy_grays};
 use crate::entry::Entry;
 use crate::legacy_schema::Tables;
-use crate::rows::{COPIER, ConfigRow, Tenants, author, baseline, extras, or_null, rule_text};
+use crate::rows::{
+    COPIER, ConfigRow, Tenants, author, baseline, encode_extras, or_null, rule_text,
+};
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
 use nacre_shards::config::details::Details;
@@ -37,9 +39,9 @@ pub fn change(
     let mut usage = QuotaUsage::default();
     if quotas.is_some() {
         stored.extend(super::capacities(session, tenants)?);
-        usage = count(session, tenants, name.namespace)?;
+        usage = quota_usage(session, tenants, name.namespace)?;
     }
-    let mut evaluation = decide(scratch, command, stored, usage)?;
+    let mut evaluation = evaluate(scratch, command, stored, usage)?;
     let is_accepted = !matches!(evaluation.reply, CommandReply::Rejected(_));
     let mut writer = Writer { session, tenants, name, history: Vec::new(), tables: None };
     if is_accepted && !existing.leftovers.is_empty() {
@@ -85,7 +87,7 @@ pub fn change(
     Ok(TransactionResult { entries: vec![Entry::read(session, tenants, &key, false)?], ..done })
 }
 
-pub fn count(
+pub fn quota_usage(
     session: &mut dyn Session,
     tenants: Tenants,
     namespace: &str,
@@ -115,9 +117,8 @@ impl<'a> Writer<'a> {
         Ok((self.session, self.tables.insert(tables)))
     }
 
-    /// Returns each distinct name of the namespace, with the `src_ip` and `src_user` to write to
-    /// its row.
-    fn spellings(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
+    /// Each distinct name of the namespace, with the `src_ip` and `src_user` of its row.
+    fn tenant_rows(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
         let [one, other] = self.tenants.names(self.name.namespace);
         let Details { source_ip, source_user, .. } = variant.details();
         let mut all = vec![(one, [source_ip.into(), author(source_user).into()])];
@@ -142,7 +143,7 @@ impl<'a> Writer<'a> {
             or_null(details.schema),
             details.encrypted_data_key.into(),
         ];
-        for (tenant, author_values) in self.spellings(formal) {
+        for (tenant, author_values) in self.tenant_rows(formal) {
             let old: Vec<_> =
                 existing.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
             if old.is_empty() {
@@ -224,7 +225,7 @@ impl<'a> Writer<'a> {
     fn put_gray(&mut self, gray: &Gray, existing: &Entry) -> Result<(), SqlError> {
         let variant = &gray.variant;
         let details = variant.details();
-        for (tenant, author_values) in self.spellings(variant) {
+        for (tenant, author_values) in self.tenant_rows(variant) {
             let name = ConfigName { namespace: tenant, ..self.name };
             let (session, tables) = self.with_tables()?;
             legacy_grays::put(session, tables, name, gray, &author_values)?;
@@ -264,7 +265,7 @@ impl<'a> Writer<'a> {
                 let (kind, expression) = (gray.kind, &*gray.expression);
                 (&*gray.name, Rule { kind, expression, priority: gray.priority })
             });
-            let revision = Revision {
+            let revision = HistoryEntry {
                 id: row.id,
                 tenant,
                 content: row.content.as_deref().unwrap_or_default(),
@@ -289,7 +290,7 @@ impl<'a> Writer<'a> {
             }
             if let Some(id) = copy_id.filter(|_| other != tenant) {
                 let by = [&*row.source_ip, COPIER];
-                self.add_history(&Revision {
+                self.add_history(&HistoryEntry {
                     id,
                     tenant: other,
                     source: by,
@@ -310,7 +311,7 @@ impl<'a> Writer<'a> {
         operation: Operation,
         source_ip: &str,
     ) -> Result<(), SqlError> {
-        self.add_history(&Revision {
+        self.add_history(&HistoryEntry {
             id: old.id,
             tenant,
             content: &old.content(),
@@ -323,9 +324,18 @@ impl<'a> Writer<'a> {
         })
     }
 
-    fn add_history(&mut self, revision: &Revision<'_>) -> Result<(), SqlError> {
-        let Revision { id, tenant, content, md5, details, source: by, comment, operation, gray } =
-            *revision;
+    fn add_history(&mut self, revision: &HistoryEntry<'_>) -> Result<(), SqlError> {
+        let HistoryEntry {
+            id,
+            tenant,
+            content,
+            md5,
+            details,
+            source: by,
+            comment,
+            operation,
+            gray,
+        } = *revision;
         // Nacos before 2.5 keeps no history of gray releases, and would mistake the row for a
         // change of the formal config.
         if gray.is_some() && !self.with_tables()?.1.has("his_config_info", "publish_type") {
@@ -344,7 +354,7 @@ impl<'a> Writer<'a> {
             operation.letter().into(),
             if gray.is_some() { "gray" } else { "formal" }.into(),
             gray.map_or("", |(name, _)| name).into(),
-            extras(&details, gray, comment).as_str().into(),
+            encode_extras(&details, gray, comment).as_str().into(),
             details.encrypted_data_key.into(),
         ];
         self.history.push(self.session.write(sql::ADD_HISTORY, &values)?);
@@ -352,8 +362,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// A row of history to write.
-struct Revision<'a> {
+struct HistoryEntry<'a> {
     id: u64,
     tenant: &'a str,
     content: &'a str,

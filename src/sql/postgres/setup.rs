@@ -18,8 +18,7 @@ pub fn statements(target: &Target, zone: &str) -> String {
         set("TimeZone", zone),
     ];
     settings.extend(target.schema.as_ref().map(|schema| set("search_path", schema)));
-    // On a `SQL_ASCII` server, disable encoding validation, or one row of invalid UTF-8 would fail
-    // a whole page.
+    // Disable encoding validation on a `SQL_ASCII` server, or one invalid row would fail a page.
     format!(
         "SELECT {}; SELECT {} WHERE current_setting('server_encoding') = 'SQL_ASCII'",
         settings.join(", "),

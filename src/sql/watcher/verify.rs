@@ -4,7 +4,7 @@
 //! compares the rows of its own configs, which also makes it independent of the other tables.
 
 use super::{Sink, TableWatcher};
-use crate::entry::{Slot, batch_key_values};
+use crate::entry::{RowId, batch_key_values};
 use crate::limits::{CONFIGS_PER_BATCH, READ_TIME_PER_POLL};
 use crate::rows::RowMark;
 use crate::session::{Session, SqlError};
@@ -69,8 +69,7 @@ impl TableWatcher {
     ) -> Result<Vec<ConfigKey>, SqlError> {
         let mut undecided = Vec::new();
         let [formals, grays] = match self.read_marks(session, keys) {
-            // The database may reject a name that a client chose. It cannot store such a name
-            // either, so verify the other keys one by one.
+            // The database may reject a client's name, which it cannot store either. Retry singly.
             Err(SqlError::Rejected(_)) => {
                 for key in keys.chunks(1).filter(|_| keys.len() > 1) {
                     undecided.extend(self.verify_batch(session, key, sink)?);
@@ -89,7 +88,7 @@ impl TableWatcher {
                 self.refresh(session, key, sink)?;
                 continue;
             }
-            let is_missing = |slot: &Slot| {
+            let is_missing = |slot: &RowId| {
                 let marks = if slot.gray.is_some() { &grays } else { &formals };
                 !marks.iter().filter(is_own).any(|mark| mark.id == slot.id)
             };

@@ -29,7 +29,7 @@ pub fn create(path: &Path) -> io::Result<()> {
 /// Appends a chunk to an existing file and returns its size. After an error the file may end with
 /// a partial chunk, which hides anything appended later.
 pub fn append(path: &Path, cipher: &SmallFileCipher, items: &Items) -> io::Result<u64> {
-    let chunk = framed(&cipher.seal(NAME, item::pack(items))?);
+    let chunk = encode_chunk(&cipher.seal(NAME, item::pack(items))?);
     let mut file = OpenOptions::new().append(true).open(path)?;
     if file.metadata()?.len() < HEADER.len() as u64 {
         return Err(io::Error::other("the file was truncated"));
@@ -63,8 +63,7 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
 /// Encrypts the chunks of a file that was written in plaintext.
 pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
-    // An unreadable file needs no encryption: it is never loaded, and the first snapshot replaces
-    // it.
+    // An unreadable file needs no encryption: it is never loaded, and a snapshot replaces it.
     let Ok(plain) = fs::read(&path).and_then(payloads) else { return Ok(()) };
     if !plain.iter().any(|payload| cipher.must_seal(payload)) {
         return Ok(());
@@ -73,13 +72,13 @@ pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     for payload in plain {
         let is_plain = cipher.must_seal(&payload);
         let payload = Vec::from(payload);
-        file.extend(framed(&if is_plain { cipher.seal(NAME, payload)? } else { payload }));
+        file.extend(encode_chunk(&if is_plain { cipher.seal(NAME, payload)? } else { payload }));
     }
     write_atomic(&path, &file)
 }
 
 /// A chunk: length, checksum and payload.
-fn framed(payload: &[u8]) -> Vec<u8> {
+fn encode_chunk(payload: &[u8]) -> Vec<u8> {
     let (length, checksum) = (payload.len() as u32, crc32c::crc32c(payload));
     [&length.to_le_bytes(), &checksum.to_le_bytes(), payload].concat()
 }

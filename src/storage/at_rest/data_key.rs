@@ -1,5 +1,4 @@
-//! The data key. It encrypts files that are updated in place sector by sector, and small files as a
-//! whole.
+//! The data key. It encrypts store files sector by sector, and small files as a whole.
 
 use aes::Aes256;
 use aes::cipher::KeyInit;
@@ -77,8 +76,7 @@ impl DataKey {
         }
     }
 
-    /// Encrypts and authenticates `plaintext`. The associated data `aad` must be the same when it
-    /// is opened.
+    /// Encrypts and authenticates `plaintext`. Opening it requires the same associated data `aad`.
     pub fn seal(&self, aad: &[u8], plaintext: &[u8]) -> io::Result<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
         SystemRandom::new()
@@ -95,8 +93,7 @@ impl DataKey {
         Ok([&nonce[..], &sealed].concat())
     }
 
-    /// Decrypts the output of [`DataKey::seal`]. `None` if it was modified, or sealed with another
-    /// key.
+    /// Decrypts the output of [`DataKey::seal`]; `None` if it was modified or has another key.
     pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut plaintext = sealed.to_vec();
@@ -111,7 +108,7 @@ impl DataKey {
 mod tests {
     use super::*;
 
-    fn bytes(hex: &str) -> Vec<u8> {
+    fn from_hex(hex: &str) -> Vec<u8> {
         let digits = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         (0..hex.len()).step_by(2).map(digits).collect()
     }
@@ -120,7 +117,8 @@ mod tests {
     #[test]
     fn opens_existing_ciphertext() {
         let key = DataKey::parse(&(0..64).collect::<Vec<u8>>()).unwrap();
-        let sealed = bytes("070707070707070707070707296bd81772e9dc713168a8343b0b10694ca0fde96b81");
+        let sealed =
+            from_hex("070707070707070707070707296bd81772e9dc713168a8343b0b10694ca0fde96b81");
         assert_eq!(key.open(b"a", &sealed).as_deref(), Some(&b"secret"[..]));
         assert_eq!(sealed.len(), b"secret".len() + SEAL_BYTES);
     }
@@ -128,7 +126,7 @@ mod tests {
     /// IEEE 1619-2007, vector 10: the key, and the beginning of its data unit number 0xff.
     #[test]
     fn sectors_match_ieee_test_vector() {
-        let key = bytes(concat!(
+        let key = from_hex(concat!(
             "2718281828459045235360287471352662497757247093699959574966967627",
             "3141592653589793238462643383279502884197169399375105820974944592",
         ));
@@ -136,7 +134,7 @@ mod tests {
         let plain: Vec<u8> = (0..SECTOR_BYTES).map(|at| at as u8).collect();
         let mut sector = plain.clone();
         key.encrypt_sectors(0xff, &mut sector);
-        assert_eq!(sector[..16], bytes("1c3b3a102f770386e4836c99e370cf9b"));
+        assert_eq!(sector[..16], from_hex("1c3b3a102f770386e4836c99e370cf9b"));
         key.decrypt_sectors(0xff, &mut sector);
         assert_eq!(sector, plain);
     }

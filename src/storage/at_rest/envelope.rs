@@ -1,5 +1,4 @@
-//! The stored form of the data key: its ciphertext, and the metadata that the key service needs to
-//! decrypt it.
+//! The stored data key: its ciphertext, and the metadata that the key service needs to decrypt it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

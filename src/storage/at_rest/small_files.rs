@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 /// The header of an encrypted file or chunk. Its last digit is the format version.
-const SEALED: &[u8] = b"nacre sealed 1\n";
+const SEALED_HEADER: &[u8] = b"nacre sealed 1\n";
 
 /// Encrypts small files, if the data directory has a key.
 #[derive(Debug, Clone, Default)]
@@ -16,11 +16,10 @@ impl SmallFileCipher {
         Self(key)
     }
 
-    /// Returns the bytes to write to disk. `aad` must be the same for all contents that may replace
-    /// each other.
+    /// The bytes to write to disk. Contents that may replace each other need the same `aad`.
     pub fn seal(&self, aad: &str, plaintext: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
-            Some(key) => Ok([SEALED, &key.seal(aad.as_bytes(), &plaintext)?].concat()),
+            Some(key) => Ok([SEALED_HEADER, &key.seal(aad.as_bytes(), &plaintext)?].concat()),
             None => Ok(plaintext),
         }
     }
@@ -30,14 +29,14 @@ impl SmallFileCipher {
     /// # Errors
     /// The data was modified, or encrypted with another key.
     pub fn open(&self, aad: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
-        let Some(sealed) = bytes.strip_prefix(SEALED) else { return Ok(bytes) };
+        let Some(sealed) = bytes.strip_prefix(SEALED_HEADER) else { return Ok(bytes) };
         let opened = self.0.as_ref().and_then(|key| key.open(aad.as_bytes(), sealed));
         opened.ok_or_else(|| io::Error::other("cannot decrypt with this node's data key"))
     }
 
     /// Whether these bytes are plaintext and should be rewritten encrypted.
     pub fn must_seal(&self, bytes: &[u8]) -> bool {
-        self.0.is_some() && !bytes.starts_with(SEALED)
+        self.0.is_some() && !bytes.starts_with(SEALED_HEADER)
     }
 }
 

@@ -1,5 +1,4 @@
-//! Checks the files of a stopped node without modifying them, and reports their contents and any
-//! corruption.
+//! Reports the contents and any corruption of a stopped node's files, without modifying them.
 
 use super::DecodeError;
 use super::encoding::{StoredEntry, Totals, put_log_id, put_stored_membership, unpack};
@@ -16,8 +15,7 @@ use std::fmt;
 use std::hash::Hasher;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The check of a file stops after this many findings, because one corrupt page means many corrupt
-/// records.
+/// Checking a file stops after this many findings, since one corrupt page affects many records.
 const FINDINGS_MAX: usize = 20;
 
 thread_local! {
@@ -25,7 +23,7 @@ thread_local! {
 }
 
 /// The file that this thread is checking. A panic caused by its contents is reported as a finding.
-pub fn reading() -> Option<&'static str> {
+pub fn current_file() -> Option<&'static str> {
     READING.get()
 }
 
@@ -65,7 +63,7 @@ pub struct LogReport {
 pub struct StateReport {
     pub bytes: u64,
     pub identity: Option<Identity>,
-    pub head: state_file::Head,
+    pub head: state_file::CheckpointMeta,
     /// Totals of the records that were read; the head has the expected ones.
     pub found: Totals,
 }
@@ -132,13 +130,12 @@ pub fn file_report(files: &dyn Files, thoroughness: Thoroughness) -> std::io::Re
         });
         look.state = Some(state);
     }
-    compare(files, &mut look);
+    check_log_against_state(files, &mut look);
     look.digest = digest.0.finish();
     Ok(look)
 }
 
-/// Opens a file and drops its cached pages: contents that are only in memory would be lost with a
-/// power cut.
+/// Opens a file and drops its cached pages, so that the check sees what would survive a power cut.
 fn open(files: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
     let file = files.open(name)?;
     match sync_and_drop_cache(files, name, &*file) {
@@ -215,14 +212,14 @@ fn scan_log(
             digest.bytes(&row);
             Ok::<_, FileError>(())
         })?;
-        if let Err(problem) = count(log, entry) {
+        if let Err(problem) = add_to_report(log, entry) {
             add_finding(problems, problem.to_string())?;
         }
     }
     Ok(())
 }
 
-fn count(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeError> {
+fn add_to_report(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeError> {
     log.first.get_or_insert(entry.id());
     log.last = Some(entry.id());
     log.entries += 1;
@@ -272,8 +269,7 @@ fn scan_state(
     Ok(())
 }
 
-/// Compares the two files with each other.
-fn compare(files: &dyn Files, report: &mut CheckReport) {
+fn check_log_against_state(files: &dyn Files, report: &mut CheckReport) {
     let finding = |what: String| Finding { file: files.display_path(state_file::NAME), what };
     let (Some(log), Some(state)) = (&report.log, &report.state) else {
         let alone = match &report.log {
@@ -320,8 +316,7 @@ impl Digest {
 
     fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
-        // Hash a CRC instead of each byte: it is eight times as fast and still detects any changed
-        // bit.
+        // Hashing a CRC is eight times as fast, and still detects any changed bit.
         self.number(u64::from(crc32c::crc32c(bytes)));
     }
 

@@ -12,8 +12,7 @@ macro_rules! counters {
         #[derive(Debug, Default)]
         pub struct Counters {
             $($(#[$doc])* pub $name: Count,)*
-            /// Fsyncs by duration: one bucket for each bound in `FSYNC_BOUNDS_US`, and an
-            /// unbounded one.
+            /// Fsyncs by duration; see `FSYNC_BOUNDS_US`.
             pub fsync: [Count; FSYNC_BOUNDS_US.len() + 1],
         }
 
@@ -21,8 +20,7 @@ macro_rules! counters {
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         pub struct Counted {
             $($(#[$doc])* pub $name: u64,)*
-            /// Fsyncs by duration: one bucket for each bound in `FSYNC_BOUNDS_US`, and an
-            /// unbounded one.
+            /// Fsyncs by duration; see `FSYNC_BOUNDS_US`.
             pub fsync: [u64; FSYNC_BOUNDS_US.len() + 1],
         }
 
@@ -81,9 +79,9 @@ counters! {
     refused_too_large,
     /// Writes with an unknown outcome: storage or leadership was lost during the write.
     interrupted,
-    /// 1 while writes are rejected because the disk is full; should raise an alarm.
+    /// 1 while writes are rejected because the disk is full; should raise an alert.
     read_only,
-    /// 1 after a failed fsync, until a restart; should raise an alarm.
+    /// 1 after a failed fsync, until a restart; should raise an alert.
     latched,
     /// How often the files were reopened after the disk had been full.
     reopened,

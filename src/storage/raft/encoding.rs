@@ -202,8 +202,7 @@ impl StoredEntry {
         }
     }
 
-    /// Appends the form in which the entry is sent to other members: its index, then the stored
-    /// form.
+    /// Appends the wire form of the entry: its index, then the stored form.
     pub fn put_wire(&self, into: &mut Vec<u8>) {
         into.put_u64_le(self.index);
         into.put_slice(&self.head());
@@ -226,8 +225,7 @@ impl StoredEntry {
         }
     }
 
-    /// Computes the checksum over index, term, kind and body. The index is included so that a
-    /// misplaced entry is detected too.
+    /// The checksum over index, term, kind and body. The index detects a misplaced entry.
     fn checksum(&self) -> u32 {
         let mut head = [0; 17];
         head[..8].copy_from_slice(&self.index.to_le_bytes());
@@ -263,7 +261,7 @@ impl StoredEntry {
 pub struct EntryAssembler {
     bytes: Vec<u8>,
     /// The expected key of the next row, unless a new entry begins.
-    next: u64,
+    next_key: u64,
 }
 
 impl EntryAssembler {
@@ -274,18 +272,18 @@ impl EntryAssembler {
     pub fn push_row(&mut self, key: u64, part: &[u8]) -> Result<Option<StoredEntry>, DecodeError> {
         let index = entry_index(key);
         let begins = self.bytes.is_empty();
-        if key != if begins { first_key(index) } else { self.next } {
-            let incomplete = if begins { index } else { entry_index(self.next) };
+        if key != if begins { first_key(index) } else { self.next_key } {
+            let incomplete = if begins { index } else { entry_index(self.next_key) };
             self.bytes.clear();
             if !begins && key == first_key(index) {
                 // The error refers to the previous entry; this row begins the next one.
                 self.bytes.extend_from_slice(part);
-                self.next = key + 1;
+                self.next_key = key + 1;
             }
             return Err(DecodeError::EntryIncomplete(incomplete));
         }
         self.bytes.extend_from_slice(part);
-        self.next = key + 1;
+        self.next_key = key + 1;
         let length = self.bytes.get(ENTRY_HEAD_BYTES - 4..ENTRY_HEAD_BYTES);
         let length = length.and_then(|bytes| bytes.try_into().ok()).map(u32::from_le_bytes);
         match length {
@@ -302,8 +300,8 @@ impl EntryAssembler {
 
     /// The index of an incomplete entry, if there is one.
     pub fn pending(&self) -> Option<u64> {
-        // `next` is a key of the same entry.
-        (!self.bytes.is_empty()).then(|| entry_index(self.next))
+        // `next_key` belongs to the same entry.
+        (!self.bytes.is_empty()).then(|| entry_index(self.next_key))
     }
 
     /// Checks that no entry is incomplete.
@@ -512,8 +510,7 @@ impl Totals {
     }
 }
 
-/// Mixes a checksum and a length into 64 bits, so that their sums rarely collide (the finalizer of
-/// SplitMix64).
+/// Mixes a checksum and a length with the SplitMix64 finalizer, so that sums rarely collide.
 fn mix(checksum: u32, value_bytes: usize) -> u64 {
     let mut mixed = (u64::from(checksum) << 32) ^ value_bytes as u64;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -7,7 +7,7 @@ pub mod sealed;
 #[cfg(test)]
 pub mod sim;
 
-pub use guard::{GuardedFile, Health};
+pub use guard::{DiskHealth, GuardedFile};
 pub use overlay::Overlay;
 
 use nacre_runtime::file::{DIRECTORY_MODE, FILE_MODE};
@@ -41,15 +41,13 @@ pub fn sync_and_drop_cache(
     files.drop_cache(name)
 }
 
-/// A directory that holds the files of one node. Used only on the storage threads, where calls may
-/// block.
+/// The directory of one node's files. Used only on the storage threads, where calls may block.
 pub trait Files: fmt::Debug + Send + Sync {
     fn exists(&self, name: &str) -> io::Result<bool>;
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
 
-    /// Drops the system's cached pages of a file, except those not yet synced. Later reads come
-    /// from the disk.
+    /// Drops a file's clean pages from the page cache, so that later reads come from the disk.
     fn drop_cache(&self, name: &str) -> io::Result<()>;
 
     /// Creates an empty file, replacing one of the same name.
@@ -79,8 +77,8 @@ impl Directory {
         &self.path
     }
 
-    /// Creates the directory if it is missing. Syncs it, so that the names in it are durable,
-    /// including those that a killed process left.
+    /// Creates the directory if missing, and syncs it, so even a killed process's files are
+    /// durable.
     pub fn new(path: &Path) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
         File::open(path)?.sync_all()?;
@@ -91,7 +89,7 @@ impl Directory {
     }
 
     /// Opens an existing directory for reading only.
-    pub fn existing(path: &Path) -> Self {
+    pub fn open_read_only(path: &Path) -> Self {
         Self { path: path.to_owned(), is_read_only: true }
     }
 
@@ -187,8 +185,7 @@ impl Files for ReadOnlyDirectory {
     }
 }
 
-/// A file, read and written at offsets: no file lock, no shared cursor. The data directory's lock
-/// keeps other processes out.
+/// A file accessed at offsets. It needs no lock, because the data directory is locked.
 #[derive(Debug)]
 pub struct PlainFile(pub File);
 

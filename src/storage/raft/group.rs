@@ -1,5 +1,4 @@
-//! The public interface of the Raft group. A proposed command completes when a majority has it on
-//! disk and this node has applied it.
+//! The Raft group. A command completes when a quorum has stored it and this node has applied it.
 //!
 //! Commands that arrive while an entry is being written form the next entry, so they share one
 //! fsync and openraft's cost for an entry.
@@ -25,12 +24,12 @@ pub use status::{Role, State, Status};
 use super::counters::Counters;
 use super::error::StoreError;
 use super::files::random;
-use super::limits::{MEMBER_RETRY, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
+use super::limits::{MEMBER_BACKOFF, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
 use super::log::Log;
 use super::machine::{self, Applied, Applier, Machine};
 use super::marker::Marker;
-use super::network::{Isolated, Peers, Transport};
-use super::runtime::{Spawned, spawn};
+use super::network::{Peers, StandaloneTransport, Transport};
+use super::runtime::{TaskHandle, spawn};
 use super::snapshot::{SnapshotStream, StateCopy};
 use super::store::redb_file::Identity;
 use super::store::{Disk, Store};
@@ -58,8 +57,7 @@ pub struct Settings {
     pub address: String,
     /// `nacre.store.reserve-bytes`: writes are rejected when free space is below this.
     pub reserve_bytes: u64,
-    /// The node's memory limit. Startup reads the whole log, so this bounds how much of it is
-    /// retained.
+    /// The node's memory limit. Bounds the retained log, because startup reads all of it.
     pub memory_limit: u64,
     /// The directory for temporary files, and their cipher.
     pub dir: PathBuf,
@@ -68,8 +66,7 @@ pub struct Settings {
     pub transport: Rc<dyn Transport>,
     /// How an empty data directory is initialized.
     pub init_mode: InitMode,
-    /// The configured member list: addresses that may join without an invitation. Empty if the node
-    /// runs alone.
+    /// The configured members, which may join without an invitation. Empty on a standalone node.
     pub admitted: Vec<String>,
     /// Voters that a new cluster needs before it accepts writes; see [`Marker::Forming`].
     pub initial_voters: usize,
@@ -100,7 +97,7 @@ impl Default for Settings {
             memory_limit: u64::MAX,
             dir: std::env::temp_dir(),
             cipher: SmallFileCipher::default(),
-            transport: Rc::new(Isolated),
+            transport: Rc::new(StandaloneTransport),
             init_mode: InitMode::Standalone,
             admitted: Vec::new(),
             initial_voters: 1,
@@ -133,7 +130,7 @@ struct Inner<M: Machine> {
     state: RefCell<State>,
     /// A write failed because the disk was full; the files must be reopened.
     must_reopen: Cell<bool>,
-    driver: RefCell<Option<Spawned<()>>>,
+    driver: RefCell<Option<TaskHandle<()>>>,
     /// The last checkpoint that was reported to openraft, and whether `trim` is running.
     reported_checkpoint: Cell<Option<LogId>>,
     trimming: Cell<bool>,
@@ -178,7 +175,7 @@ impl<M: Machine> Group<M> {
         settings: Settings,
         mut machine: M,
     ) -> Result<Self, StoreError> {
-        let fresh = begin(&settings).map_err(open_error)?;
+        let fresh = init_markers(&settings).map_err(open_error)?;
         let has_state = store.state(|file| file.exists()).await?;
         let opened = store.log(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
@@ -233,14 +230,13 @@ impl<M: Machine> Group<M> {
         let alone = inner.replay_alone().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
-            // With a full disk the new term cannot be saved, so there is no leader. Start anyway,
-            // to serve reads.
+            // With a full disk no term can be saved, so there is no leader. Still serve reads.
             Err(StoreError::Full(_)) if alone => {}
             Err(error) => return Err(error),
         }
         inner.update_state();
         let weak = Rc::downgrade(&inner);
-        inner.applied.after_checkpoints(move || {
+        inner.applied.set_on_checkpoint(move || {
             if let Some(inner) = weak.upgrade() {
                 spawn(async move { inner.trim().await });
             }
@@ -297,9 +293,8 @@ impl<M: Machine> Group<M> {
         self.0.identity
     }
 
-    /// Returns true if the log has voters other than this node, even if that membership is not
-    /// applied yet.
-    pub async fn has_others(&self) -> Result<bool, StoreError> {
+    /// Returns true if the log's latest membership, applied or not, has other voters.
+    pub async fn has_other_voters(&self) -> Result<bool, StoreError> {
         let entries = self.0.log.entries_after(self.0.applied.last()).await?;
         Ok(!self.0.is_alone_after(&entries))
     }
@@ -323,10 +318,9 @@ impl<M: Machine> Group<M> {
     /// copy.
     ///
     /// # Errors
-    /// Disk errors, a full disk included, since the checkpoint must be written; too many copies are
-    /// being read.
+    /// Writing the checkpoint failed, or too many copies are being read.
     pub async fn copy(&self) -> Result<StateCopy, StoreError> {
-        if self.0.applied.is_ahead() {
+        if self.0.applied.has_unsaved_entries() {
             self.checkpoint().await?;
         }
         let snapshot = self.0.applied.open_snapshot().await?;
@@ -367,9 +361,8 @@ fn open_error(error: std::io::Error) -> StoreError {
     StoreError::Rejected(format!("failed to open the store: {error}"))
 }
 
-/// Records the initialization mode of a new data directory before its files exist. Returns the ids
-/// for new files.
-fn begin(settings: &Settings) -> std::io::Result<Identity> {
+/// Records the init mode of a new data directory before its files exist. Returns their IDs.
+fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
     match settings.init_mode {
         InitMode::Standalone | InitMode::Existing => fresh_identity(),
         InitMode::Forming(identity) => Marker::Forming.set(&settings.dir).map(|()| identity),
@@ -426,25 +419,22 @@ impl<M: Machine> Inner<M> {
         let election_min = timing.election_min().as_millis() as u64;
         Arc::new(Config {
             cluster_name: format!("{:032x}", self.identity.cluster),
-            // In a cluster, `supervise` triggers the heartbeats, so this value is only their
-            // timeout.
+            // In a cluster, `supervise` sends the heartbeats, so this is only their timeout.
             heartbeat_interval: election_min - 1,
             enable_heartbeat: self.settings.admitted.is_empty(),
-            backoff: MEMBER_RETRY.to_owned(),
+            backoff: MEMBER_BACKOFF.to_owned(),
             enable_pre_vote: Some(true),
             install_snapshot_timeout: SNAPSHOT_STEP_MS,
             election_timeout_min: election_min,
             election_timeout_max: timing.election.as_millis() as u64,
-            // Let the leader resend lost entries to a follower that was rolled back to a disk
-            // snapshot.
+            // Let the leader resend entries to a follower that was rolled back to a disk snapshot.
             allow_log_reversion: Some(true),
             // `trim` reports checkpoints to openraft and decides what is purged.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             api_channel_size: Some(RAFT_CHANNEL_ITEMS),
             notification_channel_size: Some(RAFT_CHANNEL_ITEMS),
-            // After a restart the leader stands for election, so that everything in its log is
-            // committed in a new term of its own.
+            // A restarted leader must be re-elected, so that its log is committed in a new term.
             enable_leader_restore: Some(false),
             ..Config::default()
         })
@@ -556,7 +546,7 @@ impl<M: Machine> Inner<M> {
             let _ = driver.await;
         }
         self.step_down("the node is stopping").await;
-        if was_healthy && self.applied.is_ahead() {
+        if was_healthy && self.applied.has_unsaved_entries() {
             // If this fails, nothing is lost: the commands are in the log.
             let _ = self.applied.checkpoint_now().await;
         }

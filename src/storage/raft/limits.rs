@@ -1,5 +1,4 @@
-//! All limits of this module, each with its unit, its rationale, and what happens when it is
-//! reached.
+//! All limits of this module, with their units, rationales and behaviour when reached.
 
 use std::time::Duration;
 
@@ -7,8 +6,7 @@ use std::time::Duration;
 /// core. More are rejected with [`ProposeError::Full`](super::ProposeError::Full).
 pub const QUEUE_ITEMS_MAX: usize = 16_384;
 
-/// Maximum bytes of queued commands: half a second of a disk that writes 128 MiB/s. Further
-/// commands are rejected as `Full`.
+/// Half a second of a disk that writes 128 MiB/s. Further commands are rejected as `Full`.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 /// Commands in one log entry. openraft's cost per entry, about 20 µs, is negligible when shared by
@@ -25,9 +23,8 @@ pub const BATCH_BYTES_MAX: usize = 1 << 20;
 /// larger one is rejected with [`ProposeError::TooLarge`](super::ProposeError::TooLarge).
 pub const COMMAND_BYTES_MAX: usize = 12 << 20;
 
-/// Commands applied in a row before other tasks of the core run: at 2 µs each, an eighth of a
-/// millisecond.
-pub const APPLY_SLICE: usize = 64;
+/// Commands applied before yielding to the core's other tasks: 128 µs at 2 µs each.
+pub const APPLY_SLICE_COMMANDS: usize = 64;
 
 /// Commands applied during a replay before the result is published and replies are sent.
 pub const PUBLISH_COMMANDS_MAX: usize = 1_024;
@@ -52,8 +49,7 @@ pub const MEMORY_SHARE_DIVISOR: u64 = 16;
 /// Log entries kept after a checkpoint, for members that are behind.
 pub const LOG_KEEP_ENTRIES: u64 = 10_000;
 
-/// Bytes of log entries kept after a checkpoint. This limit or `LOG_KEEP_ENTRIES` applies,
-/// whichever is reached first.
+/// Bytes of log entries kept after a checkpoint, unless `LOG_KEEP_ENTRIES` is reached first.
 pub const LOG_KEEP_BYTES: u64 = 32 << 20;
 
 /// Bytes of entries kept while a responding member needs them, such as one that is receiving a
@@ -61,7 +57,7 @@ pub const LOG_KEEP_BYTES: u64 = 32 << 20;
 pub const LOG_KEEP_CATCH_UP_BYTES: u64 = 256 << 20;
 
 /// Bytes of log entries kept in a single-member group. Bounds how much a startup must read.
-pub const LOG_KEEP_ALONE_BYTES: u64 = 1 << 20;
+pub const LOG_KEEP_STANDALONE_BYTES: u64 = 1 << 20;
 
 /// Bytes of applied log entries kept in memory, for members that are slightly behind.
 pub const LOG_CACHE_BYTES: usize = 4 << 20;
@@ -69,8 +65,7 @@ pub const LOG_CACHE_BYTES: usize = 4 << 20;
 /// Bytes of entries sent to a member in one message, unless a single entry is larger.
 pub const LOG_READ_BYTES_MAX: usize = 4 << 20;
 
-/// Capacity that the log thread's buffer keeps between commits: twice a typical batch of 64
-/// contents of 1 KiB.
+/// Capacity that the log buffer keeps between commits: twice a typical batch of 64 × 1 KiB.
 pub const LOG_BUFFER_BYTES: usize = 128 << 10;
 
 /// Unused slots kept in the log file: as many as are written between two checkpoints. Fewer in
@@ -99,8 +94,7 @@ pub const RELEASE_MEMORY_LOG_BYTES: usize = 1 << 20;
 /// Bytes of records in one snapshot chunk, unless a single record is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
 
-/// State digests that a node keeps for members that lag. A member that lags by more checks is
-/// compared once it has caught up.
+/// State digests kept for lagging members. One that lags further is compared after catching up.
 pub const DIGESTS_KEPT: usize = 16;
 
 /// Timeout of a query for a member's version or state digest. The query is repeated later.
@@ -110,9 +104,8 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// it is rejected. Clients wait 3 s for a response, and a rejection is delayed by 1 s.
 pub const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(1_800);
 
-/// Snapshots that may be read at the same time: one for each member of a large group. More are
-/// rejected.
-pub const READERS_MAX: usize = 16;
+/// Concurrent snapshot reads: one for each member of a large group. More are rejected.
+pub const SNAPSHOT_READERS_MAX: usize = 16;
 
 /// Free space below which writes are rejected, in bytes: enough for two checkpoints and the log
 /// between them. `nacre.store.reserve-bytes` overrides it.
@@ -126,7 +119,7 @@ pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 pub const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Backoff before retrying a member that does not respond; the last delay is repeated.
-pub const MEMBER_RETRY: &str = "50ms 100ms 200ms 200ms 200ms";
+pub const MEMBER_BACKOFF: &str = "50ms 100ms 200ms 200ms 200ms";
 
 /// Timeout of one step of sending a snapshot, in milliseconds: a chunk, or the final installation.
 /// After a timeout the transfer restarts.
@@ -145,8 +138,7 @@ pub const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 /// a slow link. After the timeout its outcome is unknown.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The slowest link between members, 128 kbit/s. Timeouts grow with the size of a request at this
-/// rate.
+/// The slowest supported link, 128 kbit/s. Timeouts grow with a request's size at this rate.
 pub const LINK_BYTES_PER_SECOND_MIN: u64 = 16_000;
 
 /// Larger requests use the bulk connection, so that heartbeats and votes do not queue behind them:
@@ -156,8 +148,7 @@ pub const CONTROL_BYTES_MAX: usize = 16 << 10;
 /// Polling interval during a leadership transfer or membership change.
 pub const TRANSFER_POLL: Duration = Duration::from_millis(2);
 
-/// Maximum members (voters and learners) of a group, and maximum pending invitations. More are
-/// rejected.
+/// Maximum members (voters and learners), and maximum pending invitations. More are rejected.
 pub const NODES_MAX: usize = 64;
 
 /// Messages queued between openraft's tasks; further senders wait.

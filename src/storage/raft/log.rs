@@ -1,5 +1,4 @@
-//! The log as openraft uses it: recent entries are in memory, all entries are in the file of the
-//! log thread.
+//! openraft's log storage: recent entries are in memory, and all are in the log thread's file.
 //!
 //! Invariants: an entry is readable as soon as `append` returns. Its flush is reported after the
 //! fsync, in order. Votes and entries are written in the order in which openraft submitted them,
@@ -96,11 +95,8 @@ impl State {
 }
 
 impl Log {
-    /// Creates the log from the contents of the opened file. Entries after `applied` are kept in
-    /// memory.
-    ///
-    /// # Errors
-    /// An entry was written by a newer version.
+    /// Creates the log from the opened file, keeping entries after `applied` in memory. Fails if
+    /// an entry was written by a newer version.
     pub fn new(
         store: Rc<Store>,
         opened: log_file::OpenedLog,
@@ -141,7 +137,7 @@ impl Log {
     }
 
     /// Notes that entries up to `index` are applied and may be dropped from memory.
-    pub fn applied(&self, index: u64) {
+    pub fn set_applied(&self, index: u64) {
         let mut state = self.0.state.borrow_mut();
         state.applied = index;
         state.evict();
@@ -244,8 +240,7 @@ impl RaftLogReader<Types> for Log {
 }
 
 impl Log {
-    /// Clamps a range to the existing entries. Returns the first index and the index after the
-    /// last.
+    /// Clamps a range to the existing entries, and returns its half-open bounds.
     fn clamp(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let state = self.0.state.borrow();
         let from = match range.start_bound() {

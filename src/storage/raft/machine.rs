@@ -12,7 +12,7 @@ pub use outputs::OutputGuard;
 use super::encoding::unpack;
 use super::error::StoreError;
 use super::limits::{
-    APPLY_SLICE, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, PUBLISH_COMMANDS_MAX,
+    APPLY_SLICE_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, PUBLISH_COMMANDS_MAX,
 };
 use super::log::Log;
 use super::runtime::{LocalGuard, LocalMutex, WakerSet};
@@ -45,10 +45,8 @@ pub trait Machine: 'static {
     /// applying itself never fails.
     type Output: Clone + Debug + 'static;
 
-    /// Called for all commands of a committed entry before the first of them is applied.
-    ///
-    /// # Errors
-    /// The command needs a newer binary; then the node halts before the entry.
+    /// Called for all commands of a committed entry before the first is applied. Fails if the
+    /// command needs a newer binary; the node then halts before the entry.
     fn check(&self, _command: &[u8]) -> Result<(), MachineError> {
         Ok(())
     }
@@ -61,7 +59,7 @@ pub trait Machine: 'static {
 
     /// Called after commands were applied and before their replies are sent: publishes the result
     /// to readers and to the other cores.
-    fn settle(&mut self);
+    fn publish_applied(&mut self);
 
     /// Called before a snapshot is loaded. While it returns `true`, every record of the snapshot is
     /// passed to [`Machine::preload`], so that the machine can free what the snapshot replaces.
@@ -77,14 +75,11 @@ pub trait Machine: 'static {
     fn clear(&mut self);
 
     /// Loads one record of a checkpoint or snapshot. Its bytes are a slice of a larger buffer, so
-    /// copy what is kept.
-    ///
-    /// # Errors
-    /// The record is invalid; then the node does not start.
+    /// copy what is kept. If the record is invalid, the node does not start.
     fn load(&mut self, record: Record) -> Result<(), MachineError>;
 
     /// Called after the last record was loaded.
-    fn loaded(&mut self);
+    fn finish_load(&mut self);
 }
 
 /// Position of a command, see [`Machine::apply`].
@@ -103,7 +98,7 @@ pub struct Applied<M: Machine> {
     pending_bytes_max: Cell<usize>,
     /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
     /// the previous entry, so this one is applied again after a restart or a snapshot.
-    partial: RefCell<Vec<Record>>,
+    current_records: RefCell<Vec<Record>>,
     pub(super) digests: Digests,
     /// The highest cluster version that this node agrees to.
     pub(super) max_version: Cell<u16>,
@@ -111,7 +106,7 @@ pub struct Applied<M: Machine> {
     /// The last entry that the durable checkpoint contains.
     checkpointed: Cell<Option<LogId>>,
     /// A checkpoint is being written or a snapshot installed.
-    writing: Cell<bool>,
+    is_checkpointing: Cell<bool>,
     checkpoint_waiters: RefCell<WakerSet>,
     /// Called after each checkpoint that `checkpoint_or_wait` started.
     on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
@@ -130,7 +125,7 @@ impl<M: Machine> Applied<M> {
         membership: StoredMembership,
     ) -> io::Result<Rc<Self>> {
         let awaited = Rc::<RecentOutputs<M::Output>>::default();
-        awaited.settled(checkpointed);
+        awaited.set_visible(checkpointed);
         Ok(Rc::new(Self {
             store,
             log,
@@ -139,12 +134,12 @@ impl<M: Machine> Applied<M> {
             membership: RefCell::new(membership),
             pending: RefCell::default(),
             pending_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
-            partial: RefCell::default(),
+            current_records: RefCell::default(),
             digests: Digests::default(),
             max_version: Cell::new(version::INITIAL),
             outputs: awaited,
             checkpointed: Cell::new(checkpointed),
-            writing: Cell::new(false),
+            is_checkpointing: Cell::new(false),
             checkpoint_waiters: RefCell::default(),
             on_checkpoint: RefCell::default(),
             apply_lock: LocalMutex::new(0),
@@ -160,13 +155,12 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Sets a function that is called after each checkpoint that `checkpoint_or_wait` started.
-    pub fn after_checkpoints(&self, callback: impl Fn() + 'static) {
+    pub fn set_on_checkpoint(&self, callback: impl Fn() + 'static) {
         *self.on_checkpoint.borrow_mut() = Some(Box::new(callback));
     }
 
-    /// Sets the durable checkpoint after the files were reopened. Pending records are written with
-    /// the next checkpoint.
-    pub fn reopened(&self, checkpointed: Option<LogId>) {
+    /// Sets the checkpoint after the files were reopened. Pending records go into the next one.
+    pub fn set_checkpointed(&self, checkpointed: Option<LogId>) {
         self.checkpointed.set(checkpointed);
     }
 
@@ -189,8 +183,8 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Waits until readers see the entry with this index.
-    pub async fn visible(&self, index: u64) {
-        self.outputs.visible(index).await;
+    pub async fn wait_visible(&self, index: u64) {
+        self.outputs.wait_visible(index).await;
     }
 
     pub fn with<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
@@ -211,15 +205,14 @@ impl<M: Machine> Applied<M> {
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
     ) -> Result<Vec<T>, StoreError> {
         let pending: Vec<Option<Option<Bytes>>> = {
-            let (partial, pending) = (self.partial.borrow(), self.pending.borrow());
+            let (partial, pending) = (self.current_records.borrow(), self.pending.borrow());
             let newest = |key: &Bytes| {
                 let latest = partial.iter().rfind(|it| it.table == table && it.key == key);
                 latest.map(|record| record.value.clone()).or_else(|| pending.get(table, key))
             };
             keys.iter().map(newest).collect()
         };
-        // The thread runs jobs in order, so a checkpoint in progress completes before this job
-        // starts.
+        // Jobs run in order, so a checkpoint in progress completes before this job starts.
         let job = move |file: &mut StateFile| {
             let mut all = Vec::with_capacity(keys.len());
             for (at, pending) in pending.iter().enumerate() {
@@ -239,8 +232,7 @@ impl<M: Machine> Applied<M> {
         self.store.state(job).await
     }
 
-    /// The commands of an entry, if the machine supports all of them. Otherwise the node halts
-    /// before the entry.
+    /// The commands of an entry. If one is unsupported, the node halts before the entry.
     fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, StoreError> {
         let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
         let checked = unpack(batch).map_err(MachineError::from).and_then(|commands| {
@@ -257,21 +249,21 @@ impl<M: Machine> Applied<M> {
         })
     }
 
-    /// Applies the commands of one entry in slices, and lets other tasks of the core run between
-    /// them.
+    /// Applies the commands of one entry in slices, yielding to other tasks between them.
     async fn apply_batch(
         &self,
         index: u64,
         commands: &[Bytes],
         outputs: &mut Option<Vec<M::Output>>,
     ) {
-        for (slice_at, slice) in commands.chunks(APPLY_SLICE).enumerate() {
+        for (slice_at, slice) in commands.chunks(APPLY_SLICE_COMMANDS).enumerate() {
             if slice_at > 0 {
                 executor::yield_now().await;
             }
-            let (mut machine, mut records) = (self.machine.borrow_mut(), self.partial.borrow_mut());
+            let (mut machine, mut records) =
+                (self.machine.borrow_mut(), self.current_records.borrow_mut());
             for (at, command) in slice.iter().enumerate() {
-                let offset = slice_at * APPLY_SLICE + at;
+                let offset = slice_at * APPLY_SLICE_COMMANDS + at;
                 let output = machine.apply(position(index, offset), command, &mut records);
                 if let Some(outputs) = outputs {
                     outputs.push(output);
@@ -282,7 +274,7 @@ impl<M: Machine> Applied<M> {
         counters.commands.add(commands.len() as u64);
         counters.command_bytes.add(commands.iter().map(|c| c.len() as u64).sum());
         let mut pending = self.pending.borrow_mut();
-        pending.add(&mut self.partial.take());
+        pending.add(&mut self.current_records.take());
         pending.commands += commands.len() as u64;
     }
 
@@ -307,15 +299,14 @@ impl<M: Machine> Applied<M> {
         Reply(outputs.map(|outputs| Box::new(outputs) as _))
     }
 
-    /// Publishes what was applied, then sends the replies.
-    fn settle(&self, replies: &mut Vec<(ApplyResponder<Types>, Reply)>) {
-        self.machine.borrow_mut().settle();
+    fn publish_and_reply(&self, replies: &mut Vec<(ApplyResponder<Types>, Reply)>) {
+        self.machine.borrow_mut().publish_applied();
         for (responder, reply) in replies.drain(..) {
             responder.send(reply);
         }
-        self.outputs.settled(self.last.get());
+        self.outputs.set_visible(self.last.get());
         if let Some(last) = self.last.get() {
-            self.log.applied(last.index());
+            self.log.set_applied(last.index());
         }
     }
 }
@@ -356,7 +347,8 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let commands = self.applied.supported_commands(&entry);
-            let commands = commands.inspect_err(|_| self.applied.settle(&mut replies))?;
+            let commands =
+                commands.inspect_err(|_| self.applied.publish_and_reply(&mut replies))?;
             let reply = self.applied.apply_entry(&entry, &commands, responder.is_some()).await;
             if let Some(responder) = responder {
                 replies.push((responder, reply));
@@ -368,21 +360,21 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
                 drop(self.applied.checkpoint_now().await);
             }
             if commands.iter().any(|command| Command::is_check_state(command)) {
-                self.applied.settle(&mut replies);
+                self.applied.publish_and_reply(&mut replies);
                 Applied::start_digest(&self.applied, entry.log_id.index()).await;
             }
             if unsettled >= PUBLISH_COMMANDS_MAX {
-                self.applied.settle(&mut replies);
+                self.applied.publish_and_reply(&mut replies);
                 unsettled = 0;
                 executor::yield_now().await;
             }
-            if self.applied.is_due() {
-                self.applied.settle(&mut replies);
+            if self.applied.is_checkpoint_due() {
+                self.applied.publish_and_reply(&mut replies);
                 unsettled = 0;
                 Applied::checkpoint_or_wait(&self.applied).await;
             }
         }
-        self.applied.settle(&mut replies);
+        self.applied.publish_and_reply(&mut replies);
         Ok(())
     }
 

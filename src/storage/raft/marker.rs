@@ -1,5 +1,4 @@
-//! Empty files next to the Raft files that record an unfinished step of cluster formation, so that
-//! a restart resumes it.
+//! Empty marker files that record an unfinished step of cluster formation, for a restart to resume.
 
 use std::fs::{self, File};
 use std::io;

@@ -169,7 +169,7 @@ impl Request {
             2 => Self::Vote(take_candidate(bytes)?),
             3 => Self::PreVote(take_candidate(bytes)?),
             4 => {
-                let vote = vote(&mut bytes)?;
+                let vote = decode_vote(&mut bytes)?;
                 let last_log_id = take_log_id(&mut bytes)?;
                 let has_totals = bytes.try_get_u8().map_err(truncated)? != 0;
                 let totals = Totals::decode(take_block(&mut bytes)?)?;
@@ -185,15 +185,15 @@ impl Request {
             7 => Self::Propose(Batch(bytes)),
             8 => {
                 let was_member = bytes.try_get_u8().map_err(truncated)? != 0;
-                Self::Join { address: text(&bytes)?, was_member }
+                Self::Join { address: decode_text(&bytes)?, was_member }
             }
             9 => {
-                let replaces =
-                    Some(text(&take_block(&mut bytes)?)?).filter(|address| !address.is_empty());
-                Self::Invite { address: text(&bytes)?, replaces }
+                let replaces = Some(decode_text(&take_block(&mut bytes)?)?)
+                    .filter(|address| !address.is_empty());
+                Self::Invite { address: decode_text(&bytes)?, replaces }
             }
-            10 => Self::Remove { address: text(&bytes)? },
-            14 => Self::Revoke { address: text(&bytes)? },
+            10 => Self::Remove { address: decode_text(&bytes)? },
+            14 => Self::Revoke { address: decode_text(&bytes)? },
             11 => Self::CanLead,
             12 => Self::TransferLeader(take_transfer(bytes)?),
             13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(truncated)? },
@@ -280,17 +280,17 @@ impl Response {
                 0 => AppendEntriesResponse::Success,
                 1 => AppendEntriesResponse::PartialSuccess(take_log_id(&mut bytes)?),
                 2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(vote(&mut bytes)?),
+                3 => AppendEntriesResponse::HigherVote(decode_vote(&mut bytes)?),
                 other => {
                     return Err(DecodeError::UnknownKind { what: "append response", kind: other });
                 }
             }),
             2 => {
-                let vote = vote(&mut bytes)?;
+                let vote = decode_vote(&mut bytes)?;
                 let is_granted = bytes.try_get_u8().map_err(truncated)? != 0;
                 Self::Voted(VoteResponse::new(vote, take_log_id(&mut bytes)?, is_granted))
             }
-            3 => Self::Snapshot(vote(&mut bytes)?),
+            3 => Self::Snapshot(decode_vote(&mut bytes)?),
             20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(truncated)?),
             21 => Self::StateDigest(None),
             23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(truncated)?),
@@ -304,10 +304,10 @@ impl Response {
                 Self::NotLeader((leader != 0).then_some(leader))
             }
             7 => Self::Rejected(take_propose_error(&mut bytes)?),
-            8 => Self::Failed(text(&bytes)?),
+            8 => Self::Failed(decode_text(&bytes)?),
             9 if bytes.is_empty() => Self::Removed(None),
             9 => Self::Removed(take_log_id(&mut bytes)?),
-            10 => Self::Duplicate(text(&bytes)?),
+            10 => Self::Duplicate(decode_text(&bytes)?),
             kind => return Err(DecodeError::UnknownKind { what: "response", kind }),
         })
     }
@@ -317,7 +317,7 @@ fn truncated(_: bytes::TryGetError) -> DecodeError {
     DecodeError::Truncated("message")
 }
 
-fn text(bytes: &Bytes) -> Result<String, DecodeError> {
+fn decode_text(bytes: &Bytes) -> Result<String, DecodeError> {
     String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError::Invalid("UTF-8 in a message"))
 }
 
@@ -334,7 +334,7 @@ fn take_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
     Ok(bytes.split_to(length))
 }
 
-fn vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
+fn decode_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     if bytes.len() < VOTE_BYTES {
         return Err(DecodeError::Truncated("vote"));
     }
@@ -351,7 +351,7 @@ fn put_append(into: &mut Vec<u8>, request: &AppendEntriesRequest<Types>) {
 }
 
 fn take_append(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, DecodeError> {
-    let vote = vote(&mut bytes)?;
+    let vote = decode_vote(&mut bytes)?;
     let prev_log_id = take_log_id(&mut bytes)?;
     let leader_commit = take_log_id(&mut bytes)?;
     let mut entries = Vec::new();
@@ -377,7 +377,7 @@ fn put_transfer(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
 }
 
 fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
-    let from = vote(&mut bytes)?;
+    let from = decode_vote(&mut bytes)?;
     let to = bytes.try_get_u64_le().map_err(truncated)?;
     Ok(TransferLeaderRequest::new(from, to, take_log_id(&mut bytes)?))
 }
@@ -389,7 +389,7 @@ fn put_candidate(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
 }
 
 fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
-    let vote = vote(&mut bytes)?;
+    let vote = decode_vote(&mut bytes)?;
     let leadership_transfer = bytes.try_get_u8().map_err(truncated)? != 0;
     let last_log_id = take_log_id(&mut bytes)?;
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })
@@ -418,11 +418,11 @@ fn take_propose_error(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
     Ok(match kind {
         1 => ProposeError::Full,
         2 => ProposeError::TooLarge(bytes.try_get_u64_le().map_err(truncated)? as usize),
-        3 => ProposeError::ReadOnly(text(bytes)?.into()),
-        4 => ProposeError::Latched(text(bytes)?.into()),
+        3 => ProposeError::ReadOnly(decode_text(bytes)?.into()),
+        4 => ProposeError::Latched(decode_text(bytes)?.into()),
         5 => ProposeError::Starting,
         6 => ProposeError::NoLeader(None),
-        7 => ProposeError::Interrupted(text(bytes)?.into()),
+        7 => ProposeError::Interrupted(decode_text(bytes)?.into()),
         8 => ProposeError::Stopped,
         kind => return Err(DecodeError::UnknownKind { what: "proposal error", kind }),
     })

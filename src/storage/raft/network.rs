@@ -1,5 +1,4 @@
-//! openraft's network layer. The bytes are carried by a [`Transport`], which another part of the
-//! server provides.
+//! openraft's network layer, on a [`Transport`] that another part of the server provides.
 
 use super::limits::CONTROL_BYTES_MAX;
 use super::messages::{Request, Response};
@@ -69,11 +68,10 @@ pub trait Transport: Debug {
     ) -> ResponseFuture;
 }
 
-/// The transport of a node that runs alone.
 #[derive(Debug)]
-pub struct Isolated;
+pub struct StandaloneTransport;
 
-impl Transport for Isolated {
+impl Transport for StandaloneTransport {
     fn call(
         &self,
         to: u64,
@@ -260,8 +258,7 @@ impl Peer {
     }
 }
 
-/// Converts a call error for openraft. An unsent request becomes `Unreachable`, so that openraft
-/// backs off before it retries.
+/// Converts a call error. An unsent request becomes `Unreachable`, so that openraft backs off.
 fn to_rpc_error(error: &CallError) -> RPCError<Types> {
     match error {
         CallError::NotSent(reason) => RPCError::Unreachable(Unreachable::from_string(reason)),

@@ -32,7 +32,7 @@ use std::time::Duration;
 pub struct CoreRuntime;
 
 /// Starts a task. Dropping the returned handle does not cancel it.
-pub fn spawn<F>(future: F) -> Spawned<F::Output>
+pub fn spawn<F>(future: F) -> TaskHandle<F::Output>
 where
     F: Future + 'static,
     F::Output: 'static,
@@ -43,12 +43,12 @@ where
         let _ = done.put(future.await);
     })
     .detach();
-    Spawned(outcome)
+    TaskHandle(outcome)
 }
 
 impl AsyncRuntime for CoreRuntime {
     type JoinError = SenderDropped;
-    type JoinHandle<T: 'static> = Spawned<T>;
+    type JoinHandle<T: 'static> = TaskHandle<T>;
     type Sleep = Sleep;
     type Instant = CoreInstant;
     type TimeoutError = Elapsed;
@@ -86,8 +86,7 @@ impl AsyncRuntime for CoreRuntime {
         Timeout { future: Box::pin(future), sleep: Self::sleep_until(deadline) }
     }
 
-    /// A panicking task ends the process (in tests, its thread), so no join handle ever reports
-    /// one.
+    /// A panicking task ends the process (in tests, its thread), so no handle reports a panic.
     fn is_panic(_: &Self::JoinError) -> bool {
         false
     }
@@ -113,9 +112,9 @@ impl AsyncRuntime for CoreRuntime {
 
 /// Handle of a task: resolves to its output.
 #[derive(Debug)]
-pub struct Spawned<T>(OnceReceiver<T>);
+pub struct TaskHandle<T>(OnceReceiver<T>);
 
-impl<T> Future for Spawned<T> {
+impl<T> Future for TaskHandle<T> {
     type Output = Result<T, SenderDropped>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {

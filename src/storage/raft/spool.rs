@@ -13,7 +13,7 @@ use std::path::Path;
 use std::pin::Pin;
 
 /// The associated data for encrypting chunks.
-const NAME: &str = "incoming.snapshot";
+const CIPHER_LABEL: &str = "incoming.snapshot";
 
 /// Temporary file for the chunks of an incoming snapshot. The file is anonymous, so two transfers
 /// never share it and a crash leaves nothing behind.
@@ -32,7 +32,7 @@ impl Spool {
         let mut file = self.take_file()?;
         let cipher = self.cipher.clone();
         let written = run_blocking(move || {
-            let chunk = cipher.seal(NAME, chunk.into())?;
+            let chunk = cipher.seal(CIPHER_LABEL, chunk.into())?;
             file.write_all(&(chunk.len() as u32).to_le_bytes())?;
             file.write_all(&chunk)?;
             Ok::<_, io::Error>(file)
@@ -72,7 +72,7 @@ impl SpoolReader {
             }
             let mut chunk = vec![0; u32::from_le_bytes(length) as usize];
             file.read_exact(&mut chunk)?;
-            Ok(Some((file, cipher.open(NAME, chunk)?)))
+            Ok(Some((file, cipher.open(CIPHER_LABEL, chunk)?)))
         });
         let rejected =
             |error| StoreError::Rejected(format!("failed to read a received snapshot: {error}"));

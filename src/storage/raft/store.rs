@@ -19,7 +19,7 @@ pub use state_file::StateFile;
 
 use super::counters::Counters;
 use super::error::StoreError;
-use super::files::{Files, Health};
+use super::files::{DiskHealth, Files};
 use super::limits::STORAGE_JOBS_MAX;
 use super::runtime::{OnceReceiver, once};
 use nacre_runtime::channels::CoreWaker;
@@ -34,7 +34,7 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
-use worker::{Job, Message, Results, Thread, Worker, WorkerState};
+use worker::{Job, Message, ResultSender, Thread, Worker, WorkerState};
 
 /// Names of all store files, including those of earlier versions.
 pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file::NAME];
@@ -43,7 +43,7 @@ pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file:
 #[derive(Debug, Clone)]
 pub struct StoreContext {
     pub files: Arc<dyn Files>,
-    pub health: Arc<Health>,
+    pub health: Arc<DiskHealth>,
     pub counters: Arc<Counters>,
 }
 
@@ -55,8 +55,7 @@ pub struct Disk {
     shared: StoreContext,
     log: Thread<LogFile>,
     state: Thread<StateFile>,
-    /// The thread that reads the checkpoint while it is being opened. `None` if there is no
-    /// checkpoint.
+    /// The thread that reads the checkpoint while it is being opened, if there is a checkpoint.
     early: Option<Thread<EarlyOpen>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
@@ -69,7 +68,7 @@ impl Disk {
         let (sender, results) = sync_channel(2 * STORAGE_JOBS_MAX);
         let shared =
             StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
-        let result_sender = Results { sender, core_waker: core_waker.clone() };
+        let result_sender = ResultSender { sender, core_waker: core_waker.clone() };
         let log = Thread::start("raft-log", LogFile::new(&shared), result_sender.clone())?;
         let state = Thread::start("raft-state", StateFile::new(&shared), result_sender.clone())?;
         // If this check fails, opening the file will report the error.
@@ -99,7 +98,7 @@ pub struct Store {
     early: RefCell<Option<Rc<Worker<EarlyOpen>>>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
-    woken: Pollable<OwnedFd>,
+    wake_fd: Pollable<OwnedFd>,
     in_flight: RefCell<HashMap<u64, Completion>>,
     next_ticket: Cell<u64>,
     closed: Cell<bool>,
@@ -108,8 +107,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// Creates the store on the Raft core and spawns the task that receives the storage threads'
-    /// results.
+    /// Creates the store on the Raft core and spawns the task that receives the job results.
     pub fn new(disk: Disk) -> io::Result<Rc<Self>> {
         let Disk { shared, log, state, early, results, core_waker } = disk;
         let woken = Pollable::new(core_waker.descriptor()?)?;
@@ -120,7 +118,7 @@ impl Store {
             early: RefCell::new(early.map(|early| Rc::new(Worker::new(early)))),
             results,
             core_waker,
-            woken,
+            wake_fd: woken,
             in_flight: RefCell::default(),
             next_ticket: Cell::new(0),
             closed: Cell::new(false),
@@ -136,7 +134,7 @@ impl Store {
             if self.drain() > 0 {
                 continue;
             }
-            if !self.core_waker.park(|| self.drain() == 0, self.woken.readable()).await {
+            if !self.core_waker.park(|| self.drain() == 0, self.wake_fd.readable()).await {
                 return;
             }
         }
@@ -202,9 +200,8 @@ impl Store {
         self.call(&self.state, work).await
     }
 
-    /// Whether the [`EarlyOpen`] thread exists, which reads the checkpoint while it is being
-    /// opened.
-    pub fn opens_early(&self) -> bool {
+    /// Whether the [`EarlyOpen`] thread exists.
+    pub fn has_early_reader(&self) -> bool {
         self.early.borrow().is_some()
     }
 
@@ -219,9 +216,8 @@ impl Store {
         self.call(&early, work).await
     }
 
-    /// Closes the [`EarlyOpen`] file and ends its thread. Call it before anything is written to the
-    /// file.
-    pub async fn end_early(&self) {
+    /// Closes the [`EarlyOpen`] file and ends its thread. Must precede any write to the file.
+    pub async fn close_early_reader(&self) {
         let closed = self.early(|file| {
             file.close();
             Ok(())

@@ -21,16 +21,15 @@ use std::cell::Cell;
 use std::future::Future;
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use toy::{Toy, set};
+use toy::{Toy, set_command};
 
 /// Runs a future on an executor of its own.
 fn block_on<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::new(1).block_on(work)
 }
 
-/// Runs `work` without printing its panics. Panics of other threads are still printed, because they
-/// are failures of other tests.
-fn quietly<T>(work: impl FnOnce() -> T) -> T {
+/// Runs `work` without printing its panics. Other threads' panics are still printed.
+fn mute_panics<T>(work: impl FnOnce() -> T) -> T {
     thread_local! {
         static IS_QUIET: Cell<bool> = const { Cell::new(false) };
     }
@@ -69,7 +68,7 @@ async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<Toy>, S
 }
 
 async fn put(group: &Group<Toy>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
-    with_timeout(group.put(set(pairs))).await
+    with_timeout(group.put(set_command(pairs))).await
 }
 
 fn get(group: &Group<Toy>, key: &str) -> Option<String> {

@@ -60,8 +60,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// True for an open bidirectional stream after its first message: it may stay idle
-    /// indefinitely.
+    /// True for an open bidirectional stream after its first message: it may idle indefinitely.
     pub fn is_idle_stream(&self) -> bool {
         self.stage == Stage::Reading && self.method.kind == Kind::Bidi && self.received_first
     }
@@ -78,7 +77,7 @@ pub enum RequestKind<'a> {
         timeout_ms: u32,
     },
     Plain {
-        /// Any method except POST.
+        /// The method of a plain HTTP request: anything but POST.
         method: &'a [u8],
         path: &'a [u8],
     },

@@ -5,8 +5,7 @@ use super::limits::{Limits, SPARE_BUFFER_BYTES_MAX, SPARE_BUFFERS_MAX};
 use crate::http2;
 use crate::upload::Upload;
 
-/// Counters of the calls of one core. Plain numbers without atomics, because only one core uses
-/// them.
+/// Per-core gRPC call counters; not atomic, because only one core uses them.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Counters {
     /// Messages passed to the service.
@@ -19,8 +18,7 @@ pub struct Counters {
     /// Requests with wrong framing, compression or number of messages.
     pub requests_malformed: u64,
     pub encodings_unknown: u64,
-    /// Calls that were not answered before the client's deadline, or whose request did not end in
-    /// time.
+    /// Calls that missed the client's deadline, or whose request did not end in time.
     pub deadlines_exceeded: u64,
     /// Requests that are neither gRPC nor for a plain path: answered 404, 405 or 415.
     pub not_grpc: u64,
@@ -65,8 +63,8 @@ impl Codec {
         }
     }
 
-    /// Sets the current time. `receive` and `check` do so too; call it before a turn that only
-    /// sends.
+    /// Sets the current time, as `receive` and `check` do. Call it before sending without
+    /// receiving.
     pub fn set_now(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
         self.http2.now_ms = now_ms as u32;

@@ -1,5 +1,4 @@
-//! One client connection: decodes received bytes into calls, and encodes responses and pushes. Runs
-//! on the home core.
+//! One client connection on its home core: decodes calls, and encodes responses and pushes.
 //!
 //! [`Connection::receive`] passes complete messages to a [`Service`], which must not respond from
 //! the callback. The caller responds afterwards with [`Connection::reply`] and similar methods, so
@@ -24,8 +23,7 @@ pub use crate::http2::hpack::Block;
 pub trait Service {
     /// Resolves a path to a method; `None` fails the call with UNIMPLEMENTED.
     fn route(&mut self, path: &[u8]) -> Option<Method>;
-    /// Called when a call starts. `fields` are the request headers that HTTP/2 itself does not
-    /// need.
+    /// Called when a call starts. `fields` are the headers that HTTP/2 itself does not need.
     fn on_start<'h>(
         &mut self,
         _stream: u32,
@@ -35,12 +33,11 @@ pub trait Service {
     }
     /// The response headers to send when a bidirectional stream opens.
     fn head(&mut self, _stream: u32) -> Block<'_> {
-        Block::Head
+        Block::OkHeaders
     }
     /// Signals that the next message was received compressed.
     fn on_inflated(&mut self, _stream: u32) {}
-    /// Delivers a complete, inflated message. For a unary call it is the only message, and the
-    /// request has ended.
+    /// Delivers a complete, inflated message. For a unary call, this also ends the request.
     fn message(&mut self, stream: u32, method: Method, message: &[u8]);
     /// The client has ended its side of a bidirectional stream; the service should finish it.
     fn half_closed(&mut self, stream: u32, method: Method);
@@ -94,8 +91,7 @@ impl Connection {
         self.http2.send_preface(&codec.http2, out);
     }
 
-    /// Handles received bytes, at most one receive buffer, and passes complete messages to the
-    /// service.
+    /// Handles at most one buffer of received bytes, and passes complete messages to the service.
     ///
     /// `out` holds this connection's bytes that have not been written to the socket yet; responses
     /// to control frames and rejections are appended. After an error, flush `out`, close, and call
@@ -164,8 +160,7 @@ impl Connection {
         }
     }
 
-    /// Handles a stream reset by the peer or the HTTP/2 layer: frees the call's buffer and notifies
-    /// the service.
+    /// Handles a reset by the peer or the HTTP/2 layer: frees the buffer and notifies the service.
     fn on_reset(
         &mut self,
         stream: u32,
@@ -263,8 +258,7 @@ impl Connection {
         self.http2.streams_mut().shrink();
     }
 
-    /// Releases the connection's share of the per-core state. Must be the last call on a
-    /// connection, however it ended.
+    /// Releases the connection's share of the per-core state. Must always be the last call.
     pub fn release(&mut self, codec: &mut Codec) {
         for (_, mut call) in self.http2.release(&mut codec.http2) {
             self.drop_partial(&mut call, codec);

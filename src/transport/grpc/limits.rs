@@ -2,8 +2,7 @@
 
 use crate::http2;
 
-/// Maximum size of a message, compressed or not, as in Nacos. Larger messages fail with
-/// RESOURCE_EXHAUSTED.
+/// Maximum message size, compressed or not, as in Nacos. Larger ones fail with RESOURCE_EXHAUSTED.
 pub const MESSAGE_BYTES_MAX: usize = 10_485_760;
 /// Maximum buffered request bytes per connection: one message of maximum size and some smaller
 /// ones. Further requests fail with RESOURCE_EXHAUSTED.
@@ -36,17 +35,13 @@ pub struct PlainPath {
     pub body: bytes::Bytes,
 }
 
-/// The limits that can be configured.
+/// The configurable limits. The constants of the same names are their defaults and describe them.
 #[derive(Debug, Clone)]
 pub struct Limits {
     pub http2: http2::Limits,
-    /// See `MESSAGE_BYTES_MAX`.
     pub message_bytes_max: usize,
-    /// See `CONNECTION_BODY_BYTES_MAX`.
     pub connection_body_bytes_max: usize,
-    /// See `CORE_BODY_BYTES_MAX`.
     pub core_body_bytes_max: usize,
-    /// See `REQUEST_MS`.
     pub request_ms: u32,
     /// Paths answered without gRPC.
     pub plain_paths: Vec<PlainPath>,

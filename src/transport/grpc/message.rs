@@ -41,11 +41,9 @@ impl Prefix {
 /// connections, and is held by reference if it has to be queued.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Message<'a> {
-    /// Precedes the shared part.
     pub head: &'a [u8],
     /// The part that is also sent to other clients.
     pub shared: Option<&'a Bytes>,
-    /// Follows the shared part.
     pub tail: &'a [u8],
 }
 

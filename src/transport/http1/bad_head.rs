@@ -19,7 +19,7 @@ use std::task::{Context, Poll};
 /// Maximum number of characters of a name that are echoed to the client.
 const ECHO_CHARS_MAX: usize = 64;
 
-const END: &[u8] = b"\r\n\r\n";
+const HEAD_END: &[u8] = b"\r\n\r\n";
 
 const NO_HTTP_2: &str = "this port serves HTTP/1.1, not HTTP/2";
 
@@ -32,7 +32,7 @@ pub(super) fn send_error<S>(
     let Parts { io: mut stream, read_buf: unread, .. } = parts;
     let (head, text) = match stream.take_withheld() {
         Some(head) => {
-            let text = error_text(&head, &stream.watch().last_received(), &unread, error);
+            let text = error_text(&head, &stream.state().last_received(), &unread, error);
             (head, text)
         }
         None if error.is_parse_version_h2() => {
@@ -61,7 +61,7 @@ fn with_text(head: &[u8], text: &str) -> Vec<u8> {
 }
 
 async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
-    let watch = Rc::clone(stream.watch());
+    let watch = Rc::clone(stream.state());
     watch.on_rejection();
     let mut left = &response[..];
     while !left.is_empty() {
@@ -125,9 +125,9 @@ fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Er
 
 /// The last head within the consumed bytes, without its final empty line.
 fn last_head(consumed: &[u8]) -> Option<&[u8]> {
-    let head = consumed.strip_suffix(END)?;
-    let before = head.windows(END.len()).rposition(|window| window == END);
-    Some(before.map_or(head, |at| &head[at + END.len()..]))
+    let head = consumed.strip_suffix(HEAD_END)?;
+    let before = head.windows(HEAD_END.len()).rposition(|window| window == HEAD_END);
+    Some(before.map_or(head, |at| &head[at + HEAD_END.len()..]))
 }
 
 /// Describes the error in a head that hyper consumed: an invalid target or body length.
@@ -138,7 +138,7 @@ fn diagnose_parsed(head: &[u8]) -> Option<String> {
         return Some(reason);
     }
     let (mut length, mut invalid_header) = (None, None);
-    for (name, value) in lines.filter_map(field) {
+    for (name, value) in lines.filter_map(split_header) {
         let value = value.trim_ascii();
         if name.eq_ignore_ascii_case(b"content-length") {
             let is_number = !value.is_empty() && value.iter().all(u8::is_ascii_digit);
@@ -182,7 +182,7 @@ fn diagnose_unparsed(head: &[u8]) -> Option<String> {
     if !matches!(version, b"1.0" | b"1.1") {
         return Some(format!("this port serves HTTP/1.1, not HTTP/{}", quoted(version)));
     }
-    lines.take_while(|line| !line.is_empty()).find_map(|line| match field(line) {
+    lines.take_while(|line| !line.is_empty()).find_map(|line| match split_header(line) {
         _ if line.starts_with(b" ") || line.starts_with(b"\t") => {
             Some("folded header lines are not supported".to_owned())
         }
@@ -202,8 +202,7 @@ fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
     head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line))
 }
 
-/// Splits a request line into method, target and version. A target with unescaped spaces stays
-/// whole.
+/// Splits a request line into method, target (even with unescaped spaces) and version.
 fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     const VERSION: &[u8] = b" HTTP/";
     let space = line.iter().position(|byte| *byte == b' ')?;
@@ -213,7 +212,7 @@ fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
 }
 
 /// Splits a header line into name and value.
-fn field(line: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_header(line: &[u8]) -> Option<(&[u8], &[u8])> {
     let colon = line.iter().position(|byte| *byte == b':')?;
     Some((&line[..colon], &line[colon + 1..]))
 }
@@ -325,7 +324,7 @@ mod tests {
             bytes in proptest::collection::vec(any::<u8>(), 0..80),
             head in "[A-Z ]{0,3} ?/?[?&=a\"<#\u{4f60}]{0,9}( HTTP/1)?\r?\n?[a:\n ]{0,9}",
         ) {
-            for bytes in [&bytes, head.as_bytes(), &[&bytes, head.as_bytes(), END].concat()] {
+            for bytes in [&bytes, head.as_bytes(), &[&bytes, head.as_bytes(), HEAD_END].concat()] {
                 let _ = last_head(bytes).and_then(diagnose_parsed);
                 let message = diagnose_unparsed(bytes).unwrap_or_default();
                 prop_assert!(!message.contains(['\r', '\n']), "{}", message);

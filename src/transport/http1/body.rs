@@ -15,8 +15,7 @@ pub enum BodyError {
     TooLong,
     /// The body does not match its declared framing, or the client disconnected.
     Incomplete,
-    /// The core's body budget is exhausted, too many uploads are unfinished, or memory is low.
-    /// Respond with 503.
+    /// The core's body budget, the limit on unfinished uploads or memory is exhausted. Send 503.
     OverBudget,
 }
 
@@ -37,10 +36,9 @@ impl BodyBudget {
         self.total - self.left.get()
     }
 
-    /// Reserves `bytes` more for a body that then totals `body_bytes`. Returns false if the budget
-    /// is exhausted.
+    /// Reserves `bytes` more for a body that then totals `body_bytes`. False if over budget.
     fn reserve(&self, bytes: usize, body_bytes: usize) -> bool {
-        let fits = self.used() + bytes <= upload::usable(self.total, body_bytes);
+        let fits = self.used() + bytes <= upload::usable_budget(self.total, body_bytes);
         if fits {
             self.left.set(self.left.get() - bytes);
         }
@@ -95,8 +93,7 @@ where
     Ok(buffered)
 }
 
-/// Reads a body of at most `bytes_max` bytes. A body that declares more is rejected without being
-/// read.
+/// Reads a body of at most `bytes_max` bytes. One that declares more is rejected unread.
 pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,

@@ -103,7 +103,7 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// Like [`Form::add`], but yields between slices, for input that takes too long for one turn.
+    /// Like [`Form::add`], but yields between slices, so large input does not block the core.
     pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), FormError> {
         while !text.is_empty() {
             cooperate().await;
@@ -311,7 +311,7 @@ fn parse_disposition(head: &[u8]) -> (Option<Vec<u8>>, Option<String>) {
     let mut rest = lines.find(is_disposition).unwrap_or_default();
     let (mut name, mut file_name) = (None, None);
     while let Some(at) = rest.iter().position(|byte| *byte == b';') {
-        let (key, value, after) = attribute(&rest[at + 1..]);
+        let (key, value, after) = parse_attribute(&rest[at + 1..]);
         match &*key.trim_ascii().to_ascii_lowercase() {
             b"name" => name = name.or(Some(value)),
             b"filename" | b"filename*" => {
@@ -325,7 +325,7 @@ fn parse_disposition(head: &[u8]) -> (Option<Vec<u8>>, Option<String>) {
 }
 
 /// Parses `key=value` or `key="value"`, where `\"` is an escaped quote. Also returns the rest.
-fn attribute(text: &[u8]) -> (&[u8], Vec<u8>, &[u8]) {
+fn parse_attribute(text: &[u8]) -> (&[u8], Vec<u8>, &[u8]) {
     let end = text.iter().position(|byte| matches!(byte, b'=' | b';')).unwrap_or(text.len());
     let (key, rest) = text.split_at(end);
     let Some(value) = rest.strip_prefix(b"=").map(<[u8]>::trim_ascii_start) else {

@@ -10,8 +10,7 @@ use hyper::header::{self, HeaderValue};
 use nacre_runtime::executor::cooperate;
 use std::io::{self, Write};
 
-/// Largest body that is compressed in one step, which takes up to two milliseconds. Longer bodies
-/// are compressed while they are sent.
+/// Largest body that is compressed in one step (up to 2 ms); longer ones are compressed as sent.
 const ONE_SHOT_BYTES_MAX: usize = 256 << 10;
 
 /// Bytes that are compressed in one step of a streamed body.
@@ -20,9 +19,8 @@ const STEP_BYTES: usize = 32 << 10;
 #[derive(Clone)]
 struct Compressible;
 
-/// Marks a streamed response as compressible. Unmarked streams, such as archives, are sent
-/// uncompressed.
-pub fn compressible(mut reply: Reply) -> Reply {
+/// Marks a streamed response as compressible. Others, such as archives, are sent uncompressed.
+pub fn mark_compressible(mut reply: Reply) -> Reply {
     reply.extensions_mut().insert(Compressible);
     reply
 }

@@ -49,8 +49,7 @@ impl Readiness {
         for_reader || for_writer
     }
 
-    /// Returns true if the socket may be readable. Otherwise the next readable event wakes the
-    /// connection.
+    /// Whether the socket may be readable. If not, the next readable event wakes the connection.
     pub(super) fn may_read(&self) -> bool {
         self.waits_to_read.set(!self.readable.get());
         self.readable.get()
@@ -72,8 +71,7 @@ impl Readiness {
         self.waits_to_read.set(true);
     }
 
-    /// Returns true if the socket may be writable. Otherwise the next writable event wakes the
-    /// connection.
+    /// Whether the socket may be writable. If not, the next writable event wakes the connection.
     pub(super) fn may_write(&self) -> bool {
         self.waits_to_write.set(!self.writable.get());
         self.writable.get()

@@ -109,7 +109,7 @@ pub fn json(status: StatusCode, body: impl Into<Bytes>) -> Reply {
 pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
     let body = Content::new(body);
     let length = body.bytes().len();
-    let mut reply = typed(status, content_type, body);
+    let mut reply = new_reply(status, content_type, body);
     reply.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(length));
     reply
 }
@@ -120,10 +120,10 @@ pub fn streamed(
     content_type: &'static str,
     chunks: impl Stream<Item = io::Result<Bytes>> + 'static,
 ) -> Reply {
-    typed(status, content_type, Content::streamed(chunks))
+    new_reply(status, content_type, Content::streamed(chunks))
 }
 
-fn typed(status: StatusCode, content_type: &'static str, body: Content) -> Reply {
+fn new_reply(status: StatusCode, content_type: &'static str, body: Content) -> Reply {
     let mut reply = Response::new(body);
     *reply.status_mut() = status;
     let headers = reply.headers_mut();

@@ -32,8 +32,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct Counters {
     pub accepted: Cell<u64>,
-    /// Connections closed immediately because of the connection limit, low memory or too few file
-    /// descriptors.
+    /// Connections closed immediately at the connection limit, or for lack of memory or fds.
     pub refused: Cell<u64>,
     /// Failed `accept` calls.
     pub accept_errors: Cell<u64>,
@@ -54,22 +53,21 @@ pub struct Counters {
     pub status_5xx: Cell<u64>,
 }
 
-fn count(counter: &Cell<u64>) {
+fn increment(counter: &Cell<u64>) {
     counter.set(counter.get() + 1);
 }
 
 /// The HTTP/1 server of one core; several listeners share its limits.
 #[derive(Debug, Clone)]
 pub struct Server {
-    watches: Rc<ConnectionTable>,
+    table: Rc<ConnectionTable>,
     tls: Option<Arc<tls::Port>>,
 }
 
 impl Server {
-    /// Creates a server with at most `connections_max` concurrent connections, on this core's
-    /// executor.
+    /// Creates a server for this core with at most `connections_max` concurrent connections.
     pub fn with_limit(connections_max: usize) -> Server {
-        Server { watches: Rc::new(ConnectionTable::new(connections_max)), tls: None }
+        Server { table: Rc::new(ConnectionTable::new(connections_max)), tls: None }
     }
 
     pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Server {
@@ -77,16 +75,16 @@ impl Server {
     }
 
     pub fn counters(&self) -> &Counters {
-        &self.watches.counters
+        &self.table.counters
     }
 
     pub fn connections(&self) -> usize {
-        self.watches.len()
+        self.table.len()
     }
 
     /// Bytes of unfinished request heads.
     pub fn head_bytes(&self) -> usize {
-        self.watches.head_bytes()
+        self.table.head_bytes()
     }
 
     /// Serves until `until` resolves, then closes the listener. Call [`Server::close`] afterwards.
@@ -116,7 +114,7 @@ impl Server {
                 Accepted::Stream(Ok(stream)) => stream,
                 Accepted::Stream(Err(error)) => {
                     open_files::note_accept_error(error.raw_os_error());
-                    count(&self.counters().accept_errors);
+                    increment(&self.counters().accept_errors);
                     executor::sleep(Duration::from_millis(limits::ACCEPT_RETRY_MS)).await;
                     continue;
                 }
@@ -133,17 +131,17 @@ impl Server {
         let has_memory = || self.connections() < UNCHECKED_CONNECTIONS || heap::admit(0);
         let has_resources =
             |_: &ConnectionPermit| has_memory() && open_files::admit_client(&stream);
-        let Some(permit) = self.watches.register().filter(has_resources) else {
-            count(&self.counters().refused);
+        let Some(permit) = self.table.register().filter(has_resources) else {
+            increment(&self.counters().refused);
             return;
         };
-        count(&self.counters().accepted);
+        increment(&self.counters().accepted);
         // A client that has already disconnected has no address any more.
         let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return };
-        let info = ConnectionInfo { peer, local, deadline: permit.watch().deadline_extension() };
-        let Ok(registration) = executor::watch(&stream, INTEREST, Rc::clone(permit.watch()) as _)
+        let info = ConnectionInfo { peer, local, deadline: permit.state().deadline_extension() };
+        let Ok(registration) = executor::watch(&stream, INTEREST, Rc::clone(permit.state()) as _)
         else {
-            count(&self.counters().accept_errors);
+            increment(&self.counters().accept_errors);
             return;
         };
         // If this fails, responses are only slower.
@@ -155,10 +153,10 @@ impl Server {
                 Err(_) => return,
             },
         };
-        let watches = Rc::clone(&self.watches);
+        let watches = Rc::clone(&self.table);
         executor::spawn(async move {
-            if connection(stream, info, &permit, &watches, handle).await.is_err() {
-                count(&watches.counters.protocol_errors);
+            if run_connection(stream, info, &permit, &watches, handle).await.is_err() {
+                increment(&watches.counters.protocol_errors);
             }
             drop(registration);
         })
@@ -169,21 +167,20 @@ impl Server {
     pub async fn enforce_deadlines(&self) {
         loop {
             executor::sleep(Duration::from_secs(1)).await;
-            self.watches.sweep();
+            self.table.sweep();
         }
     }
 
-    /// Closes each connection after its current response, or after [`limits::DRAIN_SECONDS`] at the
-    /// latest.
+    /// Closes each connection after its current response, or after [`limits::DRAIN_SECONDS`].
     pub async fn close(&self) {
-        self.watches.end_all(Liveness::Finish);
+        self.table.end_all(Liveness::Finish);
         for _ in 0..u32::from(limits::DRAIN_SECONDS) * 100 {
-            if self.watches.len() == 0 {
+            if self.table.len() == 0 {
                 return;
             }
             executor::sleep(Duration::from_millis(10)).await;
         }
-        self.watches.end_all(Liveness::Expired);
+        self.table.end_all(Liveness::Expired);
     }
 }
 
@@ -208,9 +205,8 @@ async fn accept(listener: &Pollable<TcpListener>, batch: &mut usize) -> io::Resu
     }
 }
 
-/// Serves one connection from accept to close. Returns `Ok` if the server itself decided to close
-/// it.
-async fn connection<H, F>(
+/// Serves one connection from accept to close. `Ok` if the server itself decided to close it.
+async fn run_connection<H, F>(
     stream: Socket,
     info: ConnectionInfo,
     permit: &ConnectionPermit,
@@ -221,10 +217,10 @@ where
     H: Fn(ConnectionInfo, Request) -> F,
     F: Future<Output = Reply>,
 {
-    let watch = permit.watch();
+    let watch = permit.state();
     let stream = Stream::new(stream, Rc::clone(watch));
     let service = service_fn(|request: Request| {
-        count(&watches.counters.requests);
+        increment(&watches.counters.requests);
         watch.on_request();
         let reply = has_valid_host(&request).then(|| handle(info.clone(), request));
         async {
@@ -238,9 +234,9 @@ where
             watch.on_response();
             let counters = &watches.counters;
             match reply.status().as_u16() {
-                200..300 => count(&counters.status_2xx),
-                400..500 => count(&counters.status_4xx),
-                500.. => count(&counters.status_5xx),
+                200..300 => increment(&counters.status_2xx),
+                400..500 => increment(&counters.status_4xx),
+                500.. => increment(&counters.status_5xx),
                 _ => {}
             }
             Ok::<_, Infallible>(reply)
@@ -248,11 +244,9 @@ where
     });
     let mut served = http1::Builder::new()
         .max_buf_size(limits::HEAD_BYTES_MAX)
-        // A client may close its side after the request; `ConnectionState` then cancels
-        // long-running responses.
+        // Allow half-close; `ConnectionState` then cancels long-running responses.
         .half_close(true)
-        // `ConnectionTable` enforces the deadlines: hyper's timers must be `Send`, and a core's are
-        // not.
+        // hyper's timers must be `Send`, so `ConnectionTable` enforces deadlines instead.
         .header_read_timeout(None)
         .serve_connection(stream, service);
     let result = drive(&mut served, watch).await;

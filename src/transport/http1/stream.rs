@@ -52,14 +52,12 @@ impl Socket {
     }
 }
 
-/// One accepted connection. Its `ConnectionState` holds the waker: reads and writes of a connection
-/// belong to one task.
+/// One accepted connection. One task reads and writes it; `ConnectionState` holds its waker.
 #[derive(Debug)]
 pub(super) struct Stream {
     inner: Socket,
     watch: Rc<ConnectionState>,
-    /// The last write was complete, so the next one begins with a response head or a chunk of a
-    /// streamed body.
+    /// The last write was complete, so the next one begins with a response head or a body chunk.
     has_written_all: bool,
     /// hyper's own response to an invalid head, held back until an error text is added.
     withheld: Option<Vec<u8>>,
@@ -70,7 +68,7 @@ impl Stream {
         Self { inner, watch, has_written_all: true, withheld: None }
     }
 
-    pub(super) fn watch(&self) -> &Rc<ConnectionState> {
+    pub(super) fn state(&self) -> &Rc<ConnectionState> {
         &self.watch
     }
 

@@ -21,7 +21,7 @@ enum Phase {
     Idle,
 }
 
-/// Indicates whether a connection may stay open, and otherwise how it must close.
+/// Whether a connection may stay open, and otherwise how it must close.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Liveness {
     Open,
@@ -55,8 +55,7 @@ pub(super) struct ConnectionTable {
     live: RefCell<HashMap<u64, Rc<ConnectionState>, ahash::RandomState>>,
     next_id: Cell<u64>,
     head_bytes: Cell<usize>,
-    /// Receive buffer, shared by all connections: it holds bytes until hyper takes them. It is
-    /// allocated and zeroed once, not for each read.
+    /// The receive buffer of all connections, so that it is allocated and zeroed only once.
     buffer: RefCell<Box<[u8]>>,
     /// The ID of the connection whose bytes are in `buffer`, and their length.
     buffer_owner: Cell<(u64, usize)>,
@@ -113,8 +112,7 @@ impl ConnectionTable {
         self.head_bytes.get()
     }
 
-    /// Subtracts a second from every connection and ends those whose time is up. Call once a
-    /// second.
+    /// Subtracts a second from every connection and ends those that expire. Call once a second.
     pub(super) fn sweep(&self) {
         for watch in self.live.borrow().values() {
             let left = watch.seconds_left.get();
@@ -202,8 +200,7 @@ impl ConnectionState {
         self.table.buffer_owner.set((self.id, bytes));
     }
 
-    /// Returns this connection's last received bytes, or nothing if another connection has since
-    /// overwritten the shared buffer.
+    /// This connection's last received bytes; empty if another has since reused the shared buffer.
     pub(super) fn last_received(&self) -> Vec<u8> {
         match self.table.buffer_owner.get() {
             (id, bytes) if id == self.id => self.table.buffer.borrow()[..bytes].to_vec(),
@@ -273,7 +270,7 @@ impl DeadlineExtension {
 pub(super) struct ConnectionPermit(Rc<ConnectionState>);
 
 impl ConnectionPermit {
-    pub(super) fn watch(&self) -> &Rc<ConnectionState> {
+    pub(super) fn state(&self) -> &Rc<ConnectionState> {
         &self.0
     }
 }
@@ -290,7 +287,7 @@ mod tests {
     use super::*;
 
     fn liveness(permit: &ConnectionPermit) -> Liveness {
-        permit.watch().liveness(Waker::noop())
+        permit.state().liveness(Waker::noop())
     }
 
     fn sweep(all: &ConnectionTable, seconds: u16) {
@@ -303,9 +300,9 @@ mod tests {
         let head = all.register().unwrap();
         let answering = all.register().unwrap();
         let idle = all.register().unwrap();
-        answering.watch().on_request();
-        idle.watch().on_request();
-        idle.watch().on_response();
+        answering.state().on_request();
+        idle.state().on_request();
+        idle.state().on_response();
         sweep(&all, limits::HEAD_SECONDS);
         assert_eq!(liveness(&head), Liveness::Open);
         sweep(&all, 1);
@@ -321,14 +318,14 @@ mod tests {
     fn handler_extends_only_the_response_deadline() {
         let all = Rc::new(ConnectionTable::default());
         let permit = all.register().unwrap();
-        let deadline = permit.watch().deadline_extension();
+        let deadline = permit.state().deadline_extension();
         deadline.extend_to(1_000);
-        permit.watch().on_request();
+        permit.state().on_request();
         deadline.extend_to(limits::RESPONSE_SECONDS + 10);
         deadline.extend_to(1);
         sweep(&all, limits::RESPONSE_SECONDS + 10);
         assert_eq!(liveness(&permit), Liveness::Open);
-        permit.watch().on_response();
+        permit.state().on_response();
         deadline.extend_to(1_000);
         sweep(&all, limits::IDLE_SECONDS + 1);
         assert_eq!(liveness(&permit), Liveness::Expired);
@@ -339,7 +336,7 @@ mod tests {
         let all = Rc::new(ConnectionTable::default());
         for closed_first in [true, false] {
             let permit = all.register().unwrap();
-            let watch = permit.watch();
+            let watch = permit.state();
             watch.on_request();
             if closed_first {
                 watch.on_event(EventFlags::IN | EventFlags::RDHUP);
@@ -359,7 +356,7 @@ mod tests {
         let all = Rc::new(ConnectionTable::default());
         let permit = all.register().unwrap();
         for _ in 0..=limits::HEAD_SECONDS {
-            assert!(permit.watch().on_received(1));
+            assert!(permit.state().on_received(1));
             all.sweep();
         }
         assert_eq!(liveness(&permit), Liveness::Expired);
@@ -370,13 +367,13 @@ mod tests {
         let all = Rc::new(ConnectionTable::default());
         let first = all.register().unwrap();
         let second = all.register().unwrap();
-        assert!(first.watch().on_received(limits::HEAD_BYTES_CORE_MAX));
-        assert!(!second.watch().on_received(1));
+        assert!(first.state().on_received(limits::HEAD_BYTES_CORE_MAX));
+        assert!(!second.state().on_received(1));
         assert_eq!(all.counters.heads_rejected.get(), 1);
-        first.watch().on_request();
-        assert!(second.watch().on_received(1));
+        first.state().on_request();
+        assert!(second.state().on_received(1));
         // The bytes of a body do not count as a head.
-        assert!(first.watch().on_received(limits::HEAD_BYTES_CORE_MAX));
+        assert!(first.state().on_received(limits::HEAD_BYTES_CORE_MAX));
         drop(second);
         assert_eq!(all.head_bytes.get(), 0);
     }
@@ -385,13 +382,13 @@ mod tests {
     fn connections_do_not_see_each_others_input() {
         let all = Rc::new(ConnectionTable::default());
         let (first, second) = (all.register().unwrap(), all.register().unwrap());
-        assert_eq!(second.watch().last_received(), b"");
+        assert_eq!(second.state().last_received(), b"");
         for (permit, bytes) in [(&first, b"ab"), (&second, b"cd")] {
-            permit.watch().with_buffer(|buffer| buffer[..2].copy_from_slice(bytes));
-            permit.watch().set_buffer_owner(2);
-            assert_eq!(permit.watch().last_received(), bytes);
+            permit.state().with_buffer(|buffer| buffer[..2].copy_from_slice(bytes));
+            permit.state().set_buffer_owner(2);
+            assert_eq!(permit.state().last_received(), bytes);
         }
-        assert_eq!(first.watch().last_received(), b"");
+        assert_eq!(first.state().last_received(), b"");
     }
 
     #[test]

@@ -29,8 +29,7 @@ struct Budget {
 }
 
 /// Budgets, by [`Class`]. A BDP estimator pings once per round trip while data flows; a client may
-/// send two WINDOW_UPDATEs for every frame; a client that gives up cancels its open streams, at
-/// most the stream limit.
+/// send two WINDOW_UPDATEs per frame, and cancels at most the stream limit when it gives up.
 const BUDGETS: [Budget; 5] = [
     Budget { burst: 1_000, per_second: 100, per_message: 2, reason: Reason::ControlFlood },
     Budget { burst: 10_000, per_second: 1_000, per_message: 8, reason: Reason::IdleFrameFlood },

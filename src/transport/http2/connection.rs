@@ -7,8 +7,7 @@
 //! * every byte is parsed once;
 //! * only incomplete frames other than DATA and incomplete header blocks are buffered;
 //! * an idle connection has no buffer;
-//! * the work of one call is bounded by the caller's receive buffer (at most 16 KiB, about 1,800
-//!   frames).
+//! * one call's work is bounded by the caller's receive buffer (16 KiB, about 1,800 frames).
 
 mod control;
 mod data;
@@ -17,7 +16,7 @@ mod head;
 mod partial;
 mod send;
 
-use partial::Partial;
+use partial::PartialInput;
 pub use send::{Body, SendResult};
 
 use super::abuse::{Class, FrameLimiter};
@@ -84,14 +83,14 @@ const PING_SENT: u8 = 16;
 /// A frame or header block has been incomplete since `waiting_ms`.
 const WAITING: u8 = 32;
 /// Output has been blocked since `stuck_ms`.
-const STUCK: u8 = 64;
+const OUTPUT_BLOCKED: u8 = 64;
 
 /// One connection, on its home core. `C` is what the layer above stores with a stream.
 pub struct Connection<C> {
     streams: Streams<C>,
     table: hpack::Table,
     encoder: hpack::Encoder,
-    partial: Option<Box<Partial>>,
+    partial: Option<Box<PartialInput>>,
     data: OpenData,
     limiter: FrameLimiter,
     closed_streams: ClosedStreams,
@@ -173,13 +172,12 @@ impl<C: Default> Connection<C> {
     /// Heap bytes of this connection, excluding pending output.
     pub fn heap_bytes(&self) -> usize {
         let partial = self.partial.as_ref().map_or(0, |partial| {
-            size_of::<Partial>() + partial.frame.capacity() + partial.block.capacity()
+            size_of::<PartialInput>() + partial.frame.capacity() + partial.block.capacity()
         });
         self.streams.heap_bytes() + self.table.heap_bytes() + partial
     }
 
-    /// Releases the resources that are accounted per core. Must be the last call. Yields the data
-    /// stored with the streams.
+    /// Releases the per-core resources, and yields the streams' data. Must be the last call.
     pub fn release(&mut self, core: &mut Core) -> impl Iterator<Item = (u32, C)> + use<C> {
         self.flags |= CLOSED;
         self.table.release(&mut core.atoms);
@@ -303,12 +301,12 @@ impl<C: Default> Connection<C> {
         match frame.kind {
             Kind::Headers => self.on_headers(frame, payload, core, out),
             Kind::Continuation => self.on_continuation(frame, payload, core, out),
-            Kind::RstStream => self.reset_by_peer(frame, payload, core),
+            Kind::RstStream => self.on_rst_stream(frame, payload, core),
             Kind::WindowUpdate => self.on_window_update(frame, payload, core, out),
             Kind::Priority => self.on_priority(frame, payload, core, out),
             Kind::Settings => self.on_settings(frame, payload, core, out).map(|()| None),
             Kind::Ping => self.on_ping(frame, payload, core, out).map(|()| None),
-            Kind::GoAway => self.go_away_by_peer(frame, payload, core).map(|()| None),
+            Kind::GoAway => self.on_go_away(frame, payload, core).map(|()| None),
             Kind::Unknown => self.limiter.spend(Class::Idle, core.now_ms).map(|()| None),
             Kind::PushPromise | Kind::Data => Err(Reason::Protocol),
         }

@@ -1,5 +1,4 @@
-//! State shared by the connections of one core: limits, counters, interned header fields and
-//! buffers.
+//! State shared by one core's connections: limits, counters, interned headers and buffers.
 
 use super::counters::Counters;
 use super::hpack::encode::Presets;
@@ -15,8 +14,7 @@ pub struct Core {
     pub atoms: Atoms,
     /// The head or trailers of the last returned event.
     pub head: Head,
-    /// The current time in milliseconds of the caller's clock; only differences matter. Set it
-    /// before each call.
+    /// The caller's clock; only differences matter. Set it before each call.
     pub now_ms: u32,
     pub(super) pending: PendingMemory,
     /// Bytes of pending output that may still be copied to send buffers. At zero, each connection

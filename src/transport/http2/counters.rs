@@ -1,5 +1,4 @@
-//! Counters of the connections of one core. Plain numbers without atomics, because only one core
-//! uses them.
+//! Counters of one core's connections. Only that core uses them, so they are not atomic.
 
 use super::error::Reason;
 
@@ -14,7 +13,7 @@ pub struct Counters {
     pub streams_reset_by_peer: u64,
     /// Streams reset by the server because of a client's error.
     pub streams_reset_by_us: u64,
-    /// Requests answered 431.
+    /// Requests rejected with 431.
     pub header_lists_too_large: u64,
     /// Frames for closed streams that were dropped.
     pub frames_late: u64,

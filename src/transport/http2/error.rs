@@ -68,7 +68,7 @@ reasons! {
     ContinuationFlood = "continuation_flood", EnhanceYourCalm;
     /// A small header block that decodes to a huge list.
     HeaderBomb = "header_bomb", EnhanceYourCalm;
-    /// The core has no memory left for more client-specific header fields.
+    /// The core's memory for interned header fields is exhausted.
     AtomsFull = "atoms_full", EnhanceYourCalm;
     /// A frame or header block stayed incomplete for too long.
     FrameTimeout = "frame_timeout", EnhanceYourCalm;
@@ -90,7 +90,7 @@ reasons! {
     HeldTooMuch = "held_too_much", EnhanceYourCalm;
     /// Output has been pending for too long.
     TooSlow = "too_slow", EnhanceYourCalm;
-    /// A keep-alive PING was not answered.
+    /// A keep-alive PING was not acknowledged.
     KeepAlive = "keep_alive_timeout", NoError;
 }
 

@@ -2,8 +2,7 @@
 
 use super::limits::WINDOW_BYTES_MAX;
 
-/// The number of bytes that may be sent. Negative if the peer has lowered its initial window below
-/// the bytes in flight.
+/// Bytes that may be sent. Negative if the peer lowered its window below the bytes in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SendWindow(i32);
 
@@ -18,8 +17,7 @@ impl SendWindow {
         self.0.max(0) as usize
     }
 
-    /// Adds the peer's credit, or a change of its initial window. Returns `false` if the window
-    /// would exceed 2^31-1.
+    /// Adds credit, or a change of the initial window. `false` if the window would exceed 2^31-1.
     #[must_use]
     pub fn add(&mut self, bytes: i64) -> bool {
         let sum = i64::from(self.0) + bytes;

@@ -4,15 +4,13 @@ use super::frame::FRAME_BYTES_MAX;
 
 /// The stream window of the server, as in Nacos. Credit is returned when half of it is used.
 pub const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// The connection window of the server, as in Nacos. The size of bodies is limited by the layer
-/// above.
+/// The connection window of the server, as in Nacos. The layer above limits body sizes.
 pub const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 /// The initial window of both sides (RFC 9113, 6.9.2).
 pub const WINDOW_BYTES_INITIAL: u32 = 65_535;
 /// The largest window (RFC 9113, 6.9.1).
 pub const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
-/// Streams that a client may have open. gRPC clients queue further calls; a stream costs about 60
-/// bytes.
+/// Open streams per client, at about 60 bytes each. gRPC clients queue further calls.
 pub const STREAMS_MAX: u32 = 256;
 /// The advertised limit of a header list, as in Nacos.
 pub const HEADER_LIST_BYTES: u32 = 8_192;
@@ -34,8 +32,7 @@ pub const OUT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum output buffered for all sockets of a core. Beyond it, each connection buffers only one
 /// frame, so that a body for thousands of slow readers is not copied for each of them.
 pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
-/// Extra buffer space for frames that are not flow-controlled. A connection that exceeds it is
-/// closed.
+/// Extra buffer space for frames without flow control. Exceeding it closes the connection.
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
 /// Maximum output per connection that waits for flow control or a slow socket; more than the
 /// largest message. A connection that exceeds it is closed.
@@ -61,35 +58,24 @@ const _: () = assert!(HEADER_LIST_BYTES_MAX < HEADER_BOMB_BYTES);
 const _: () = assert!(HEADER_BLOCK_BYTES_MAX >= FRAME_BYTES_MAX);
 const _: () = assert!(OUT_BYTES_MAX >= 2 * FRAME_BYTES_MAX);
 
-/// The limits that can be configured; the rest are constants.
+/// The configurable limits. Each field defaults to the constant of the same name.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// See [`STREAMS_MAX`].
     pub streams_max: u32,
-    /// See [`ATOM_BYTES_MAX`].
     pub atom_bytes_max: usize,
-    /// See [`PENDING_BYTES_MAX`].
     pub pending_bytes_max: usize,
-    /// See [`CORE_PENDING_BYTES_MAX`].
     pub core_pending_bytes_max: usize,
-    /// See [`STALL_MS`].
     pub stall_ms: u32,
-    /// See [`PREFACE_MS`].
     pub preface_ms: u32,
-    /// See [`FRAME_MS`].
     pub frame_ms: u32,
-    /// See [`SETTINGS_ACK_MS`].
     pub settings_ack_ms: u32,
-    /// See [`KEEP_ALIVE_MS`].
     pub keep_alive_ms: u32,
-    /// See [`KEEP_ALIVE_ACK_MS`].
     pub keep_alive_ack_ms: u32,
 }
 
 /// The maximum of the stream counter of a connection.
 const STREAMS_CEILING: u32 = 65_535;
-/// The longest duration that a wrapping 32-bit millisecond clock can distinguish from a past time:
-/// 12 days.
+/// 12 days: the longest duration that a wrapping 32-bit clock can distinguish from the past.
 const TIME_MS_CEILING: u32 = 1 << 30;
 
 impl Limits {

@@ -1,5 +1,4 @@
-//! Accounts for the memory of a core's pending output. A body that is pending on many connections
-//! is one allocation, so it counts once.
+//! Memory accounting of a core's pending output. A body shared by many connections counts once.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -32,8 +31,7 @@ pub struct PendingMemory {
     references: HashMap<(usize, usize), usize, RandomState>,
 }
 
-/// Identifies a shared body by its address and length. A chunk keeps its body alive, so the address
-/// cannot be reused meanwhile.
+/// Identifies a shared body by address and length, which are unique while a chunk keeps it alive.
 fn identity(body: &Bytes) -> (usize, usize) {
     (body.as_ptr().addr(), body.len())
 }
@@ -48,8 +46,7 @@ impl PendingMemory {
         self.references.contains_key(&identity(body))
     }
 
-    /// Wraps `bytes` in a chunk and counts its memory until the chunk is passed to
-    /// [`Self::release`].
+    /// Wraps `bytes` in a chunk, and counts its memory until [`Self::release`].
     pub fn retain(&mut self, bytes: Bytes, is_shared: bool) -> Chunk {
         let is_first = !is_shared || {
             let references = self.references.entry(identity(&bytes)).or_default();

@@ -44,8 +44,7 @@ pub enum PendingEnd {
     Open,
     /// END_STREAM on the last DATA frame.
     Stream,
-    /// The preset trailers of a successful response.
-    Done,
+    OkTrailers,
     /// Other trailers, encoded.
     Plain(Box<[u8]>),
 }
@@ -170,8 +169,7 @@ impl<C> Streams<C> {
     }
 }
 
-/// Marks a stream that the server reset.
-const BY_US: u32 = 1 << 31;
+const RESET_LOCALLY: u32 = 1 << 31;
 
 /// The last few closed streams, to distinguish a peer's error from a frame that was in flight.
 #[derive(Debug, Default, Clone, Copy)]
@@ -193,14 +191,14 @@ pub enum ClosedBy {
 
 impl ClosedStreams {
     pub fn record(&mut self, id: u32, by_us: bool) {
-        self.ids[usize::from(self.next)] = if by_us { id | BY_US } else { id };
+        self.ids[usize::from(self.next)] = if by_us { id | RESET_LOCALLY } else { id };
         self.next = (self.next + 1) % self.ids.len() as u8;
     }
 
     pub fn find(&self, id: u32) -> ClosedBy {
         if self.ids.contains(&id) {
             ClosedBy::Peer
-        } else if self.ids.contains(&(id | BY_US)) {
+        } else if self.ids.contains(&(id | RESET_LOCALLY)) {
             ClosedBy::Local
         } else {
             ClosedBy::Unknown

@@ -118,8 +118,7 @@ impl Client {
         self.received_bytes.get()
     }
 
-    /// Queues a request and returns the future of its response message. Dropping the future
-    /// cancels the call.
+    /// Queues a request and returns the future of its response. Dropping it cancels the call.
     ///
     /// # Errors
     /// The connection accepts no more calls; nothing was sent.
@@ -202,8 +201,7 @@ impl Responses {
         message.filter(|_| self.buffer.is_empty()).ok_or(CallError::InvalidMessage)
     }
 
-    /// The next message of a stream, or `None` if the call has ended with the status OK. No data is
-    /// lost if the future is dropped.
+    /// The next message of a stream, or `None` after the status OK. Cancel-safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
         loop {
             // The body of an HTTP error contains no messages.

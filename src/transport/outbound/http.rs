@@ -77,8 +77,7 @@ pub fn read_body(response: Response<Body>, bytes_max: u64) -> Result<Vec<u8>, Er
     response.into_body().into_with_config().limit(bytes_max).read_to_vec()
 }
 
-/// Resolves names within the runtime's limits on duration and concurrency, and keeps only the
-/// allowed addresses.
+/// Resolves names with bounded duration and concurrency, and keeps only allowed addresses.
 struct BoundedResolver(Box<dyn Fn(IpAddr) -> bool + Send + Sync>);
 
 impl fmt::Debug for BoundedResolver {

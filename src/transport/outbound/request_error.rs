@@ -24,8 +24,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// `io_timeout` is the client's limit on connecting and on each read and write, and
-    /// `total_timeout` its limit on the whole exchange.
+    /// `io_timeout` limits connecting and each read and write; `total_timeout` the whole exchange.
     pub fn new(error: Error, io_timeout: Duration, total_timeout: Duration) -> Self {
         let timeout = |operation, limit| Self::Timeout { operation, limit };
         match error {
@@ -53,10 +52,14 @@ mod tests {
     use std::io::{BufRead, BufReader, Read, Write};
     use std::net::{Shutdown, TcpListener};
 
-    const LONG: Duration = Duration::from_secs(60);
+    const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
     /// The error of a GET to a server that sends `response` and closes, or stalls if it is `None`.
-    fn message(response: Option<&str>, io_timeout: Duration, total_timeout: Duration) -> String {
+    fn error_message(
+        response: Option<&str>,
+        io_timeout: Duration,
+        total_timeout: Duration,
+    ) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         std::thread::scope(|scope| {
@@ -79,8 +82,11 @@ mod tests {
     #[test]
     fn a_timeout_names_the_operation_and_its_limit() {
         let second = Duration::from_secs(1);
-        assert_eq!(message(None, second, LONG), "waiting for the response timed out after 1s");
-        assert_eq!(message(None, LONG, second), "the request timed out after 1s");
+        assert_eq!(
+            error_message(None, second, LONG_TIMEOUT),
+            "waiting for the response timed out after 1s"
+        );
+        assert_eq!(error_message(None, LONG_TIMEOUT, second), "the request timed out after 1s");
     }
 
     #[test]
@@ -91,7 +97,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\n\r\n123456789", "the response body exceeds 4 bytes"),
             ("SSH-2.0\r\n\r\n", "invalid HTTP response: "),
         ] {
-            let message = message(Some(response), LONG, LONG);
+            let message = error_message(Some(response), LONG_TIMEOUT, LONG_TIMEOUT);
             assert!(message.starts_with(expected), "{response:?}: {message}");
         }
     }

@@ -78,8 +78,7 @@ impl Trust {
         self.config.clone()
     }
 
-    /// Like [`Trust::config`], but the certificate must be valid for `address`, whatever name the
-    /// library passes.
+    /// Like [`Trust::config`], but verifies `address` instead of the name that the library passes.
     pub fn config_for_address(&self, address: IpAddr) -> Arc<ClientConfig> {
         let mut config = (*self.config).clone();
         let verifier = AddressVerifier { address, inner: self.verifier.clone() };

@@ -57,8 +57,7 @@ struct Policy {
     webpki: Arc<WebPkiServerVerifier>,
 }
 
-/// Verifies the server's certificate according to `policy`. Without a policy, any certificate is
-/// accepted.
+/// Verifies the server's certificate by `policy`; accepts any certificate without one.
 #[derive(Debug)]
 struct CertVerifier {
     policy: Option<Policy>,

@@ -7,8 +7,7 @@ use rcgen::{
 };
 use std::time::Duration;
 
-/// All clients support P-256, and a handshake costs a quarter less than with P-384, rcgen's
-/// default.
+/// All clients support P-256, and its handshake is 25 % cheaper than rcgen's default, P-384.
 const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -28,8 +27,7 @@ pub struct GeneratedCert {
     pub key: String,
 }
 
-/// Generates the CA, a server certificate for these host names and addresses, and a client
-/// certificate.
+/// Generates the CA, a server certificate for `names`, and a client certificate.
 pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
     let mut ca = params(&[], "nacre test authority", since_1970)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// Minimum interval between log lines about failed handshakes, so that a scanner cannot fill the
-/// disk.
+/// Rate limit for logging failed handshakes, so that a scanner cannot fill the disk.
 const WARN_EVERY_MS: u64 = 10_000;
 
-const VERSION_1: &str = "X.509 version 1 client certificates are not supported; reissue the \
+const X509_V1_MESSAGE: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
 
 /// The handshake counters of one port; clones share them.
@@ -60,7 +59,7 @@ impl HandshakeStats {
             let port = self.port;
             // rustls reports this error of webpki only by its name.
             let reason = match reason.to_string() {
-                text if text.contains("UnsupportedCertVersion") => VERSION_1.to_owned(),
+                text if text.contains("UnsupportedCertVersion") => X509_V1_MESSAGE.to_owned(),
                 text => text,
             };
             tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %reason, total = count, "TLS handshake failed");

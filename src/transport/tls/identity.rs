@@ -16,8 +16,8 @@ use rustls::sign::CertifiedKey;
 /// The magic number of a Java key store (JKS).
 const JKS_MAGIC: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
 
-/// The first byte of a DER file: the SEQUENCE tag.
-const DER: u8 = 0x30;
+/// The SEQUENCE tag.
+const DER_FIRST_BYTE: u8 = 0x30;
 
 #[derive(Debug)]
 pub struct Identity {
@@ -35,8 +35,7 @@ impl Identity {
         private_key(key, password).map(|key| Self { chain, key })
     }
 
-    /// Loads from a PKCS #12 store the key with the alias `name`, or the first key if `name` is
-    /// empty.
+    /// Loads the key with the alias `name` from a PKCS #12 store, or the first if `name` is empty.
     ///
     /// # Errors
     /// The store is not PKCS #12, the password is wrong, or there is no such key.
@@ -109,7 +108,9 @@ pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, Config
         CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
     match parsed.map_err(|error| ConfigError::DamagedCertificate(error.into()))? {
         parsed if !parsed.is_empty() => Ok(parsed),
-        _ if bytes.first() == Some(&DER) => Ok(vec![CertificateDer::from(bytes.to_vec())]),
+        _ if bytes.first() == Some(&DER_FIRST_BYTE) => {
+            Ok(vec![CertificateDer::from(bytes.to_vec())])
+        }
         _ => Err(ConfigError::NoCertificate),
     }
 }
@@ -135,17 +136,16 @@ fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
     if store.starts_with(&JKS_MAGIC) {
         return Err(ConfigError::JksStore);
     }
-    if store.first() != Some(&DER) {
+    if store.first() != Some(&DER_FIRST_BYTE) {
         return Err(ConfigError::NotPkcs12);
     }
-    // Use the relaxed policy, because trust is decided by the settings, not by attributes that only
-    // Java writes.
+    // Relaxed, because the settings decide trust, not attributes that only Java writes.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
         .map_err(ConfigError::StoreDecryption)
 }
 
 fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
-    if bytes.first() == Some(&DER) {
+    if bytes.first() == Some(&DER_FIRST_BYTE) {
         return match PrivateKeyDer::try_from(bytes.to_vec()) {
             Ok(key) => Ok(key),
             Err(_) => decrypt_key(bytes, password),
@@ -155,7 +155,7 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, C
     if text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(ConfigError::LegacyKey);
     }
-    match section(&text, "ENCRYPTED PRIVATE KEY") {
+    match pem_section(&text, "ENCRYPTED PRIVATE KEY") {
         Some(der) => decrypt_key(&der.ok_or_else(|| damaged_key("invalid Base64"))?, password),
         None => PrivateKeyDer::from_pem_slice(text.as_bytes())
             .map_err(|error| ConfigError::NoKey(error.into())),
@@ -187,7 +187,7 @@ fn damaged_key(reason: impl ToString) -> ConfigError {
 }
 
 /// The decoded body of a PEM section. The inner `None` means invalid Base64.
-fn section(text: &str, label: &str) -> Option<Option<Vec<u8>>> {
+fn pem_section(text: &str, label: &str) -> Option<Option<Vec<u8>>> {
     let (_, rest) = text.split_once(&format!("-----BEGIN {label}-----"))?;
     let body = rest.split("-----END").next()?;
     let packed: String = body.split_whitespace().collect();

@@ -40,8 +40,8 @@ pub struct ServerOptions<'a> {
 
 impl ServerOptions<'_> {
     pub fn config(self) -> Result<ServerConfig, ConfigError> {
-        let provider = provider(self.ciphers)?;
-        let versions = versions(self.versions)?;
+        let provider = crypto_provider(self.ciphers)?;
+        let versions = parse_versions(self.versions)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
             .map_err(|_| ConfigError::CipherMismatch)?;
@@ -50,8 +50,8 @@ impl ServerOptions<'_> {
             ClientAuth::RequireAny => {
                 Arc::new(AnyCertificate(provider.signature_verification_algorithms))
             }
-            ClientAuth::Optional(trusted) => verifier(trusted, &provider, true)?,
-            ClientAuth::Required(trusted) => verifier(trusted, &provider, false)?,
+            ClientAuth::Optional(trusted) => client_verifier(trusted, &provider, true)?,
+            ClientAuth::Required(trusted) => client_verifier(trusted, &provider, false)?,
         };
         let resolver = SingleCertAndKey::from(self.identity.certified_key(&provider)?);
         let mut config =
@@ -69,7 +69,7 @@ fn split_names(list: &str) -> impl Iterator<Item = &str> {
 
 /// Builds a crypto provider restricted to `ciphers`. Unknown suites are ignored, because lists
 /// written for Java often include insecure ones.
-fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
+fn crypto_provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
     let mut provider = ring::default_provider();
     let name =
         |suite: &SupportedCipherSuite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
@@ -85,7 +85,7 @@ fn provider(ciphers: &str) -> Result<Arc<CryptoProvider>, ConfigError> {
     Ok(Arc::new(provider))
 }
 
-fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, ConfigError> {
+fn parse_versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, ConfigError> {
     let all = [("TLSv1.3", &version::TLS13), ("TLSv1.2", &version::TLS12)];
     if split_names(list).next().is_none() {
         return Ok(all.map(|(_, version)| version).to_vec());
@@ -100,7 +100,7 @@ fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, Config
     Ok(selected)
 }
 
-fn verifier(
+fn client_verifier(
     trusted: Vec<CertificateDer<'static>>,
     provider: &Arc<CryptoProvider>,
     is_optional: bool,

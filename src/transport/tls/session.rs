@@ -8,19 +8,16 @@ use rustls::unbuffered::{
 use rustls::{Error, ServerConfig};
 use std::sync::Arc;
 
-/// Maximum handshake bytes that are buffered while the handshake is queued. Long certificate chains
-/// fit.
+/// Maximum bytes buffered while a handshake is queued; enough for long certificate chains.
 const BUFFERED_BYTES_MAX: usize = 64 * 1_024;
 
-/// The maximum plaintext of a record. `OVERHEAD_BYTES` is what encryption adds to it, with a margin
-/// for a key update.
+/// Maximum plaintext per record, and the encryption overhead with a margin for a key update.
 const RECORD_BYTES_MAX: usize = 16 * 1_024;
 const OVERHEAD_BYTES: usize = 64;
 
 pub struct Session {
     tls: UnbufferedServerConnection,
-    /// Received bytes that do not form a complete record yet, or are buffered for
-    /// [`Self::receive`].
+    /// An incomplete record, or bytes saved for a later [`Self::receive`].
     buffered: Vec<u8>,
     stage: Stage,
 }
@@ -61,8 +58,7 @@ impl Session {
         self.stage == Stage::Open
     }
 
-    /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if they exceed the
-    /// limit.
+    /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if over the limit.
     pub fn buffer(&mut self, bytes: &[u8]) -> bool {
         let fits = self.buffered.len() + bytes.len() <= BUFFERED_BYTES_MAX;
         if fits {
@@ -158,8 +154,8 @@ impl Session {
         }
     }
 
-    /// Encrypts `out` from `start` on. Before the handshake is complete the data is dropped, so
-    /// plaintext is never sent.
+    /// Encrypts `out[start..]`. Before the handshake completes, drops it rather than send
+    /// plaintext.
     pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) {
         if out.len() == start {
             return;

@@ -11,8 +11,7 @@ const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: clo
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
     this port requires TLS: use https://...";
 
-/// A TLS connection on a non-blocking socket. Reads and writes return `WouldBlock` instead of
-/// waiting.
+/// A TLS connection on a non-blocking socket; reads and writes may return `WouldBlock`.
 #[derive(Debug)]
 pub struct Socket {
     stream: StreamOwned<ServerConnection, TcpStream>,

@@ -8,8 +8,8 @@ use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
 /// Field offsets within a zip central directory header.
-const FLAGS: usize = 8;
-const SIZE: usize = 24;
+const FLAGS_OFFSET: usize = 8;
+const SIZE_OFFSET: usize = 24;
 
 /// Overwrites a field of the last header of the central directory.
 fn patch(mut archive: Vec<u8>, offset: usize, bytes: &[u8]) -> Vec<u8> {
@@ -31,7 +31,7 @@ fn assert_rejected(reply: &Response, status: u16, cause: &str) {
 }
 
 #[test]
-fn a_download_returns_the_uploaded_bytes() {
+fn skill_download_returns_uploaded_bytes() {
     let http = shared().admin(0);
     let (nested, long) = (pack(&[("inner.txt", b"text")]), "长".repeat(70));
     let files: [(&str, &[u8]); 10] = [
@@ -94,9 +94,9 @@ fn a_bad_archive_is_rejected_with_its_cause() {
         (with("SKILL.md/x"), "a file and a directory"),
         (replace(with("name.txt"), b"name.txt", b"\xc4\xe3\xba\xc3.txt"), "not UTF-8"),
         (link.finish().unwrap().into_inner(), "symbolic link"),
-        (patch(with("x"), FLAGS, &[1]), "encrypted"),
-        (patch(with("x"), SIZE, &(1_u32 << 30).to_le_bytes()), "more than 64 MiB"),
-        (patch(with("x"), SIZE, &[2]), "larger than its declared"),
+        (patch(with("x"), FLAGS_OFFSET, &[1]), "encrypted"),
+        (patch(with("x"), SIZE_OFFSET, &(1_u32 << 30).to_le_bytes()), "more than 64 MiB"),
+        (patch(with("x"), SIZE_OFFSET, &[2]), "larger than its declared"),
         (replace(with("x"), b"content", b"CONTENT"), "cannot be decompressed"),
         (with("x")[..150].to_vec(), "truncated"),
         (nested[..nested.len() - 200].to_vec(), "truncated"),

@@ -150,9 +150,8 @@ impl NacosClient {
         response.json().expect("JSON")
     }
 
-    /// Runs `operation` and returns the reentrant hold count, or `None` if the operation is
-    /// rejected.
-    pub fn count(&self, operation: &str, name: &str) -> Option<u64> {
+    /// Runs `operation` and returns the reentrant hold count; `None` if it is rejected.
+    pub fn hold_count(&self, operation: &str, name: &str) -> Option<u64> {
         let mut response = Value::Null;
         until("a leader", || {
             response = self.call(operation, name, &json!({}));
@@ -163,8 +162,7 @@ impl NacosClient {
         response["lockResult"]["reentrantCount"].as_u64().filter(|_| response["result"] == true)
     }
 
-    /// Sends a waiting acquire. Returns the position in the queue, or `None` if the lock was
-    /// acquired.
+    /// Sends a waiting acquire. Returns the queue position; `None` if the lock was acquired.
     pub fn wait(&self, name: &str, is_retry: bool) -> Option<u64> {
         let response =
             self.call("ACQUIRE", name, &json!({"waitTime": LONG_MS, "waiterRetry": is_retry}));

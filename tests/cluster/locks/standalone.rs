@@ -3,20 +3,20 @@
 use super::client::{LONG_MS, NacosClient, TypedClient};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::{Directory, Server, binary};
-use nacre_testkit::testbed::{throughout, wait_for, wait_until};
+use nacre_testkit::testbed::{assert_throughout, wait_for, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-fn typed(server: &Server) -> TypedClient {
+fn typed_client(server: &Server) -> TypedClient {
     TypedClient::new(server.grpc_address(), "")
 }
 
 /// Sends acquisitions from several connections until each is rejected. Returns the connections with
 /// their number of accepted requests and their rejection.
-fn fill(
+fn acquire_until_rejected(
     node: &TypedClient,
     request: impl Fn(String) -> Value + Sync,
 ) -> Vec<(NacosClient, usize, Value)> {
@@ -50,7 +50,7 @@ fn use_most_memory(server: &Server, client: &NacosClient) {
 #[test]
 fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
     let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
-    let node = typed(&server);
+    let node = typed_client(&server);
     let client = NacosClient::connect(&node, "a");
     for (operation, members, text) in [
         ("ACQUIRE", json!({"key": "n".repeat(513)}), "512 bytes"),
@@ -76,7 +76,10 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
         assert_eq!(node.get(name).unwrap().holder.unwrap().lease_ms, lease_ms);
     }
 
-    let waiters = fill(&node, |owner| json!({"key": "k", "owner": owner, "waitTime": LONG_MS}));
+    let waiters = acquire_until_rejected(
+        &node,
+        |owner| json!({"key": "k", "owner": owner, "waitTime": LONG_MS}),
+    );
     assert_eq!(waiters.iter().map(|(_, accepted, _)| accepted).sum::<usize>(), 1_024);
     assert!(waiters[0].2["message"].to_string().contains("1024 waiters"), "{}", waiters[0].2);
     assert_eq!(metric(&server, r#"nacre_limit_reached_total{limit="lock_waiters"}"#), Some(32.0));
@@ -84,11 +87,13 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
     drop(waiters);
 
     use_most_memory(&server, &client);
-    let holders =
-        fill(&node, |id| json!({"key": format!("{id:512}"), "owner": format!("{id:256}")}));
+    let holders = acquire_until_rejected(
+        &node,
+        |id| json!({"key": format!("{id:512}"), "owner": format!("{id:256}")}),
+    );
     assert!(holders[0].2["message"].to_string().contains("memory budget"), "{}", holders[0].2);
-    assert_eq!(client.count("RENEW", "k"), Some(1));
-    assert_eq!(client.count("RELEASE", "k"), Some(0));
+    assert_eq!(client.hold_count("RENEW", "k"), Some(1));
+    assert_eq!(client.hold_count("RELEASE", "k"), Some(0));
     drop((holders, client));
     wait_until("all locks are released", || metric(&server, "nacre_locks_held") == Some(0.0));
     wait_for("memory for a lock", || node.try_acquire("k", "a", 1));
@@ -97,22 +102,24 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
 #[test]
 fn locks_are_rejected_below_their_cluster_version() {
     let server = Server::start_with(&["-D", "nacre.cluster.max-version=2"]);
-    super::assert_rejected_by_version(&typed(&server));
+    super::assert_rejected_by_version(&typed_client(&server));
 }
 
 #[test]
 fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     let server = Server::start();
-    let node = typed(&server);
+    let node = typed_client(&server);
     let client = NacosClient::connect(&node, "a");
-    assert_eq!(client.count("ACQUIRE", "k"), Some(1));
+    assert_eq!(client.hold_count("ACQUIRE", "k"), Some(1));
     let pid = Pid::from_raw(server.pid() as i32).expect("a pid");
     kill_process(pid, Signal::STOP).expect("stop the server");
     // Stall the server for 4 s. An idle core attributes up to a second of that to its own sleep.
     std::thread::sleep(Duration::from_secs(4));
     client.client.kill();
     kill_process(pid, Signal::CONT).expect("continue the server");
-    throughout(Duration::from_millis(500), || assert_eq!(node.holder("k").as_deref(), Some("a")));
+    assert_throughout(Duration::from_millis(500), || {
+        assert_eq!(node.holder("k").as_deref(), Some("a"))
+    });
 }
 
 fn run(command: &str, backup: &Path, data: &Path) {
@@ -125,13 +132,13 @@ fn run(command: &str, backup: &Path, data: &Path) {
 fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
     const LEASE_MS: u32 = 2_000;
     let mut server = Server::start();
-    let first = typed(&server).acquire("k", "a", LEASE_MS, 0).expect("a free lock");
+    let first = typed_client(&server).acquire("k", "a", LEASE_MS, 0).expect("a free lock");
     let backups = Directory::new("lock-backup");
     let backup = backups.path().join("backup");
     run("backup", &backup, &server.home().join("data"));
     server.kill();
     server.start_again();
-    let second = typed(&server).acquire("k", "b", LEASE_MS, LONG_MS).expect("a grant");
+    let second = typed_client(&server).acquire("k", "b", LEASE_MS, LONG_MS).expect("a grant");
     assert!(second > first);
     server.kill();
 
@@ -141,7 +148,7 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
     let restored = Server::start_in(home, &[], &[]);
     // This lock is not in the backup, but it could have been granted after the backup was taken.
     let third = wait_for("the end of the waiting period", || {
-        let result = typed(&restored).try_acquire("other", "c", LEASE_MS);
+        let result = typed_client(&restored).try_acquire("other", "c", LEASE_MS);
         result.inspect_err(|status| assert!(status.contains("restored from a backup"), "{status}"))
     });
     assert!(started.elapsed() >= Duration::from_millis(LEASE_MS.into()));
@@ -156,12 +163,11 @@ fn administer(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Starts a node after `nacre cluster recover`. Its only lock, with a lease of `lease_ms`, was
-/// released before the recovery.
+/// Starts a node after `nacre cluster recover`. Its only lock (`lease_ms`) was released before.
 fn recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
-    typed(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
-    typed(&server).release("k", "a", 0);
+    typed_client(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
+    typed_client(&server).release("k", "a", 0);
     server.kill();
     assert_eq!(administer(&server, &["cluster", "recover"]).0, Some(0));
     server.add_arguments(&["-Dnacre.log=warn,nacre::locks=info"]);
@@ -173,7 +179,7 @@ fn recovered_server(lease_ms: u32) -> Server {
 fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
     const UNBLOCK: &str = "`nacre cluster unblock-locks`";
     let mut server = recovered_server(LONG_MS);
-    let error = typed(&server).try_acquire("other", "b", 1).unwrap_err();
+    let error = typed_client(&server).try_acquire("other", "b", 1).unwrap_err();
     assert!(error.starts_with("14 ") && error.contains(UNBLOCK), "{error}");
     let (code, status) = administer(&server, &["status"]);
     assert_eq!(code, Some(1), "{status}");
@@ -187,7 +193,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
     server.start_again();
     assert_eq!(administer(&server, &["status"]).0, Some(0));
     assert_eq!(unblock(&server), (Some(0), "locks are not blocked\n".into()));
-    assert!(typed(&server).try_acquire("other", "b", 1).expect("a response").is_some());
+    assert!(typed_client(&server).try_acquire("other", "b", 1).expect("a response").is_some());
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub enum Service {
     DisabledLater,
     /// HTTP providers that have used every node, and die when the fault begins.
     Dead,
-    /// HTTP providers that change to another node when a heartbeat fails.
+    /// HTTP providers that keep sending heartbeats, and fail over to another node on errors.
     Beating,
 }
 
@@ -126,7 +126,7 @@ impl Workload {
         self.requests.progress().has_fault = true;
         self.register(Service::Moved, moved_port)?;
         self.register(Service::DisabledLater, port)?;
-        self.spawn(Requests::write);
+        self.spawn(Requests::run_writer);
         Ok(())
     }
 
@@ -188,7 +188,7 @@ impl Requests {
         self.servers[member].send_ok("PUT", &path).map(drop)
     }
 
-    fn write(&self, member: usize) {
+    fn run_writer(&self, member: usize) {
         while !self.progress().is_stopped {
             if self.servers[member].publish("probe", &member.to_string()).is_ok() {
                 self.progress().acknowledged_at[member] = Some(Instant::now());

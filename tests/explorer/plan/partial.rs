@@ -3,7 +3,7 @@
 use super::{Generator, Operation};
 use crate::explorer::action::Action::*;
 use crate::explorer::action::Fault::{self, Blocked, BlockedBothWays};
-use nacre_testkit::testbed::firewall::{Age, ConnectionKind, Rule};
+use nacre_testkit::testbed::firewall::{ConnectionAge, ConnectionKind, Rule};
 
 const SHARDS_MAX: usize = 3;
 /// The offset of a hardware clock that is set to local time. It exceeds the lifetime of a token.
@@ -27,13 +27,14 @@ impl Generator {
             8 => vec![Fault::CutDirection(node, peer)],
             9 => vec![Blocked(scope.kind(ConnectionKind::CoreLink))],
             10 => vec![Blocked(scope.kind(ConnectionKind::Control))],
-            // A rule against new connections has no effect until one breaks, so also break the
-            // established core links.
+            // Blocking new connections has no effect until one breaks, so also cut the core links.
             11 => {
-                let broken = scope.kind(ConnectionKind::CoreLink).age(Age::Established);
-                vec![Blocked(scope.age(Age::New)), Blocked(broken)]
+                let broken = scope.kind(ConnectionKind::CoreLink).age(ConnectionAge::Established);
+                vec![Blocked(scope.age(ConnectionAge::New)), Blocked(broken)]
             }
-            12 => vec![Blocked(scope.age(self.pick(&[Age::Established, Age::New])))],
+            12 => vec![Blocked(
+                scope.age(self.pick(&[ConnectionAge::Established, ConnectionAge::New])),
+            )],
             _ => vec![Blocked(rule)],
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Outcome, Run};
 use crate::explorer::action::Fault;
-use crate::explorer::history::{DATA_ID, FIRST};
+use crate::explorer::history::{DATA_ID, INITIAL_CONTENT};
 use crate::explorer::registry::{PROVIDERS, service};
 use crate::explorer::violation::Invariant;
 use nacre_testkit::testbed::disk::DiskFault;
@@ -77,7 +77,7 @@ impl Run {
             match attempt(self) {
                 Ok(value) => return Ok(value),
                 Err(error) if started_at.elapsed() > timeout => {
-                    self.note_statuses();
+                    self.journal_statuses();
                     return Err(invariant.violated(format!("after {timeout:?}, {error}")));
                 }
                 Err(_) => self.sleep(RETRY_INTERVAL)?,
@@ -85,7 +85,7 @@ impl Run {
         }
     }
 
-    fn note_statuses(&mut self) {
+    fn journal_statuses(&mut self) {
         for node in 0..self.bed.nodes.len() {
             if self.bed[node].is_started() && !self.faults.contains(&Fault::Paused(node)) {
                 let store = &self.bed[node].status().json["store"];
@@ -121,8 +121,7 @@ impl Run {
         let invariant = if is_slow { Invariant::Progress } else { Invariant::Availability };
         let committed = self.writers.history().committed().to_owned();
         for &node in nodes {
-            // A node applies a write before acknowledging it, so it has then applied all earlier
-            // writes too.
+            // A node applies a write, and so all earlier ones, before acknowledging it.
             let content = self.wait(invariant, |run| {
                 let endpoint = run.bed[node].endpoint();
                 let read = endpoint.publish("probe", "x").and_then(|()| endpoint.read(DATA_ID));
@@ -192,8 +191,7 @@ impl Run {
                 self.check_revision(node)?;
             }
         }
-        // Skip the check for releases that support only cluster version 1, which are known to send
-        // empty lists.
+        // Skip the check for releases at cluster version 1, which are known to send empty lists.
         self.clients.registry().is_checked = self.old_nodes.is_empty() || self.old_version > 1.0;
         Ok(())
     }
@@ -201,22 +199,21 @@ impl Run {
     fn begin_workload(&mut self) -> Outcome {
         self.clients.start();
         self.contenders.start();
-        // The probe write settles the outcome of any earlier attempt, so a retry cannot overwrite
-        // the history.
+        // The probe write resolves any earlier attempt, so a retry cannot overwrite the history.
         self.wait(Invariant::Availability, |run| {
             let endpoint = run.bed[0].endpoint();
             endpoint.publish("probe", "x")?;
             match endpoint.read(DATA_ID)? {
                 Some(_) => Ok(()),
-                None => endpoint.publish(DATA_ID, FIRST),
+                None => endpoint.publish(DATA_ID, INITIAL_CONTENT),
             }
         })?;
-        self.writers.history().observe(0, FIRST)
+        self.writers.history().observe(0, INITIAL_CONTENT)
     }
 
     fn lists_all_instances(&self, node: usize) -> Result<(), String> {
         for name in (0..PROVIDERS).map(service) {
-            if self.bed[node].endpoint().instances(&name)? != 1 {
+            if self.bed[node].endpoint().instance_count(&name)? != 1 {
                 return Err(format!("node {node} does not list one instance of {name}"));
             }
         }

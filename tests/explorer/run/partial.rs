@@ -1,4 +1,4 @@
-//! The checks of the seeds with partial network faults and wrong clocks.
+//! Checks for the seeds with partial network faults and wrong clocks.
 
 use super::{Outcome, Run};
 use crate::explorer::action::Fault;
@@ -6,7 +6,7 @@ use crate::explorer::observer::{FAULT_DURATION, Observer};
 use crate::explorer::registry::service;
 use crate::explorer::violation::Invariant;
 use nacre_testkit::testbed::endpoint::Endpoint;
-use nacre_testkit::testbed::firewall::{Age, Rule};
+use nacre_testkit::testbed::firewall::{ConnectionAge, Rule};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,8 @@ impl Run {
         faults.iter().try_for_each(|&fault| self.inject(fault))?;
         observer.begin().map_err(|error| Invariant::Availability.violated(error))?;
         for fault in faults {
-            if let Fault::Blocked(Rule { from, to, age: Some(Age::Established), .. }) = fault
+            if let Fault::Blocked(Rule { from, to, age: Some(ConnectionAge::Established), .. }) =
+                fault
                 && from.is_some() != to.is_some()
             {
                 observer.reconnecting.extend(from.or(*to));
@@ -98,8 +99,8 @@ impl Run {
         }
     }
 
-    /// Drops a node's recorded `lastRefTime` if any clock was ahead, because a node that loses its
-    /// data directory cannot know that.
+    /// Drops a node's recorded `lastRefTime` if any clock was ahead, which a wiped node cannot
+    /// know.
     pub(super) fn forget_revision(&mut self, node: usize) {
         if self.was_clock_ahead {
             self.revisions.remove(&node);

@@ -1,7 +1,7 @@
 //! The steps of the randomized test, one for each kind of config writer.
 
-use super::stores::{GROUP, Store, console, md5};
-use super::{Run, SHARED};
+use super::stores::{GROUP, Store, console_request, md5};
+use super::{SHARED_IDS, Scenario};
 use nacre_testkit::http;
 use nacre_testkit::server::{Directory, binary};
 use serde_json::{Value, json};
@@ -14,34 +14,33 @@ use zip::write::SimpleFileOptions;
 /// More deletions would trigger the mass-deletion guards of the bridge and the ConfigMap sync.
 const DELETIONS_MAX: usize = 8;
 
-/// The exit code of `nacre config` for a conflict.
-const CONFLICT: i32 = 5;
+const EXIT_CONFLICT: i32 = 5;
 
-type Step = (&'static str, fn(&mut Run));
+type Step = (&'static str, fn(&mut Scenario));
 
 pub const ALL: [Step; 11] = [
     ("SDK", |run| run.use_store("sdk", Store::Node)),
     ("SDK behind the bridge", |run| run.use_store("old", Store::Old)),
     ("kubectl", |run| run.use_store("kubectl", Store::ConfigMap)),
-    ("console", Run::edit_in_console),
-    ("gray release", Run::release),
-    ("clone", Run::clone_from_staging),
-    ("apply", Run::commit),
-    ("import", Run::import),
-    ("AI registry", Run::publish_prompt),
-    ("explicit overwrite", Run::sometimes_overwrite),
-    ("resolve conflicts", |run| _ = SHARED.map(|id| run.resolve(id))),
+    ("console", Scenario::edit_in_console),
+    ("gray release", Scenario::gray_release),
+    ("clone", Scenario::clone_from_staging),
+    ("apply", Scenario::commit),
+    ("import", Scenario::import),
+    ("AI registry", Scenario::publish_prompt),
+    ("explicit overwrite", Scenario::sometimes_overwrite),
+    ("resolve conflicts", |run| _ = SHARED_IDS.map(|id| run.resolve(id))),
 ];
 
-impl Run {
+impl Scenario {
     /// A unique line, which is also a valid data ID.
-    fn line(&mut self, writer: &str) -> String {
-        self.lines += 1;
-        format!("{writer}-{}", self.lines)
+    fn unique_line(&mut self, writer: &str) -> String {
+        self.line_count += 1;
+        format!("{writer}-{}", self.line_count)
     }
 
-    fn pick(&mut self) -> &'static str {
-        SHARED[self.random.below(SHARED.len() as u64) as usize]
+    fn random_shared_id(&mut self) -> &'static str {
+        SHARED_IDS[self.random.below(SHARED_IDS.len() as u64) as usize]
     }
 
     fn current(&self, id: &str) -> String {
@@ -49,9 +48,9 @@ impl Run {
     }
 
     /// Reads a config for the writer's next step, and returns what it read in its previous one.
-    fn reopen(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
-        let id = self.pick();
-        self.opened.insert(writer, (id, self.current(id)))
+    fn swap_last_read(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
+        let id = self.random_shared_id();
+        self.last_reads.insert(writer, (id, self.current(id)))
     }
 
     /// Randomly returns one of the writer's own configs, or `None`.
@@ -63,20 +62,21 @@ impl Run {
     }
 
     pub(super) fn edit(&mut self, store: Store, id: &'static str) {
-        let (base, line) = (self.read(store, id).expect("a shared config"), self.line("edit"));
+        let (base, line) =
+            (self.read(store, id).expect("a shared config"), self.unique_line("edit"));
         if self.replace(store, id, Some(&base), &format!("{base}{line}\n")) {
             self.edits.push((store, id, line));
         }
     }
 
     fn use_store(&mut self, writer: &'static str, store: Store) {
-        let id = self.pick();
+        let id = self.random_shared_id();
         self.edit(store, id);
         if let Some(id) = self.pick_for_deletion(writer) {
             self.delete(store, &id);
             self.private.insert(id, (writer, store, false));
         } else {
-            let id = self.line(writer);
+            let id = self.unique_line(writer);
             if self.replace(store, &id, None, &id) {
                 self.private.insert(id, (writer, store, true));
             }
@@ -85,7 +85,7 @@ impl Run {
 
     fn sometimes_overwrite(&mut self) {
         if self.random.below(3) == 0 {
-            let (id, content) = (self.pick(), self.line("overwrite") + "\n");
+            let (id, content) = (self.random_shared_id(), self.unique_line("overwrite") + "\n");
             self.overwrite(id, &content);
             self.overwrites.insert(content);
         }
@@ -93,7 +93,7 @@ impl Run {
 
     /// Merges and publishes as the console does, keeping both sides of each conflict.
     fn review_and_publish(&mut self, id: &'static str, content: &str, base: (&str, &str)) {
-        let review = console(&self.node, "POST", "nacre/review", ["prod", id]);
+        let review = console_request(&self.node, "POST", "nacre/review", ["prod", id]);
         let review = review.form(&[("content", content), base]).send_ok().data();
         let now = review["now"]["md5"].as_str().expect("an MD5");
         let merged: String = match review["merge"].as_array() {
@@ -106,7 +106,8 @@ impl Run {
                 content.to_owned()
             }
         };
-        let publish = console(&self.node, "POST", "cs/config", ["prod", id]).header("casMd5", now);
+        let publish =
+            console_request(&self.node, "POST", "cs/config", ["prod", id]).header("casMd5", now);
         match publish.form(&[("content", &merged)]).send().code() {
             0 => self.edits.push((Store::Node, id, content.lines().last().expect("a line").into())),
             code => assert_eq!(code, 20_005, "a conflict"),
@@ -114,32 +115,31 @@ impl Run {
     }
 
     fn edit_in_console(&mut self) {
-        let Some((id, base)) = self.reopen("console") else { return };
-        let content = format!("{base}{}\n", self.line("console"));
+        let Some((id, base)) = self.swap_last_read("console") else { return };
+        let content = format!("{base}{}\n", self.unique_line("console"));
         self.review_and_publish(id, &content, ("baseMd5", &md5(&base)));
     }
 
     /// Starts a gray release, or promotes the one that was started.
-    fn release(&mut self) {
+    fn gray_release(&mut self) {
         let gray = |run: &Self, method, id| {
-            console(&run.node, method, "cs/config/gray", ["prod", id])
+            console_request(&run.node, method, "cs/config/gray", ["prod", id])
                 .query(&[("grayName", "next")])
         };
-        if let Some((id, content)) = self.opened.remove("gray") {
+        if let Some((id, content)) = self.last_reads.remove("gray") {
             self.review_and_publish(id, &content, ("grayName", "next"));
             gray(self, "DELETE", id).send_ok();
             return;
         }
-        let (id, line) = (self.pick(), self.line("gray"));
+        let (id, line) = (self.random_shared_id(), self.unique_line("gray"));
         let base = self.current(id);
         let content = format!("{base}{line}\n");
         let form = [("content", &*content), ("grayVersion", "1.1.0"), ("grayRuleExp", "zone=a")];
         gray(self, "POST", id).form(&form).send_ok();
         if self.current(id) == base {
-            self.opened.insert("gray", (id, content));
+            self.last_reads.insert("gray", (id, content));
         } else {
-            // The config changed before the gray release started, so the release is outdated.
-            // Discard it.
+            // The config changed before the gray release started, so discard the release.
             gray(self, "DELETE", id).send_ok();
         }
     }
@@ -147,11 +147,11 @@ impl Run {
     /// Overwrites the version whose diff was shown in the previous step, or just now.
     fn clone_from_staging(&mut self) {
         if self.random.below(2) == 0 {
-            self.reopen("clone");
+            self.swap_last_read("clone");
         }
-        let Some((id, shown)) = self.reopen("clone") else { return };
-        let line = self.line("clone");
-        let source = |method| console(&self.node, method, "cs/config", ["staging", id]);
+        let Some((id, shown)) = self.swap_last_read("clone") else { return };
+        let line = self.unique_line("clone");
+        let source = |method| console_request(&self.node, method, "cs/config", ["staging", id]);
         source("POST").form(&[("content", &format!("{shown}{line}\n"))]).send_ok();
         let source = source("GET").send_ok().data();
         let item =
@@ -174,8 +174,7 @@ impl Run {
         code.unwrap_or_else(|| panic!("{line}: {output:?}"))
     }
 
-    /// Runs the documented diff-and-apply pipeline in a fresh checkout. Returns false on a
-    /// conflict.
+    /// Runs the documented diff-and-apply pipeline in a fresh checkout. False on a conflict.
     pub(super) fn apply(&self, files: &BTreeMap<String, String>) -> bool {
         let checkout = Directory::new("checkout");
         let group = checkout.path().join("configs").join(GROUP);
@@ -184,16 +183,17 @@ impl Run {
             std::fs::write(group.join(id), content).expect("write a file");
         }
         let arguments = "configs -n prod --source pipeline --prune";
-        self.run_nacre(&checkout, &format!("config diff {arguments}"), &[0, 1, CONFLICT]);
-        self.run_nacre(&checkout, &format!("config apply {arguments}"), &[0, CONFLICT]) == 0
+        self.run_nacre(&checkout, &format!("config diff {arguments}"), &[0, 1, EXIT_CONFLICT]);
+        self.run_nacre(&checkout, &format!("config apply {arguments}"), &[0, EXIT_CONFLICT]) == 0
     }
 
     /// Applies a commit. After a conflict, adopts the server's versions and tries once more.
     fn commit(&mut self) {
-        let (id, line, deleted) = (self.pick(), self.line("git"), self.pick_for_deletion("git"));
+        let (id, line, deleted) =
+            (self.random_shared_id(), self.unique_line("git"), self.pick_for_deletion("git"));
         for is_retry in [false, true] {
             if is_retry {
-                self.repository.extend(SHARED.map(|id| (id.to_owned(), self.current(id))));
+                self.repository.extend(SHARED_IDS.map(|id| (id.to_owned(), self.current(id))));
                 self.apply(&self.repository);
             }
             let mut files = self.repository.clone();
@@ -212,8 +212,8 @@ impl Run {
 
     /// Imports an outdated export that also has a new config.
     fn import(&mut self) {
-        let Some((id, outdated)) = self.reopen("import") else { return };
-        let (directory, new) = (Directory::new("import"), self.line("import"));
+        let Some((id, outdated)) = self.swap_last_read("import") else { return };
+        let (directory, new) = (Directory::new("import"), self.unique_line("import"));
         let file = std::fs::File::create(directory.path().join("export.zip"));
         let mut zip = ZipWriter::new(file.expect("create the archive"));
         for (id, content) in [(id, &outdated), (&*new, &new)] {
@@ -230,8 +230,8 @@ impl Run {
 
     fn publish_prompt(&mut self) {
         let version = format!("1.0.{}", self.prompt_versions.len());
-        self.ai("POST", "draft", &[("targetVersion", &version), ("template", &version)]);
-        self.ai("POST", "submit", &[("version", &version)]);
+        self.prompt_api("POST", "draft", &[("targetVersion", &version), ("template", &version)]);
+        self.prompt_api("POST", "submit", &[("version", &version)]);
         self.prompt_versions.push(version);
     }
 }

@@ -1,6 +1,6 @@
 //! Reads and conditional writes in the three config stores.
 
-use super::Run;
+use super::Scenario;
 use crate::kubernetes::support::MAPS;
 use nacre_client::{Client, Profile};
 use nacre_shards::config::md5::Md5;
@@ -28,13 +28,18 @@ pub fn md5(content: &str) -> String {
 }
 
 /// Builds a console request for a config.
-pub fn console(server: &Server, method: &str, path: &str, [namespace, id]: [&str; 2]) -> Request {
+pub fn console_request(
+    server: &Server,
+    method: &str,
+    path: &str,
+    [namespace, id]: [&str; 2],
+) -> Request {
     let name = [("namespaceId", namespace), ("groupName", GROUP), ("dataId", id)];
     http::request(server, method, &format!("/nacos/v3/console/{path}")).query(&name)
 }
 
 /// Sends a request as an SDK does. Returns false for a failed compare-and-swap.
-fn sdk(server: &Server, kind: &str, id: &str, mut request: Value) -> bool {
+fn sdk_call(server: &Server, kind: &str, id: &str, mut request: Value) -> bool {
     let mut client =
         Client::connect(server.grpc_address(), Profile::module("config")).expect("connect");
     client.set_call_timeout(WAIT);
@@ -50,7 +55,7 @@ fn sdk(server: &Server, kind: &str, id: &str, mut request: Value) -> bool {
     !is_conflict
 }
 
-impl Run {
+impl Scenario {
     fn server(&self, store: Store) -> &Server {
         if store == Store::Old { &self.old } else { &self.node }
     }
@@ -59,7 +64,7 @@ impl Run {
         if store == Store::ConfigMap {
             return self.kube.get(MAPS, "app")["data"][id].as_str().map(str::to_owned);
         }
-        let response = console(self.server(store), "GET", "cs/config", ["prod", id]).send();
+        let response = console_request(self.server(store), "GET", "cs/config", ["prod", id]).send();
         assert!(matches!(response.status, 200 | 404), "{}", response.text());
         response.json()["data"]["content"].as_str().map(str::to_owned)
     }
@@ -74,7 +79,7 @@ impl Run {
     ) -> bool {
         if store != Store::ConfigMap {
             let request = json!({"content": content, "casMd5": md5(base.unwrap_or_default())});
-            return sdk(self.server(store), "ConfigPublishRequest", id, request);
+            return sdk_call(self.server(store), "ConfigPublishRequest", id, request);
         }
         let map = self.kube.get(MAPS, "app");
         if map["data"][id].as_str() != base {
@@ -89,20 +94,20 @@ impl Run {
     }
 
     pub(super) fn overwrite(&self, id: &str, content: &str) {
-        assert!(sdk(&self.node, "ConfigPublishRequest", id, json!({ "content": content })));
+        assert!(sdk_call(&self.node, "ConfigPublishRequest", id, json!({ "content": content })));
     }
 
     pub(super) fn delete(&self, store: Store, id: &str) {
         match store {
             Store::ConfigMap => self.kube.patch(MAPS, "app", &json!({"data": {id: null}})),
-            _ => assert!(sdk(self.server(store), "ConfigRemoveRequest", id, json!({}))),
+            _ => assert!(sdk_call(self.server(store), "ConfigRemoveRequest", id, json!({}))),
         }
     }
 
     /// Every content that a config has had on the node, oldest first.
     pub(super) fn versions(&self, id: &str) -> Vec<String> {
         let get = |path, query: &[(&str, &str)]| {
-            console(&self.node, "GET", path, ["prod", id]).query(query).send_ok().data()
+            console_request(&self.node, "GET", path, ["prod", id]).query(query).send_ok().data()
         };
         let page = get("cs/history/list", &[("pageNo", "1"), ("pageSize", "500")]);
         let rows = page["pageItems"].as_array().expect("a list").iter().rev();
@@ -114,7 +119,7 @@ impl Run {
     }
 
     /// Calls the AI registry's prompt API.
-    pub(super) fn ai(&self, method: &str, path: &str, query: &[(&str, &str)]) -> Value {
+    pub(super) fn prompt_api(&self, method: &str, path: &str, query: &[(&str, &str)]) -> Value {
         let request =
             http::request(&self.node, method, &format!("/nacos/v3/admin/ai/prompt/{path}"));
         let name = [("namespaceId", "prod"), ("promptKey", "greeting")];

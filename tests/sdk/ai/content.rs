@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{CONSUMERS, Cluster, Fields};
+use super::{CONSUMER_NODE, Cluster, Fields};
 use crate::sdk::judge::SdkDriver;
 
 /// Creates a draft and submits it. `resource` is the form field that names the resource.
@@ -12,10 +12,10 @@ fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str,
     cluster.write("POST", &format!("admin/ai/{kind}/submit"), &[resource, ("version", version)]);
 }
 
-pub fn prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
+pub fn check_prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     let key = sdk.replace('.', "-");
     let prompt = ("promptKey", key.as_str());
-    client.ai_fails("getPrompt", json!([key]), 404);
+    client.assert_ai_fails("getPrompt", json!([key]), 404);
     let variables = r#"[{"name":"who","defaultValue":"world"}]"#;
     let content = [("template", "Hello {{who}}"), ("variables", variables)];
     publish(cluster, "prompt", prompt, "1.0.0", &content);
@@ -26,20 +26,20 @@ pub fn prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
 
     client.ai("subscribePrompt", json!([key, null, null]));
     publish(cluster, "prompt", prompt, "1.1.0", &[("template", "你好 {{who}}")]);
-    client.ai_notified("/template", json!("你好 {{who}}"));
+    client.wait_ai_event("/template", json!("你好 {{who}}"));
     if sdk.starts_with("java") {
         assert_eq!(client.ai("getPromptByVersion", json!([key, "1.0.0"])), first);
         assert_eq!(client.ai("getPromptByLabel", json!([key, "stable"])), first);
     } else {
         assert_eq!(client.ai("getPrompt", json!([key, "1.0.0"])), first);
-        let mut login = cluster.login(CONSUMERS, "reader");
+        let mut login = cluster.login(CONSUMER_NODE, "reader");
         login["transport"] = "http".into();
         client.call_ok("connect_ai", login);
         assert_eq!(client.ai("getPrompt", json!([key, null, "stable"])), first);
     }
 }
 
-pub fn skills(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
+pub fn check_skills(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     let name = sdk.replace('.', "-");
     let skill = ("skillName", name.as_str());
     for version in ["1.0.0", "1.1.0"] {
@@ -61,7 +61,7 @@ pub fn skills(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     assert_eq!(client.ai(by_version, json!([name, "1.0.0"]))[&script], "1.0.0");
 }
 
-pub fn agent_specs(cluster: &Cluster, client: &mut SdkDriver) {
+pub fn check_agent_specs(cluster: &Cluster, client: &mut SdkDriver) {
     let spec = ("agentSpecName", "reviewer");
     let manifest = json!({"description": "Reviews", "worker": {"suggested_name": "reviewer"}});
     let file = json!({"name": "soul.txt", "type": "config", "content": "Be exact."});

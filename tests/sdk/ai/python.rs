@@ -5,14 +5,14 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 
 use super::servers::{card, endpoints, mcp_server, tools};
-use super::{ADMINISTRATOR, CONSUMERS, Cluster, PROVIDERS, PYTHON};
+use super::{ADMIN_NODE, CONSUMER_NODE, Cluster, PROVIDER_NODE, PYTHON};
 use crate::sdk::judge::SdkDriver;
 use nacre_testkit::server::free_port;
 use nacre_testkit::wait::until;
 
-pub fn maintainer_and_wrapper(cluster: &Cluster) {
-    let mut client = cluster.client(PYTHON, CONSUMERS, "reader");
-    client.call_ok("connect_maintainer", cluster.login(ADMINISTRATOR, "nacos"));
+pub fn check_maintainer_and_wrapper(cluster: &Cluster) {
+    let mut client = cluster.client(PYTHON, CONSUMER_NODE, "reader");
+    client.call_ok("connect_maintainer", cluster.login(ADMIN_NODE, "nacos"));
     let mut maintain =
         |method: &str, args| client.call_ok("maintain", json!({"method": method, "args": args}));
     check_mcp_server_api(&mut maintain);
@@ -64,7 +64,7 @@ fn check_agent_api(maintain: &mut impl FnMut(&str, Value) -> Value) {
 
 fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
     let (mut server, port) = (SdkDriver::start_ai(PYTHON), free_port());
-    let mut request = cluster.login(PROVIDERS, "writer");
+    let mut request = cluster.login(PROVIDER_NODE, "writer");
     request["name"] = "calculator".into();
     request["port"] = port.into();
     server.call_ok("serve_mcp", request);

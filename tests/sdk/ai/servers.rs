@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{CONSUMERS, Cluster, PROVIDERS};
+use super::{CONSUMER_NODE, Cluster, PROVIDER_NODE};
 use crate::sdk::judge::SdkDriver;
 
 const ADDRESS: &str = "192.0.2.1";
@@ -52,8 +52,8 @@ pub struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     pub fn connect(cluster: &Cluster, sdk: &'a str) -> Self {
-        let provider = cluster.client(sdk, PROVIDERS, "writer");
-        let consumer = cluster.client(sdk, CONSUMERS, "reader");
+        let provider = cluster.client(sdk, PROVIDER_NODE, "writer");
+        let consumer = cluster.client(sdk, CONSUMER_NODE, "reader");
         Self { sdk, name: sdk.replace('.', "-"), provider, consumer }
     }
 
@@ -61,20 +61,20 @@ impl<'a> Clients<'a> {
         self.sdk.starts_with("java")
     }
 
-    pub fn mcp_servers(&mut self) {
+    pub fn check_mcp_servers(&mut self) {
         let (is_java, Self { name, provider, consumer, .. }) = (self.is_java(), self);
         let service = json!({"namespaceId": "public", "groupName": "MCP", "serviceName": name});
         let reference = json!({"type": "REF", "data": service});
         let release =
             |version| json!([mcp_server(name, version, "mcp-streamable"), tools(), reference]);
-        consumer.ai_fails("getMcpServer", json!([name, null]), 404);
-        consumer.ai_fails("releaseMcpServer", release("1.0.0"), 403);
+        consumer.assert_ai_fails("getMcpServer", json!([name, null]), 404);
+        consumer.assert_ai_fails("releaseMcpServer", release("1.0.0"), 403);
         // Only Java can subscribe to a server that does not exist yet.
         if is_java {
             assert_eq!(consumer.ai("subscribeMcpServer", json!([name, null])), Value::Null);
         }
         let id = provider.ai("releaseMcpServer", release("1.0.0"));
-        provider.ai_fails("releaseMcpServer", release("1.0.0"), 409);
+        provider.assert_ai_fails("releaseMcpServer", release("1.0.0"), 409);
         let found = consumer.ai_until("getMcpServer", json!([name, null]), Value::is_object);
         assert_eq!((&found["id"], &found["version"]), (&id, &json!("1.0.0")), "{found}");
         for member in ["name", "description", "inputSchema"] {
@@ -83,11 +83,11 @@ impl<'a> Clients<'a> {
         if !is_java {
             consumer.ai("subscribeMcpServer", json!([name, null]));
         }
-        consumer.ai_notified("/versionDetail/version", json!("1.0.0"));
+        consumer.wait_ai_event("/versionDetail/version", json!("1.0.0"));
 
         assert_eq!(provider.ai("releaseMcpServer", release("1.1.0")), id);
         provider.ai("registerMcpServerEndpoint", json!([name, ADDRESS, 8000, "1.1.0"]));
-        consumer.ai_notified("/versionDetail/version", json!("1.1.0"));
+        consumer.wait_ai_event("/versionDetail/version", json!("1.1.0"));
         let old = consumer.ai("getMcpServer", json!([name, "1.0.0"]));
         assert_eq!(old["description"], "version 1.0.0");
         assert_eq!(old["allVersions"].as_array().map(Vec::len), Some(2), "{old}");
@@ -102,13 +102,17 @@ impl<'a> Clients<'a> {
 
         let local = format!("{name}-local");
         provider.ai("releaseMcpServer", json!([mcp_server(&local, "1.0.0", "stdio"), null, null]));
-        provider.ai_fails("registerMcpServerEndpoint", json!([local, ADDRESS, 8000, null]), 404);
+        provider.assert_ai_fails(
+            "registerMcpServerEndpoint",
+            json!([local, ADDRESS, 8000, null]),
+            404,
+        );
     }
 
-    pub fn agent_cards(&mut self) {
+    pub fn check_agent_cards(&mut self) {
         let Self { name, provider, consumer, .. } = self;
         let query = |version: &str, kind: &str| json!([name, version, kind]);
-        consumer.ai_fails("getAgentCard", query("", ""), 404);
+        consumer.assert_ai_fails("getAgentCard", query("", ""), 404);
         provider.ai("releaseAgentCard", json!([card(name, "1.0.0"), "SERVICE", false]));
         provider.ai("releaseAgentCard", json!([card(name, "1.0.0"), "SERVICE", false]));
         provider.ai("releaseAgentCard", json!([card(name, "2.0.0"), "SERVICE", false]));
@@ -126,7 +130,7 @@ impl<'a> Clients<'a> {
         consumer.ai_until("getAgentCard", query("2.0.0", ""), |it| it["url"] == CARD_URL);
 
         provider.ai("registerAgentEndpoint", json!([name, "1.0.0", ADDRESS, 8001]));
-        consumer.ai_notified("/url", json!(format!("http://{ADDRESS}:8001")));
+        consumer.wait_ai_event("/url", json!(format!("http://{ADDRESS}:8001")));
         self.wait_for_endpoints();
     }
 
@@ -134,7 +138,7 @@ impl<'a> Clients<'a> {
     pub fn publisher(&self, cluster: &Cluster) -> Option<String> {
         let service = [("groupName", "MCP"), ("serviceName", self.name.as_str())];
         let path = "admin/ns/client/service/publisher/list";
-        let list = cluster.request(PROVIDERS, "GET", path, &service).ok()?;
+        let list = cluster.request(PROVIDER_NODE, "GET", path, &service).ok()?;
         list["data"][0]["clientId"].as_str().map(str::to_owned)
     }
 

@@ -20,7 +20,7 @@ impl SdkDriver {
     }
 
     /// Calls a method of the AI client, which must fail with this error code.
-    pub fn ai_fails(&mut self, method: &str, args: Value, code: u16) {
+    pub fn assert_ai_fails(&mut self, method: &str, args: Value, code: u16) {
         let result = self.call("ai", json!({"method": method, "args": args}));
         let spellings = [format!("ErrCode:{code},"), format!("[{code}]")];
         let has_code = |error: &String| spellings.iter().any(|text| error.contains(text));
@@ -28,8 +28,7 @@ impl SdkDriver {
         assert!(result.as_ref().is_err_and(has_code), "{sdk}: {method} {args}: {result:?}");
     }
 
-    /// Repeats a query until `accept` returns true, because a write on another node may not have
-    /// been replicated yet.
+    /// Repeats a query until `accept` returns true, to allow for replication lag.
     pub fn ai_until(
         &mut self,
         method: &str,
@@ -54,7 +53,7 @@ impl SdkDriver {
     }
 
     /// Waits until a listener receives a value that has `expected` at a JSON pointer.
-    pub fn ai_notified(&mut self, pointer: &str, expected: Value) {
+    pub fn wait_ai_event(&mut self, pointer: &str, expected: Value) {
         let read = |event: &Value| (event["event"] == "ai").then(|| event["value"].clone());
         let read = |event: &Value| read(event)?.pointer(pointer).cloned();
         self.wait_event(&format!("{expected} at {pointer}"), read, &expected);

@@ -36,7 +36,7 @@ impl SdkDriver {
 
     /// Publishes, retrying until the SDK has reconnected to its server.
     pub fn publish_with_retry(&mut self, data_id: &str, content: &str) {
-        self.until("publish", publish_request(data_id, content), &json!(true));
+        self.call_until("publish", publish_request(data_id, content), &json!(true));
     }
 
     /// Publishes if the current content has this `md5`, and returns whether it did. A rejection is
@@ -80,7 +80,7 @@ impl SdkDriver {
 
     /// Queries until the SDK gets this content. A failed query is repeated.
     pub fn get_until(&mut self, data_id: &str, content: &str) {
-        self.until("get", key_request(data_id), &json!(content));
+        self.call_until("get", key_request(data_id), &json!(content));
     }
 
     pub fn remove(&mut self, data_id: &str) {
@@ -96,7 +96,7 @@ impl SdkDriver {
     /// that arrived during the request. Other SDKs do not wait.
     pub fn wait_listen_idle(&mut self) {
         if self.sdk.starts_with("go") {
-            self.until("listen_idle", json!({}), &json!(true));
+            self.call_until("listen_idle", json!({}), &json!(true));
         }
     }
 
@@ -104,8 +104,8 @@ impl SdkDriver {
         self.call_ok("fuzzy_watch", key_request(pattern));
     }
 
-    /// Waits until the SDK's listener gets this content, or `None` for a removed config. Earlier
-    /// notifications are dropped.
+    /// Waits until the listener gets this content (`None`: removed), dropping earlier
+    /// notifications.
     pub fn wait_content(&mut self, data_id: &str, content: Option<&str>) {
         let what = format!("{content:?} of {data_id}");
         let read = |line: &Value| {
@@ -125,7 +125,7 @@ impl SdkDriver {
         self.wait_event(&what, read, &change.to_owned());
     }
 
-    fn until(&mut self, op: &str, request: Value, expected: &Value) {
+    fn call_until(&mut self, op: &str, request: Value, expected: &Value) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let result = self.call(op, request.clone());

@@ -26,7 +26,7 @@ socketserver.ThreadingTCPServer(('127.0.0.1', int(sys.argv[1])), Handler).serve_
 
 /// The working directory and environment for agents, including the server addresses.
 #[derive(Clone)]
-pub struct Home {
+pub struct AgentEnv {
     directory: Directory,
     pub environment: Vec<(&'static str, String)>,
     /// A command prefix that the agent runs under.
@@ -42,14 +42,14 @@ pub struct Agent {
 }
 
 /// Splits at spaces, except between single quotes.
-fn split(line: &str) -> Vec<&str> {
+fn split_args(line: &str) -> Vec<&str> {
     let parts = line.split('\'').enumerate();
     parts
         .flat_map(|(n, it)| if n % 2 == 1 { vec![it] } else { it.split_whitespace().collect() })
         .collect()
 }
 
-impl Home {
+impl AgentEnv {
     pub fn new(servers: &str) -> Self {
         let path = std::env::var("PATH").expect("PATH");
         let environment = vec![("NACRE_SERVER", servers.to_owned()), ("PATH", path)];
@@ -94,7 +94,7 @@ impl Home {
         let program = [&self.wrapper[..], &[binary.to_str().expect("UTF-8")]].concat();
         let child = Command::new(program[0])
             .args(&program[1..])
-            .args(split(line))
+            .args(split_args(line))
             .current_dir(self.directory.path())
             .env_clear()
             .envs(self.environment.clone())

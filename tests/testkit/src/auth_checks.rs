@@ -32,8 +32,7 @@ impl Node {
         ["-D", "nacos.core.auth.enabled=true", "-D", &key].map(str::to_owned).into()
     }
 
-    /// Starts the node and logs in as the administrator. `more` holds extra arguments, such as
-    /// database settings.
+    /// Starts the node with the extra arguments `more`, and logs in as the administrator.
     pub fn start(more: &[String]) -> Self {
         let arguments = [&Self::arguments(), more].concat();
         let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
@@ -62,7 +61,7 @@ impl Node {
     }
 
     /// Creates a user with a role of the same name and one permission, and returns a token.
-    pub fn user(&self, name: &str, resource: &str, action: &str) -> String {
+    pub fn create_user(&self, name: &str, resource: &str, action: &str) -> String {
         self.admin_ok("POST", &format!("/v3/auth/user?username={name}&password={PASSWORD}"));
         self.admin_ok("POST", &format!("/v3/auth/role?role={name}&username={name}"));
         let permission = format!("role={name}&resource={resource}&action={action}");
@@ -79,7 +78,12 @@ impl Node {
 
     /// Calls a method of the typed API on a service or config of namespace `dev`. Every new method
     /// needs its request here.
-    pub fn typed(&self, path: &str, (group, name): (&str, &str), token: &str) -> GrpcStream<()> {
+    pub fn call_typed(
+        &self,
+        path: &str,
+        (group, name): (&str, &str),
+        token: &str,
+    ) -> GrpcStream<()> {
         let [namespace, group, name] = ["dev", group, name].map(str::to_owned);
         let key = config::Key { namespace, group, data_id: name };
         let config::Key { namespace, group, data_id: name } = key.clone();

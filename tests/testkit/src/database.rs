@@ -11,8 +11,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// User ID for the database server when the tests run as root, because database servers refuse to
-/// run as root.
+/// User ID for the database server when tests run as root, which database servers refuse.
 const NOBODY: u32 = 65_534;
 
 /// A second address of each server, which its certificate does not name.
@@ -68,8 +67,8 @@ impl Engine {
         }
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        // Uses the system's temporary directory, because non-root users may not be able to access
-        // the build's.
+        // Use the system's temporary directory, since non-root users may lack access to the
+        // build's.
         let name = format!("nacre-database-{}-{number}", std::process::id());
         let home = std::env::temp_dir().join(name);
         fs::create_dir(&home).expect("make the server's directory");
@@ -97,8 +96,7 @@ impl Engine {
                 &[
                     "--no-defaults",
                     &format!("--datadir={data}"),
-                    // A starting server would delete other servers' files in a shared temporary
-                    // directory.
+                    // A starting server deletes other servers' files in a shared tmpdir.
                     &format!("--tmpdir={}", self.home.display()),
                     "--auth-root-authentication-method=normal",
                     "--skip-test-db",
@@ -240,8 +238,7 @@ impl Engine {
         child.wait().expect("reap the database");
     }
 
-    /// Runs statements on the `nacos` database, as another Nacos server would. Returns the rows,
-    /// with tab-separated columns.
+    /// Runs statements on the `nacos` database. Returns the rows, with tab-separated columns.
     pub fn sql(&self, statements: &str) -> Vec<String> {
         self.statements("nacos", statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
@@ -252,7 +249,7 @@ impl Engine {
     }
 
     /// Runs statements in a session that stays open, with its locks, until the result is dropped.
-    pub fn hold(&self, statements: &str) -> OpenSession {
+    pub fn open_session(&self, statements: &str) -> OpenSession {
         let mut session = OpenSession(self.client("nacos").spawn().expect("run the command line"));
         let input = session.0.stdin.as_mut().expect("its input");
         writeln!(input, "{statements}; SELECT 'held';").expect("send the statements");

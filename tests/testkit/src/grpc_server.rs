@@ -1,5 +1,4 @@
-//! A small gRPC server on the `h2` crate that mocks services which nacre calls. A function handles
-//! unary calls.
+//! A mock gRPC server on the `h2` crate for services that nacre calls. Handles unary calls only.
 
 use bytes::Bytes;
 use h2::server::SendResponse;

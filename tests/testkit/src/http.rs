@@ -109,8 +109,7 @@ pub fn get_json(to: impl Address, target: &str) -> Value {
     get_text(to, target).and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
 }
 
-/// The value of a Prometheus series, named with its labels. `None` if the series is missing or the
-/// server does not respond.
+/// The value of a Prometheus series, named with its labels. `None` if missing or unreachable.
 pub fn metric(to: impl Address, series: &str) -> Option<f64> {
     let page = get_text(to, "/metrics")?;
     page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
@@ -159,8 +158,7 @@ impl Client {
 }
 
 fn config(timeout: Duration) -> ConfigBuilder<AgentScope> {
-    // Use per-phase timeouts: with a global timeout, ureq starts a resolver thread for each
-    // request.
+    // Per-phase timeouts: with a global one, ureq starts a resolver thread for each request.
     let timeout = Some(timeout);
     Agent::config_builder()
         .http_status_as_error(false)
@@ -326,8 +324,7 @@ fn header_map(headers: &[httparse::Header<'_>]) -> HeaderMap {
     headers.iter().map(convert).collect()
 }
 
-/// Reads an HTTP head, including the final empty line. Returns `None` if the connection closes
-/// first.
+/// Reads an HTTP head, including the final empty line. `None` if the connection closes first.
 fn read_head(reader: &mut impl BufRead) -> Option<Vec<u8>> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -336,8 +333,7 @@ fn read_head(reader: &mut impl BufRead) -> Option<Vec<u8>> {
     Some(head)
 }
 
-/// Reads a body that is chunked or has a `Content-Length`. Returns `None` if the connection closes
-/// first.
+/// Reads a chunked or `Content-Length` body. `None` if the connection closes first.
 fn read_body(reader: &mut impl BufRead, headers: &HeaderMap) -> Option<Vec<u8>> {
     if header(headers, "transfer-encoding") != Some("chunked") {
         let length = header(headers, "content-length");

@@ -1,5 +1,4 @@
-//! An HTTP/2 server that drives the protocol state machines on blocking sockets, with one thread
-//! per connection.
+//! An HTTP/2 server that drives the protocol state machines with one blocking thread per socket.
 
 mod messages;
 mod test_service;
@@ -30,14 +29,14 @@ fn limits() -> Limits {
 pub fn serve(listener: TcpListener) {
     for socket in listener.incoming().flatten() {
         std::thread::spawn(move || {
-            if let Err(error) = Link::new(socket).and_then(Link::run) {
+            if let Err(error) = ServerConnection::new(socket).and_then(ServerConnection::run) {
                 eprintln!("broken: {error}");
             }
         });
     }
 }
 
-struct Link {
+struct ServerConnection {
     socket: TcpStream,
     start: Instant,
     codec: Codec,
@@ -47,7 +46,7 @@ struct Link {
     out: Vec<u8>,
 }
 
-impl Link {
+impl ServerConnection {
     #[allow(clippy::disallowed_methods, reason = "there is no reactor whose clock it could use")]
     fn new(socket: TcpStream) -> std::io::Result<Self> {
         socket.set_nodelay(true)?;

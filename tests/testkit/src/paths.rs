@@ -10,14 +10,14 @@ pub fn repository() -> &'static Path {
 }
 
 /// The output directory of the build profile, such as `target/debug`.
-pub fn profile() -> PathBuf {
+pub fn profile_dir() -> PathBuf {
     let executable = std::env::current_exe().expect("the path of the test executable");
     executable.ancestors().nth(2).expect("an executable in <profile>/deps").to_owned()
 }
 
 /// The directory for temporary files, such as `target/tmp`.
-pub fn temporary() -> PathBuf {
-    let directory = profile().with_file_name("tmp");
+pub fn temp_dir() -> PathBuf {
+    let directory = profile_dir().with_file_name("tmp");
     std::fs::create_dir_all(&directory).expect("create the temporary directory");
     directory
 }

@@ -6,8 +6,7 @@ use rustix::net::{bind, getsockname, listen, socket_with, sockopt};
 
 use std::net::{SocketAddr, TcpListener};
 
-/// A reserved port. While it is closed, a bound but non-listening socket holds it, so connections
-/// are refused.
+/// A reserved port. While closed, a bound non-listening socket holds it and refuses connections.
 pub struct Port {
     _reservation: OwnedFd,
     address: SocketAddr,
@@ -33,8 +32,7 @@ impl Port {
         self.address.port()
     }
 
-    /// Returns a clone of the listener if the port is open. The port stays open until the clone is
-    /// dropped too.
+    /// A clone of the listener, if the port is open. The port stays open while the clone exists.
     pub fn listener(&self) -> Option<TcpListener> {
         self.listener.as_ref().map(|listener| listener.try_clone().expect("a descriptor"))
     }
@@ -50,8 +48,7 @@ impl Port {
 }
 
 fn shared_socket() -> OwnedFd {
-    // CLOEXEC: a server that another test starts meanwhile would inherit the socket, and the port
-    // would stay open.
+    // CLOEXEC, or a server spawned by another test would inherit the socket and keep it open.
     let (family, kind) = (AddressFamily::INET, SocketType::STREAM);
     let socket = socket_with(family, kind, SocketFlags::CLOEXEC, None).expect("a socket");
     sockopt::set_socket_reuseaddr(&socket, true).expect("share the address");

@@ -8,8 +8,7 @@ use std::process::{Command, Stdio};
 /// suite needs ten minutes on a busy machine.
 pub const TOOL_SECONDS_MAX: &str = "1200";
 
-/// Whether `tool` can run here; builds it if necessary. If something is not installed, prints that
-/// the test is skipped; in CI that is a failure.
+/// Whether `tool` can run here; builds it if needed. Otherwise reports a skip, which fails in CI.
 pub fn has_tool(tool: &str) -> bool {
     prepare("tools", tool)
 }

@@ -1,5 +1,4 @@
-//! The real server as a separate process on free loopback ports, with its own data directory. Tests
-//! start, kill and restart it.
+//! The real server as a separate process on free loopback ports, with its own data directory.
 //!
 //! Its output goes to the file `log` in its directory; the end of it is printed when a test fails.
 
@@ -23,8 +22,7 @@ const GRPC_PORT_OFFSET: u16 = 1000;
 /// reconnects to a port in that range while no server listens may connect to itself.
 const PORT_FIRST: u16 = 12_000;
 const PORT_LAST: u16 = 31_000;
-/// HTTP ports per process. Only every second port is used, because a node's peer port follows its
-/// gRPC port.
+/// HTTP ports per process. Every second one is skipped, since the peer port is the gRPC port + 1.
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
 /// Timeout for starting or stopping the server. It is generous and only guards against hangs.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
@@ -53,8 +51,7 @@ impl Server {
         Self::start_with(&[])
     }
 
-    /// Starts the server with extra arguments, such as `&["-D", "key=value"]`; restarts use them
-    /// too.
+    /// Starts the server with extra arguments, such as `&["-D", "key=value"]`, kept for restarts.
     pub fn start_with(arguments: &[&str]) -> Self {
         Self::start_in(Directory::new("server"), arguments, &[])
     }
@@ -167,8 +164,7 @@ impl Server {
         self.memory("VmRSS:")
     }
 
-    /// Resident memory without the pages of the binary, which a background task may load at any
-    /// time.
+    /// Resident memory without the binary's pages, which a background task may load at any time.
     pub fn anonymous_bytes(&self) -> u64 {
         self.memory("RssAnon:")
     }
@@ -251,7 +247,7 @@ impl Directory {
     pub fn new(prefix: &str) -> Self {
         let number = NEXT_DIRECTORY.fetch_add(1, Ordering::Relaxed);
         let name = format!("{prefix}-{}-{number}", std::process::id());
-        let path = paths::temporary().join(name);
+        let path = paths::temp_dir().join(name);
         // A killed test process with the same PID may have left this directory behind.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).expect("make a temporary directory");
@@ -269,12 +265,11 @@ impl Drop for RemoveOnDrop {
     }
 }
 
-/// The binary under test: `NACRE_BIN` (`tests/run` sets the release build), else the one Cargo
-/// built for this test.
+/// The binary under test: `NACRE_BIN` (set by `tests/run`), else the one Cargo built.
 pub fn binary() -> PathBuf {
     match std::env::var_os("NACRE_BIN") {
         Some(path) => PathBuf::from(path),
-        None => paths::profile().join("nacre"),
+        None => paths::profile_dir().join("nacre"),
     }
 }
 

@@ -47,8 +47,7 @@ impl Testbed {
         bed
     }
 
-    /// Starts three nodes and waits until all are voters. Returns the testbed and the nodes, the
-    /// leader first.
+    /// Starts three nodes and waits until all are voters. Also returns them, the leader first.
     pub fn running(settings: &[&str]) -> (Self, [usize; 3]) {
         let mut bed = Self::new(3, settings);
         let nodes = bed.start_three();
@@ -73,7 +72,7 @@ impl Testbed {
 
     /// Sets the member list for the next starts of `node` to the current addresses of `members`.
     pub fn set_member_list(&mut self, node: usize, members: &[usize]) {
-        self.nodes[node].list = self.addresses(members);
+        self.nodes[node].member_list = self.addresses(members);
     }
 
     /// The advertised addresses of `nodes`, sorted.
@@ -203,7 +202,7 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 
 /// Runs `assertion` repeatedly for `period`, to check that something does not happen. A slow
 /// machine makes this check weaker, but cannot make it fail.
-pub fn throughout(period: Duration, mut assertion: impl FnMut()) {
+pub fn assert_throughout(period: Duration, mut assertion: impl FnMut()) {
     let started_at = Instant::now();
     while started_at.elapsed() < period {
         std::thread::sleep(POLL_INTERVAL);

@@ -2,8 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// Timeout for all waits. It only guards against hangs, and is generous because all tests share the
-/// machine.
+/// Timeout for all waits. It only guards against hangs, and is generous for a busy machine.
 pub const WAIT: Duration = Duration::from_secs(90);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -1,6 +1,6 @@
 //! Boundary values for every field of the typed API, of Nacos' gRPC requests and of xDS requests.
 
-use super::{IP, NAME, Values, abbreviated, against_both};
+use super::{IP, NAME, Values, abbreviated, run_with_checks_on_and_off};
 use crate::wire::support::{WAIT, client, client_as};
 use nacre_client::http2::frame::{self, flag, kind};
 use nacre_client::raw::{RawPeer, header_block_with};
@@ -18,10 +18,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Number of elements in the longest list or map.
-const ELEMENTS: usize = 70_000;
+const ELEMENTS_MAX: usize = 70_000;
 
-/// Sends one message and waits for the first frame of the response. A stream that has nothing to
-/// send ends at its deadline.
+/// Sends one message and waits for the first response frame. Idle streams end at their deadline.
 fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
     call_with(server, path, &message.encode_to_vec(), "", what);
 }
@@ -47,11 +46,11 @@ pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what:
 }
 
 /// A message whose names and addresses are valid.
-pub fn valid(descriptor: &MessageDescriptor) -> DynamicMessage {
+pub fn valid_message(descriptor: &MessageDescriptor) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields().filter(|field| !field.is_list() && !field.is_map()) {
         let value = match (field.kind(), field.name()) {
-            (FieldKind::Message(inner), _) => Field::Message(valid(&inner)),
+            (FieldKind::Message(inner), _) => Field::Message(valid_message(&inner)),
             (FieldKind::String, "ip") => Field::String(IP.to_owned()),
             (FieldKind::String, "name" | "data_id" | "content") => Field::String(NAME.to_owned()),
             (FieldKind::Uint32, "port") => Field::U32(1),
@@ -62,7 +61,7 @@ pub fn valid(descriptor: &MessageDescriptor) -> DynamicMessage {
     message
 }
 
-fn scalars(kind: &FieldKind, values: &mut Values) -> Vec<Field> {
+fn scalar_values(kind: &FieldKind, values: &mut Values) -> Vec<Field> {
     match kind {
         FieldKind::String => values.texts().into_iter().map(Field::String).collect(),
         FieldKind::Bytes => values.texts().into_iter().map(|it| Field::Bytes(it.into())).collect(),
@@ -75,7 +74,7 @@ fn scalars(kind: &FieldKind, values: &mut Values) -> Vec<Field> {
         FieldKind::Uint64 => [0, 1 << 63, u64::MAX].map(Field::U64).into(),
         FieldKind::Enum(_) => [-1, 0, i32::MAX].map(Field::EnumNumber).into(),
         FieldKind::Message(inner) => {
-            variants(inner, values).into_iter().map(|(_, it)| Field::Message(it)).collect()
+            boundary_messages(inner, values).into_iter().map(|(_, it)| Field::Message(it)).collect()
         }
         other => panic!("add boundary values for {other:?}"),
     }
@@ -87,23 +86,26 @@ fn field_values(field: &FieldDescriptor, values: &mut Values) -> Vec<Field> {
             |key: &str, value: &str| (MapKey::String(key.into()), Field::String(value.into()));
         let texts = values.texts();
         let one = texts.iter().map(|text| Field::Map([pair(text, text)].into()));
-        let many = (0..ELEMENTS).map(|key| pair(&key.to_string(), ""));
+        let many = (0..ELEMENTS_MAX).map(|key| pair(&key.to_string(), ""));
         return one.chain([Field::Map(many.collect())]).collect();
     }
-    let all = scalars(&field.kind(), values);
+    let all = scalar_values(&field.kind(), values);
     if !field.is_list() {
         return all;
     }
-    let many = vec![Field::default_value(&field.kind()); ELEMENTS];
+    let many = vec![Field::default_value(&field.kind()); ELEMENTS_MAX];
     all.into_iter().map(|one| vec![one]).chain([many]).map(Field::List).collect()
 }
 
 /// Valid messages with one boundary value each, and the name of its field.
-fn variants(descriptor: &MessageDescriptor, values: &mut Values) -> Vec<(String, DynamicMessage)> {
+fn boundary_messages(
+    descriptor: &MessageDescriptor,
+    values: &mut Values,
+) -> Vec<(String, DynamicMessage)> {
     let mut all = vec![("no field".to_owned(), DynamicMessage::new(descriptor.clone()))];
     for field in descriptor.fields() {
         for value in field_values(&field, values) {
-            let mut message = valid(descriptor);
+            let mut message = valid_message(descriptor);
             message.set_field(&field, value);
             all.push((field.name().to_owned(), message));
         }
@@ -121,7 +123,7 @@ fn every_proto_field_handles_boundary_values() {
         for service in services {
             for method in service.methods() {
                 let path = format!("/{}/{}", service.full_name(), method.name());
-                for (field, message) in variants(&method.input(), values) {
+                for (field, message) in boundary_messages(&method.input(), values) {
                     call(server, &path, &message, &format!("{path} with {field}"));
                     requests += 1;
                 }
@@ -129,7 +131,7 @@ fn every_proto_field_handles_boundary_values() {
         }
         requests
     };
-    against_both(send, 400);
+    run_with_checks_on_and_off(send, 400);
 }
 
 #[test]
@@ -157,11 +159,11 @@ fn xds_resource_names_handle_boundary_values() {
         }
         requests
     };
-    against_both(send, 20);
+    run_with_checks_on_and_off(send, 20);
 }
 
 /// For each type and operation, the recorded request with the most fields.
-pub fn recorded() -> BTreeMap<(String, String), Value> {
+pub fn recorded_requests() -> BTreeMap<(String, String), Value> {
     let mut largest = BTreeMap::<_, Value>::new();
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/testdata/requests");
     let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()).collect();
@@ -205,10 +207,10 @@ fn json_values(recorded: &Value, values: &mut Values) -> Vec<Value> {
         Value::Bool(flag) => vec![json!(!flag)],
         Value::Array(_) => {
             let one = values.texts().into_iter().map(|text| json!([text]));
-            one.chain([json!([]), json!([null]), json!(vec![json!({}); ELEMENTS])]).collect()
+            one.chain([json!([]), json!([null]), json!(vec![json!({}); ELEMENTS_MAX])]).collect()
         }
         Value::Object(_) => {
-            let many = (0..ELEMENTS).map(|key| (key.to_string(), json!(""))).collect();
+            let many = (0..ELEMENTS_MAX).map(|key| (key.to_string(), json!(""))).collect();
             let one = values.texts().into_iter().map(|text| json!({ &text: text }));
             one.chain([json!({}), Value::Object(many)]).collect()
         }
@@ -220,7 +222,7 @@ fn json_values(recorded: &Value, values: &mut Values) -> Vec<Value> {
 
 #[test]
 fn every_nacos_request_field_handles_boundary_values() {
-    let recorded = recorded();
+    let recorded = recorded_requests();
     for kind in Kind::ALL.into_iter().filter(|kind| kind.module() != Module::Internal) {
         let is_recorded = recorded.keys().any(|(name, _)| Kind::of(name) == kind);
         assert!(is_recorded, "add a request of type {} to proto/testdata", kind.name());
@@ -254,5 +256,5 @@ fn every_nacos_request_field_handles_boundary_values() {
         }
         requests
     };
-    against_both(send, 700);
+    run_with_checks_on_and_off(send, 700);
 }

@@ -1,6 +1,6 @@
 //! Boundary values for every parameter of every HTTP route.
 
-use super::{IP, NAME, Values, abbreviated, against_both};
+use super::{IP, NAME, Values, abbreviated, run_with_checks_on_and_off};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::server::Server;
@@ -61,7 +61,7 @@ pub fn parameters(operation: &Value) -> Vec<Parameter> {
 }
 
 /// The target, header lines and body of a request.
-pub fn request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
+pub fn build_request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
     let (mut path, mut lines) = (path.to_owned(), String::new());
     let (mut query, mut json) = (Vec::new(), None);
     for Parameter { name, location, value, .. } in parameters {
@@ -120,7 +120,7 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
                     let tested = Parameter { value, ..tested.clone() };
                     let others = all.iter().filter(|it| it.is_required && it.name != tested.name);
                     let sent: Vec<_> = others.chain([&tested]).collect();
-                    let (target, lines, body) = request(path, &sent);
+                    let (target, lines, body) = build_request(path, &sent);
                     http.begin(&method, &target, &lines, body.as_bytes());
                     let Some(response) = http.response() else {
                         let value = abbreviated(&tested.value);
@@ -140,5 +140,5 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
 
 #[test]
 fn every_http_parameter_handles_boundary_values() {
-    against_both(send_all, 5_000);
+    run_with_checks_on_and_off(send_all, 5_000);
 }

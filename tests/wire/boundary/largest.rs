@@ -1,8 +1,8 @@
 //! Sends each route and gRPC method its largest allowed request, made of many small elements, with
 //! and without permission, to a node with 256 MiB. The node must respond and stay up.
 
-use super::grpc::{call_with, pointers, recorded, valid};
-use super::http::{Parameter, create_objects, parameters, request};
+use super::grpc::{call_with, pointers, recorded_requests, valid_message};
+use super::http::{Parameter, build_request, create_objects, parameters};
 use crate::wire::memory::limited_server_with;
 use crate::wire::support::*;
 use nacre_api::http_api::consul;
@@ -24,7 +24,7 @@ const SHAPES: [[&str; 3]; 3] =
     [["[", "{},", "{}]"], [r#"{"items":["#, "0,", "0]}"], ["", "a=b,", "a=b"]];
 
 /// Parameters that are parsed into lists or trees get every shape; the others get one.
-const STRUCTURED: [&str; 6] =
+const STRUCTURED_PARAMS: [&str; 6] =
     ["body", "instances", "metadata", "beat", "selector", "healthChecker"];
 
 /// A node, and the tokens of a user without permission and of an administrator.
@@ -35,7 +35,7 @@ fn limited_node() -> (Node, [String; 2]) {
     let mut node = Node { server, admin: String::new() };
     node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
     node.admin = node.login("nacos", PASSWORD);
-    let tokens = [node.user("guest", "other:*:*", "r"), node.admin.clone()];
+    let tokens = [node.create_user("guest", "other:*:*", "r"), node.admin.clone()];
     (node, tokens)
 }
 
@@ -44,7 +44,7 @@ fn assert_alive(node: &Node) {
     assert_eq!(metric(&node.server, "nacre_panics_recovered_total"), 0.0);
 }
 
-fn filled([start, element, end]: [&str; 3], bytes: usize) -> String {
+fn expand_shape([start, element, end]: [&str; 3], bytes: usize) -> String {
     [start, &element.repeat((bytes - start.len() - end.len()) / element.len()), end].concat()
 }
 
@@ -57,13 +57,13 @@ fn send_http(
 ) {
     let is_other = |it: &&Parameter| it.is_required && it.name != tested.name;
     let others: Vec<_> = all.iter().filter(is_other).filter(|it| it.location != "json").collect();
-    let (target, mut lines, _) = request(path, &others);
+    let (target, mut lines, _) = build_request(path, &others);
     let mut body = String::new();
     if tested.location != "json" {
         lines += "content-type: application/x-www-form-urlencoded\r\n";
         body = format!("{}=", tested.name);
     }
-    body += &filled(shape, bytes - body.len());
+    body += &expand_shape(shape, bytes - body.len());
     let mut http = RawConnection::connect(&node.server);
     http.begin(method, &target, &format!("{lines}accessToken: {token}\r\n"), body.as_bytes());
     let what = format!("{method} {path} with {}={}", tested.name, shape.concat());
@@ -96,7 +96,7 @@ fn every_http_route_survives_its_largest_request() {
             let route = (*method, route.path);
             send_http((&node, &guest), route, (&all, &tested[0]), (SHAPES[0], bytes));
             for (index, parameter) in tested.iter().enumerate() {
-                let is_structured = STRUCTURED.contains(&&*parameter.name);
+                let is_structured = STRUCTURED_PARAMS.contains(&&*parameter.name);
                 // By default, only a sample of the unstructured parameters is tested.
                 let is_sampled = (index + handlers.len()) % tested.len() == 0;
                 for (number, shape) in SHAPES.into_iter().enumerate() {
@@ -120,16 +120,17 @@ fn every_consul_route_survives_its_largest_request() {
     for route in consul::routes() {
         let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
         let body = match method {
-            "PUT" => {
-                filled([r#"{"Tags":["#, r#""a","#, r#""a"]}"#], route.operation.body_bytes_max)
-            }
+            "PUT" => expand_shape(
+                [r#"{"Tags":["#, r#""a","#, r#""a"]}"#],
+                route.operation.body_bytes_max,
+            ),
             _ => String::new(),
         };
         let names = route.operation.parameters.iter().flat_map(|names| names.split(' '));
         for name in names.map(|name| name.trim_end_matches(":b")).filter(|name| *name != "{}") {
             let (start, repeated) = (format!("{name}="), format!("{name}=a&"));
             for shape in [["", &*repeated, ""], [&*start, "a,", "a"]] {
-                let target = format!("{path}?{}", filled(shape, QUERY_BYTES));
+                let target = format!("{path}?{}", expand_shape(shape, QUERY_BYTES));
                 for token in &tokens {
                     let mut http = RawConnection::connect(&node.server);
                     let lines = format!("x-consul-token: {token}\r\n");
@@ -144,7 +145,7 @@ fn every_consul_route_survives_its_largest_request() {
 
 /// Returns, for each repeated field (including nested ones), a message with a single element in
 /// that field. Repeating its encoding appends elements.
-fn elements(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
+fn single_element_messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
     let mut all = Vec::new();
     for field in descriptor.fields() {
         let values = match field.kind() {
@@ -153,7 +154,9 @@ fn elements(descriptor: &MessageDescriptor) -> Vec<DynamicMessage> {
                 vec![Field::Map([pair].into())]
             }
             kind if field.is_list() => vec![Field::List(vec![Field::default_value(&kind)])],
-            Kind::Message(inner) => elements(&inner).into_iter().map(Field::Message).collect(),
+            Kind::Message(inner) => {
+                single_element_messages(&inner).into_iter().map(Field::Message).collect()
+            }
             Kind::String => vec![Field::String(",".repeat(MESSAGE_BYTES - 64))],
             _ => Vec::new(),
         };
@@ -174,7 +177,7 @@ fn every_typed_method_survives_its_largest_request() {
     for service in pool.services().filter(|service| !service.package_name().is_empty()) {
         for method in service.methods() {
             let path = format!("/{}/{}", service.full_name(), method.name());
-            for (index, element) in elements(&method.input()).iter().enumerate() {
+            for (index, element) in single_element_messages(&method.input()).iter().enumerate() {
                 let unit = element.encode_to_vec();
                 // One long string per method is enough.
                 if unit.len() > 1_000 && index > 0 {
@@ -187,7 +190,7 @@ fn every_typed_method_survives_its_largest_request() {
                         unit[at..at + 4].copy_from_slice(&key);
                     }
                 }
-                let message = [valid(&method.input()).encode_to_vec(), repeated].concat();
+                let message = [valid_message(&method.input()).encode_to_vec(), repeated].concat();
                 for token in &tokens {
                     call_with(&node.server, &path, &message, token, &format!("{path} {index}"));
                     requests += 1;
@@ -219,7 +222,7 @@ fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
 fn every_nacos_request_survives_its_largest_form() {
     let (node, [guest, admin]) = limited_node();
     let mut requests = 0;
-    for ((kind, _), body) in recorded() {
+    for ((kind, _), body) in recorded_requests() {
         for pointer in pointers(&body) {
             for value in large_values(&pointer, body.pointer(&pointer).unwrap()) {
                 let mut body = body.clone();

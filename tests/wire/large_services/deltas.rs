@@ -33,14 +33,21 @@ struct Subscriber {
     is_first_response: bool,
     revision: u64,
     instances: Vec<Instance>,
-    deltas: usize,
+    delta_count: usize,
 }
 
 impl Subscriber {
     fn new(server: &Server, request: SubscribeRequest) -> Self {
         let (mut connection, instances) = (Streams::connect(server), Vec::new());
         connection.open(SUBSCRIBE, &request);
-        Self { request, connection, is_first_response: true, revision: 0, instances, deltas: 0 }
+        Self {
+            request,
+            connection,
+            is_first_response: true,
+            revision: 0,
+            instances,
+            delta_count: 0,
+        }
     }
 
     fn reconnect(&mut self, server: &Server) {
@@ -57,7 +64,7 @@ impl Subscriber {
             let changed: Vec<_> = delta.updated.iter().map(address).chain(delta.removed).collect();
             self.instances.retain(|instance| !changed.contains(&address(instance)));
             self.instances.extend(delta.updated);
-            self.deltas += 1;
+            self.delta_count += 1;
         } else {
             self.instances = response.instances;
         }
@@ -131,10 +138,10 @@ fn delta_log_overflow_sends_a_full_list_then_deltas_resume() {
     provider.batch_register(&service, &at("10.0.0.2")).unwrap();
     subscriber.assert_converges(&server);
     until_metric(&server, OVERFLOWS, 1.0);
-    assert_eq!(subscriber.deltas, 0);
+    assert_eq!(subscriber.delta_count, 0);
     provider.batch_register(&service, &at("10.0.0.2")[1..]).unwrap();
     subscriber.assert_converges(&server);
-    assert_eq!(subscriber.deltas, 1);
+    assert_eq!(subscriber.delta_count, 1);
 }
 
 /// Creates an instance from a small address range, so that providers overlap. The padding fills the
@@ -205,5 +212,5 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
             assert!(subscribers.iter().all(|subscriber| subscriber.instances.is_empty()));
         }
     }
-    assert!(subscribers.iter().all(|it| (it.deltas > 0) == it.request.deltas));
+    assert!(subscribers.iter().all(|it| (it.delta_count > 0) == it.request.deltas));
 }

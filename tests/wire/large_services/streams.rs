@@ -9,7 +9,7 @@ use nacre_testkit::server::Server;
 use std::collections::HashMap;
 use std::time::Duration;
 
-const PREFIX_BYTES: usize = 5;
+const GRPC_PREFIX_BYTES: usize = 5;
 /// Like gRPC libraries, the client returns credit in batches. Credit for every frame would split
 /// the window into ever smaller frames, which the server treats as a flood.
 const CREDIT_BYTES: u32 = 16 << 10;
@@ -67,17 +67,16 @@ impl Streams {
         self.try_next(WAIT).expect("a message")
     }
 
-    /// Returns the next message, or `None` if no frame arrives in time. Panics if the server ends a
-    /// stream or the connection.
+    /// Returns `None` on timeout. Panics if the server ends a stream or the connection.
     pub fn try_next<R: Message + Default>(&mut self, timeout: Duration) -> Option<(usize, R)> {
         loop {
             for (index, buffer) in self.buffers.iter_mut().enumerate() {
-                let Some(&[_, length @ ..]) = buffer.first_chunk::<PREFIX_BYTES>() else {
+                let Some(&[_, length @ ..]) = buffer.first_chunk::<GRPC_PREFIX_BYTES>() else {
                     continue;
                 };
-                let end = PREFIX_BYTES + u32::from_be_bytes(length) as usize;
+                let end = GRPC_PREFIX_BYTES + u32::from_be_bytes(length) as usize;
                 if buffer.len() >= end {
-                    let message = R::decode(&buffer[PREFIX_BYTES..end]).unwrap();
+                    let message = R::decode(&buffer[GRPC_PREFIX_BYTES..end]).unwrap();
                     *buffer = buffer.split_off(end);
                     return Some((index, message));
                 }

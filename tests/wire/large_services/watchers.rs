@@ -18,7 +18,7 @@ fn watch(connection: &mut Streams, data_id: &str) {
 }
 
 /// A connection with streams that watch the absent config `c`.
-fn watchers(server: &Server, streams: usize) -> Streams {
+fn open_watchers(server: &Server, streams: usize) -> Streams {
     let mut connection = Streams::connect(server);
     for _ in 0..streams {
         watch(&mut connection, "c");
@@ -27,13 +27,12 @@ fn watchers(server: &Server, streams: usize) -> Streams {
     connection
 }
 
-/// Builds config content with a line break, so that its stored form differs from the one sent to
-/// clients.
+/// Content with a line break, so that its stored form differs from the form sent to clients.
 fn content(version: usize, bytes: usize) -> String {
     format!("{version}\n{}", "x".repeat(bytes))
 }
 
-fn concurrently<T: Send>(clients: Vec<T>, read: impl Fn(T) + Sync) {
+fn read_concurrently<T: Send>(clients: Vec<T>, read: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
         for client in clients {
             scope.spawn(|| read(client));
@@ -44,12 +43,12 @@ fn concurrently<T: Send>(clients: Vec<T>, read: impl Fn(T) + Sync) {
 #[test]
 fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
     let server = limited_server();
-    let connections = (0..300).map(|_| watchers(&server, 1)).collect();
+    let connections = (0..300).map(|_| open_watchers(&server, 1)).collect();
     for version in 1..=5 {
         assert_eq!(publish(&server, "a", "c", &content(version, MB)).status, 200);
     }
     let latest = content(5, MB);
-    concurrently(connections, |mut connection| {
+    read_concurrently(connections, |mut connection| {
         connection.grant_unlimited_credit();
         let is_latest = |_| connection.next::<WatchConfigResponse>().1.content == latest;
         assert!((0..2).any(is_latest), "more than one update was queued");
@@ -61,7 +60,7 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
 #[test]
 fn watchers_on_one_connection_all_get_large_updates() {
     let (server, latest) = (limited_server(), content(2, MB));
-    let mut connection = watchers(&server, 40);
+    let mut connection = open_watchers(&server, 40);
     for content in [&content(1, MB), &latest] {
         assert_eq!(publish(&server, "a", "c", content).status, 200);
     }
@@ -92,7 +91,7 @@ fn subscribers_with_different_filters_wait_for_memory() {
         connection.open("/nacre.naming.v1.NamingService/Subscribe", &request);
     }
     until_metric(&server, REJECTED, 1.0);
-    concurrently(connections, |mut connection| {
+    read_concurrently(connections, |mut connection| {
         connection.grant_unlimited_credit();
         assert_eq!(connection.next::<SubscribeResponse>().1.instances.len(), batch.len());
     });
@@ -112,7 +111,7 @@ fn http_readers_share_a_large_config() {
         r#"status="200",uri="/v1/cs/configs"}"#
     );
     until_metric(&server, served, 30.0);
-    concurrently(readers, |mut reader| {
+    read_concurrently(readers, |mut reader| {
         assert!(reader.response().unwrap().body == content.as_bytes());
     });
 }

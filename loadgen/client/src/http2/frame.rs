@@ -1,12 +1,11 @@
-//! Frame heads, and the frames that a client writes (RFC 9113, 4 and 6).
+//! Frame headers, and the frames that a client writes (RFC 9113, 4 and 6).
 
 /// The connection preface of a client (RFC 9113, 3.4).
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 pub const HEAD_BYTES: usize = 9;
 
-/// The largest frame that is accepted: the initial value of the protocol, which is never changed
-/// here.
+/// The largest accepted frame: the protocol's default, which this client never changes.
 pub const FRAME_BYTES_MAX: usize = 16_384;
 
 /// Frame types (RFC 9113, 6).
@@ -92,7 +91,7 @@ pub fn put_window_update(stream: u32, increment: u32, out: &mut Vec<u8>) {
 
 /// Removes padding and priority from a DATA or HEADERS payload. `None` when the padding is longer
 /// than the frame (RFC 9113, 6.1).
-pub fn unpadded<'a>(head: &Head, payload: &'a [u8]) -> Option<&'a [u8]> {
+pub fn strip_padding<'a>(head: &Head, payload: &'a [u8]) -> Option<&'a [u8]> {
     let mut rest = payload;
     let mut padding = 0;
     if head.has(flag::PADDED) {
@@ -107,7 +106,7 @@ pub fn unpadded<'a>(head: &Head, payload: &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// The pairs of a SETTINGS payload.
-pub fn settings(payload: &[u8]) -> impl Iterator<Item = (u16, u32)> {
+pub fn parse_settings(payload: &[u8]) -> impl Iterator<Item = (u16, u32)> {
     payload.chunks_exact(6).map(|pair| {
         let id = u16::from_be_bytes([pair[0], pair[1]]);
         (id, u32::from_be_bytes([pair[2], pair[3], pair[4], pair[5]]))
@@ -154,11 +153,11 @@ mod tests {
     fn padding_longer_than_the_frame_is_rejected() {
         let head = |kind, flags| Head { len: 0, kind, flags, stream: 1 };
         let padded = head(kind::DATA, flag::PADDED);
-        assert_eq!(unpadded(&padded, &[2, b'x', 0, 0]), Some(&b"x"[..]));
-        assert_eq!(unpadded(&padded, &[2, 0]), None);
-        assert_eq!(unpadded(&padded, &[]), None);
+        assert_eq!(strip_padding(&padded, &[2, b'x', 0, 0]), Some(&b"x"[..]));
+        assert_eq!(strip_padding(&padded, &[2, 0]), None);
+        assert_eq!(strip_padding(&padded, &[]), None);
         let both = head(kind::HEADERS, flag::PADDED | flag::PRIORITY);
-        assert_eq!(unpadded(&both, &[1, 0, 0, 0, 0, 9, b'x', 0]), Some(&b"x"[..]));
-        assert_eq!(unpadded(&both, &[1, 0, 0, 0]), None);
+        assert_eq!(strip_padding(&both, &[1, 0, 0, 0, 0, 9, b'x', 0]), Some(&b"x"[..]));
+        assert_eq!(strip_padding(&both, &[1, 0, 0, 0]), None);
     }
 }

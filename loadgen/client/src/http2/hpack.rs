@@ -17,8 +17,7 @@ pub const TABLE_BYTES: usize = 4_096;
 /// the limit (e.g. ids in a header) are stored per connection.
 const POOL_FIELDS_MAX: usize = 4_096;
 
-/// Maximum length of an integer after its prefix, in bytes: enough for 2^28, more than any accepted
-/// header.
+/// Maximum bytes of an integer after its prefix: enough for 2^28, more than any accepted header.
 const INTEGER_BYTES_MAX: u32 = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -27,8 +26,7 @@ pub struct Field {
     pub value: Vec<u8>,
 }
 
-/// Dynamic-table entries that all connections to a server share. An idle connection then needs one
-/// pointer per entry.
+/// Dynamic-table entries shared by all connections to a server, which each store only pointers.
 #[derive(Debug, Default)]
 pub struct FieldPool(HashSet<Arc<Field>>);
 
@@ -57,7 +55,7 @@ impl fmt::Display for HpackError {
 
 impl std::error::Error for HpackError {}
 
-/// The decoder of one connection. Entries are ordered from the oldest.
+/// The decoder of one connection. `entries` is the dynamic table, oldest first.
 #[derive(Debug)]
 pub struct Decoder {
     entries: Vec<Arc<Field>>,
@@ -199,8 +197,8 @@ pub enum Indexing {
     Without,
 }
 
-/// Appends a field: one byte if the static table has it; otherwise a literal whose name is an index
-/// if the static table has that. Without Huffman coding, as in Java.
+/// Appends a field, using the static table for the whole field or its name where possible. Like the
+/// Java client, uses no Huffman coding.
 pub fn put_field(name: &str, value: &str, indexing: Indexing, out: &mut Vec<u8>) {
     let has_name = |(entry, _): &(&str, &str)| *entry == name;
     if let Some(at) = table::STATIC.iter().position(|entry| *entry == (name, value)) {

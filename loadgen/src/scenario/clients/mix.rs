@@ -1,5 +1,4 @@
-//! Additional calls on the connections of a client group: queries, pages of the service list, short
-//! registrations.
+//! Extra calls of a client group: queries, service list pages and short-lived registrations.
 //!
 //! Calls start on a fixed schedule, round-robin over the clients, and latency counts from the time
 //! when each was due. Of ten calls, seven query a service to which the client subscribes, one
@@ -11,7 +10,7 @@ use crate::check::ResponseChecker;
 use crate::report::Report;
 use crate::scenario::feed;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{report_counts, report_wrong};
+use crate::scenario::{report_counts, report_wrong_responses};
 use crate::series::Series;
 use crate::session::Script;
 use nacre_proto::client::request::{InstanceRequest, ServiceListRequest, ServiceQueryRequest};
@@ -20,8 +19,7 @@ use std::time::Duration;
 /// Service names per page.
 const PAGE_SIZE: usize = 10;
 
-/// Number of services for short-lived registrations. Kept low so that they appear and vanish under
-/// load. They have no subscribers.
+/// Services for short-lived registrations. Few, so that they are created and removed under load.
 const TRANSIENT_SERVICES: usize = 1_000;
 
 /// The kind of call, in the second byte of a tag.
@@ -30,19 +28,18 @@ const LIST: u32 = 1;
 const REGISTER: u32 = 2;
 const DEREGISTER: u32 = 3;
 
-/// The repeating sequence of call kinds.
-const ORDER: [u32; 10] =
+/// Repeated for the whole run.
+const CALL_SEQUENCE: [u32; 10] =
     [QUERY, QUERY, REGISTER, QUERY, QUERY, LIST, QUERY, REGISTER, QUERY, QUERY];
 
-/// Labels of the four kinds, and the types of their responses.
-const KINDS: [(&str, &str, &str); 4] = [
+/// Series name, report label and response type of each call kind.
+const CALL_KINDS: [(&str, &str, &str); 4] = [
     ("query", "query", "QueryServiceResponse"),
     ("list", "page of the list", "ServiceListResponse"),
     ("register", "register", "InstanceResponse"),
     ("deregister", "deregister", "InstanceResponse"),
 ];
 
-/// The schedule and the results of these calls.
 pub(in crate::scenario) struct MixedCalls {
     schedule: Schedule,
     rate: usize,
@@ -63,7 +60,7 @@ impl MixedCalls {
             rate,
             run: format!("{run}-visit"),
             series: Default::default(),
-            checkers: KINDS.map(|(_, _, response)| ResponseChecker::success(response)),
+            checkers: CALL_KINDS.map(|(_, _, response)| ResponseChecker::any_success(response)),
             stale: 0,
             wrong: 0,
             skipped: 0,
@@ -82,9 +79,9 @@ impl MixedCalls {
     /// Starts the calls that are due, and returns when the next one is due.
     pub(super) fn start_due(&mut self, group: &ClientGroup, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.schedule.next(drive.now_ns()) else { break };
+            let Some((number, intended_ns)) = self.schedule.pop_due(drive.now_ns()) else { break };
             let client = (number % group.topology.clients as u64) as u32;
-            let kind = ORDER[number as usize % ORDER.len()];
+            let kind = CALL_SEQUENCE[number as usize % CALL_SEQUENCE.len()];
             let at = number as usize % group.topology.per_client;
             let message = match kind {
                 QUERY => query_request(group, client, at),
@@ -142,17 +139,17 @@ impl MixedCalls {
     }
 
     pub(super) fn report(&self, report: &mut Report) {
-        for ((name, label, _), series) in KINDS.iter().zip(&self.series) {
+        for ((name, label, _), series) in CALL_KINDS.iter().zip(&self.series) {
             report.series(name, label, series);
         }
-        // A push may arrive before an earlier response on another connection.
+        // Stale responses are not failures: a push can overtake a response on another connection.
         report.count("answers_behind", self.stale, "answers a push had overtaken");
         let counts = [
             (self.wrong, "queries answered with another or a partial list"),
             (self.skipped, "calls left out: no room on their connection"),
         ];
         report_counts(&counts, report);
-        self.checkers.iter().for_each(|checker| report_wrong(checker, None, report));
+        self.checkers.iter().for_each(|checker| report_wrong_responses(checker, None, report));
     }
 }
 

@@ -50,7 +50,7 @@ struct Host<'a> {
     metadata: Metadata<'a>,
 }
 
-/// The only metadata entry of [`feed::instance`] that is read; the field has the name of its key.
+/// The only metadata entry of [`feed::instance`] that the checks need.
 #[derive(Deserialize)]
 struct Metadata<'a> {
     #[serde(borrow)]
@@ -59,9 +59,8 @@ struct Metadata<'a> {
 
 const _: () = assert!(matches!(SEQUENCE_KEY.as_bytes(), b"seq"));
 
-/// Recently decoded lists. All subscribers of a service receive the same bytes except for the
-/// request id, at almost the same time. So each list is decoded once, which keeps the generator
-/// faster than the server.
+/// Recently decoded lists. All subscribers of a service get the same bytes except for the request
+/// ID, so decoding each list only once keeps the generator faster than the server.
 #[derive(Default)]
 pub(in crate::scenario) struct ListCache {
     /// A sampled hash of each entry of `recent`, so that a lookup reads only a few cache lines.
@@ -74,7 +73,7 @@ impl ListCache {
     /// Returns the result of [`InstanceList::read`], from the cache if a list has the same bytes.
     pub(in crate::scenario) fn read(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
         let (before, after) = push::split_around_id(body);
-        let sample = sample(before, after);
+        let sample = sampled_hash(before, after);
         for (at, _) in self.samples.iter().enumerate().filter(|(_, it)| **it == sample) {
             let (bytes, split, list) = &self.recent[at];
             if *split == before.len() && bytes[..*split] == *before && bytes[*split..] == *after {
@@ -98,8 +97,8 @@ impl ListCache {
     }
 }
 
-/// A hash of the lengths and some evenly spaced bytes, which differs for most different lists.
-fn sample(before: &[u8], after: &[u8]) -> u64 {
+/// Hashes the lengths and some evenly spaced bytes: cheap, but may collide.
+fn sampled_hash(before: &[u8], after: &[u8]) -> u64 {
     let mix = |sum: u64, byte: u64| (sum ^ byte).wrapping_mul(0x0000_0100_0000_01b3);
     let lengths = mix(before.len() as u64, after.len() as u64);
     let bytes = before.iter().chain(after).step_by(((before.len() + after.len()) / 512).max(16));
@@ -129,8 +128,7 @@ impl InstanceList {
         self.last_ref_time
     }
 
-    /// Returns each host's instance number as passed to [`feed::instance`]; very large for foreign
-    /// addresses.
+    /// Each host's number as passed to [`feed::instance`]; very large for any other address.
     pub(in crate::scenario) fn instances(&self) -> impl Iterator<Item = usize> {
         self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
     }
@@ -157,7 +155,7 @@ struct PendingChange {
     before: u64,
     /// One flag per subscriber of the service, set once it has received the change.
     received: Vec<bool>,
-    left: usize,
+    remaining: usize,
 }
 
 /// The delivery of a change to one subscriber.
@@ -187,8 +185,8 @@ pub(in crate::scenario) struct ListErrors {
     pub(in crate::scenario) emptied: u64,
     /// Incomplete lists sent to clients whose previous list was complete.
     pub(in crate::scenario) shrunk: u64,
-    /// After [`Oracle::expect_complete_lists`]: lists without one of the service's instances, and
-    /// other lists that differ from the expected one.
+    /// Counted after [`Oracle::expect_complete_lists`]: lists that lack an instance (`incomplete`)
+    /// and lists that are wrong in any other way (`surplus`).
     pub(in crate::scenario) incomplete: u64,
     pub(in crate::scenario) surplus: u64,
 }
@@ -207,8 +205,7 @@ pub(in crate::scenario) struct Oracle {
     lists: Vec<u64>,
     sequences: Vec<u32>,
     pending: HashMap<usize, PendingChange>,
-    /// True while every client has the correct lists and only our own changes modify them, so any
-    /// other list is stale.
+    /// Set while only the generator's changes modify the lists, so an unexpected list is stale.
     steady: bool,
     /// After [`Oracle::expect_complete_lists`]: the instances that some list has lacked.
     missing: Option<HashSet<usize>>,
@@ -263,20 +260,19 @@ impl Oracle {
             started_ns,
             before: *list,
             received: vec![false; self.topology.subscriber_count(service)],
-            left: self.topology.subscriber_count(service),
+            remaining: self.topology.subscriber_count(service),
         };
         *list = list.wrapping_sub(fingerprint(ip, before)).wrapping_add(fingerprint(ip, sequence));
         self.pending.insert(service, pending);
     }
 
-    /// Sets whether any list other than the expected one is stale. True only while all clients have
-    /// the correct lists.
+    /// Set to true only while all clients have the correct lists; any other list then counts as
+    /// stale.
     pub(in crate::scenario) fn set_steady(&mut self, steady: bool) {
         self.steady = steady;
     }
 
-    /// Declares that from now on every list must contain all instances, even if connections are
-    /// lost.
+    /// From now on every list must contain all instances, even if connections are lost.
     pub(in crate::scenario) fn expect_complete_lists(&mut self) {
         self.missing = Some(HashSet::new());
     }
@@ -305,8 +301,7 @@ impl Oracle {
         }
     }
 
-    /// Checks a received list. Returns the change in progress if the client received it with this
-    /// list.
+    /// Checks a received list. Returns a delivery if it is the first to contain the pending change.
     pub(in crate::scenario) fn check(
         &mut self,
         client: usize,
@@ -314,7 +309,7 @@ impl Oracle {
         source: ListSource,
     ) -> Option<ListDelivery> {
         let service = list.service;
-        let Some((at, rank)) = self.topology.find(client, service) else {
+        let Some((at, rank)) = self.topology.find_subscription(client, service) else {
             self.errors.unexpected += 1;
             return None;
         };
@@ -330,8 +325,7 @@ impl Oracle {
         };
         let received = &mut pending.received[rank];
         let has_change = list.hosts.contains(&(address(pending.instance), pending.sequence));
-        // While only our own changes modify the list, it must be the one before this change or the
-        // one after it.
+        // In the steady state, the list must be the one from just before or after this change.
         let is_before = !*received && list.fingerprint == pending.before;
         let is_stale =
             if self.steady { !is_current && !is_before } else { *received && !has_change };
@@ -340,8 +334,8 @@ impl Oracle {
             return None;
         }
         *received = true;
-        pending.left -= 1;
-        let (started_ns, was_last) = (pending.started_ns, pending.left == 0);
+        pending.remaining -= 1;
+        let (started_ns, was_last) = (pending.started_ns, pending.remaining == 0);
         if was_last {
             self.pending.remove(&service);
         }
@@ -372,8 +366,7 @@ impl Oracle {
         list == Some(&actual.fingerprint) || self.is_pending(actual.service)
     }
 
-    /// The number of subscriptions whose last list is not the expected one, among clients that are
-    /// still connected.
+    /// Counts the subscriptions of connected clients whose last list is not the expected one.
     pub(in crate::scenario) fn count_stale(
         &self,
         mut is_connected: impl FnMut(u32) -> bool,
@@ -441,7 +434,7 @@ mod tests {
         assert!(cache.read(b"{}").is_none());
     }
 
-    fn two_clients() -> Oracle {
+    fn oracle_with_two_clients() -> Oracle {
         let mut oracle = Oracle::new(Topology::new(2, 1, 2));
         oracle.on_registered(0);
         oracle.on_registered(1);
@@ -450,7 +443,7 @@ mod tests {
 
     #[test]
     fn received_lists_are_compared_with_expected_ones() {
-        let mut oracle = two_clients();
+        let mut oracle = oracle_with_two_clients();
         assert!(oracle.check(0, &list(0, &[(1, 0), (0, 0)], 5), ListSource::Push).is_none());
         assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has heard nothing");
         assert_eq!(oracle.count_stale(|client| client != 1), 0, "and is not asked when gone");
@@ -465,7 +458,7 @@ mod tests {
     #[test]
     fn duplicate_and_shrinking_lists_are_counted() {
         let full = [(0, 0), (1, 0)];
-        let mut oracle = two_clients();
+        let mut oracle = oracle_with_two_clients();
         oracle.check(0, &list(0, &full, 5), ListSource::Response);
         oracle.check(0, &list(0, &full, 5), ListSource::Push);
         assert_eq!(oracle.errors(), ListErrors::default(), "one push of what was answered is owed");

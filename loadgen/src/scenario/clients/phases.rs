@@ -1,5 +1,4 @@
-//! The phases of a run with a client group: connect, hold with changes, converge; and the cost of
-//! each.
+//! Runs a client group through its phases (connect, hold, converge) and reports their cost.
 
 use super::redo::{self, Redo};
 use super::{ClientGroup, EventLoop, GroupSettings};
@@ -11,8 +10,7 @@ use std::time::Duration;
 /// The duration of each phase.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct Phases {
-    /// Number of clients to connect before the baseline memory measurement, so that the server has
-    /// allocated its tables and pools.
+    /// Clients to connect before the memory baseline, so that the server's pools are allocated.
     pub(in crate::scenario) warmup_clients: usize,
     /// Pause before each measurement.
     pub(in crate::scenario) settle: Duration,
@@ -41,7 +39,7 @@ pub(in crate::scenario) fn connect(
     let mut drive = target.event_loop("naming", clients)?;
     let mut group = ClientGroup::new(settings);
     if target.node_count() > 1 {
-        group.redo = Some(Redo::new(clients, redo::PERIOD));
+        group.redo = Some(Redo::new(clients, redo::REDO_PERIOD));
     }
     let server = target.server.as_ref();
     let warm = team.share(phases.warmup_clients).min(clients);
@@ -81,13 +79,13 @@ impl ConnectedGroup {
         group.hold(phases.hold, drive)?;
         let after = CostSnapshot::now(server, drive)?;
         let keepalives = group.keepalives_done - keepalives;
-        report.count("clients_held", drive.ready() as u64, "clients held");
+        report.count("clients_held", drive.ready_count() as u64, "clients held");
         if let Some(redo) = &group.redo {
             report.count("asked_to_leave", redo.redirected, "clients redirected");
             report.count("clients_returned", redo.failover.recovered, "clients failed over");
         }
         after.report_server(&before, Some(("keepalive", keepalives)), report);
-        after.report_own(&before, report);
+        after.report_generator(&before, report);
         self.finish(report)
     }
 

@@ -18,17 +18,17 @@ use std::time::Duration;
 const BACKOFF_STEP_NS: u64 = 100_000_000;
 const BACKOFF_STEPS_MAX: u8 = 50;
 
-/// Maximum number of simultaneous setups during reconnects: a quarter of the usual listen backlog.
-/// Higher than otherwise, because the clients of a real fleet do not wait for each other.
+/// Limits concurrent reconnects to a quarter of the usual listen backlog. Higher than for the first
+/// connect, because real clients do not wait for each other.
 const CONNECTING_MAX: usize = 1_024;
 
-/// The value of `lost_ns` for a client that has no outage.
-const NEVER: u64 = u64::MAX;
+/// Sentinel in `Redo::lost_ns`.
+const NO_OUTAGE: u64 = u64::MAX;
 
-/// The period of Java's task that registers and subscribes again.
-pub(super) const PERIOD: Duration = Duration::from_secs(3);
+/// How often the Java SDK's redo task repeats lost registrations and subscriptions.
+pub(super) const REDO_PERIOD: Duration = Duration::from_secs(3);
 
-/// Difference between the gRPC port and the HTTP port, which a redirect names.
+/// The gRPC port minus the HTTP port. A redirect contains the HTTP port.
 const GRPC_OFFSET: u16 = 1_000;
 
 /// Counts the clients whose connection has failed, excluding those that were only redirected.
@@ -47,7 +47,7 @@ pub(in crate::scenario) struct Redo {
     /// Period of the task that registers and subscribes again.
     period_ns: u64,
     attempts: Vec<u8>,
-    /// Start of each client's current outage, or `NEVER`.
+    /// Start of each client's current outage, or `NO_OUTAGE`.
     lost_ns: Vec<u64>,
     /// Min-heaps of (due time, client): reconnects, and redos of registrations and subscriptions.
     reconnects: BinaryHeap<Reverse<(u64, u32)>>,
@@ -64,7 +64,7 @@ pub(in crate::scenario) struct Redo {
     pub(in crate::scenario) last_complete_ns: u64,
     pub(in crate::scenario) lost: u64,
     pub(in crate::scenario) redirected: u64,
-    /// Time from a client's loss until it was complete again.
+    /// Time from losing a connection until all registrations and subscriptions were restored.
     pub(in crate::scenario) outage: Series,
 }
 
@@ -73,7 +73,7 @@ impl Redo {
         Self {
             period_ns: period.as_nanos() as u64,
             attempts: vec![0; clients],
-            lost_ns: vec![NEVER; clients],
+            lost_ns: vec![NO_OUTAGE; clients],
             reconnects: BinaryHeap::new(),
             redos: BinaryHeap::new(),
             awaits_redo: vec![false; clients],
@@ -127,10 +127,10 @@ impl Redo {
     /// connection, schedules its redo task and returns true.
     pub(super) fn schedule_redo(&mut self, client: u32, now_ns: u64) -> bool {
         self.attempts[client as usize] = 0;
-        let redoes = self.lost_ns[client as usize] != NEVER;
+        let redoes = self.lost_ns[client as usize] != NO_OUTAGE;
         if redoes {
             self.awaits_redo[client as usize] = true;
-            let phase_ns = phase(client) % self.period_ns.max(1);
+            let phase_ns = redo_offset_ns(client) % self.period_ns.max(1);
             self.redos.push(Reverse((now_ns + phase_ns, client)));
         }
         redoes
@@ -141,8 +141,8 @@ impl Redo {
             self.failover.recovered += 1;
             self.failover.last_ns = now_ns;
         }
-        let lost_ns = std::mem::replace(&mut self.lost_ns[client as usize], NEVER);
-        if lost_ns != NEVER {
+        let lost_ns = std::mem::replace(&mut self.lost_ns[client as usize], NO_OUTAGE);
+        if lost_ns != NO_OUTAGE {
             self.outage.record(now_ns, now_ns - lost_ns);
             self.last_complete_ns = now_ns;
         }
@@ -191,8 +191,7 @@ impl Redo {
         let next = |heap: &BinaryHeap<Reverse<(u64, u32)>>| {
             heap.peek().map_or(u64::MAX, |Reverse((due_ns, _))| *due_ns)
         };
-        // Reconnects that are already due but held back by `CONNECTING_MAX` are retried after the
-        // next event.
+        // Reconnects that `CONNECTING_MAX` holds back are retried after the next event.
         let reconnect_ns = next(&self.reconnects);
         let waits = reconnect_ns <= now_ns;
         next(&self.redos).min(if waits { u64::MAX } else { reconnect_ns })
@@ -214,9 +213,8 @@ fn pop_due(heap: &mut BinaryHeap<Reverse<(u64, u32)>>, now_ns: u64) -> Option<u3
     Some(client)
 }
 
-/// A fixed offset of the client's task within the period; the offsets are spread over the whole
-/// period.
-fn phase(client: u32) -> u64 {
+/// A fixed pseudo-random offset, which spreads the clients' redo tasks over the period.
+fn redo_offset_ns(client: u32) -> u64 {
     u64::from(client).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20
 }
 

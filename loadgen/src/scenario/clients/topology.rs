@@ -45,9 +45,12 @@ impl Topology {
         self.service_of(self.subscription(client, at))
     }
 
-    /// The index of a service among the client's subscriptions, and that of the client among the
-    /// service's subscribers.
-    pub(super) fn find(&self, client: usize, service: usize) -> Option<(usize, usize)> {
+    /// Returns (index among the client's subscriptions, index among the service's subscribers).
+    pub(super) fn find_subscription(
+        &self,
+        client: usize,
+        service: usize,
+    ) -> Option<(usize, usize)> {
         let at = (0..self.per_client).find(|at| self.subscribed_service(client, *at) == service)?;
         Some((at, self.subscription(client, at) % self.per_service))
     }
@@ -69,7 +72,7 @@ mod tests {
             for client in 0..clients {
                 for at in 0..each {
                     let service = topology.subscribed_service(client, at);
-                    let (found, rank) = topology.find(client, service).unwrap();
+                    let (found, rank) = topology.find_subscription(client, service).unwrap();
                     assert_eq!(found, at, "a client subscribes once to a service");
                     assert!(!seen[service].contains(&rank));
                     seen[service].push(rank);

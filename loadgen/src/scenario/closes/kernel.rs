@@ -21,8 +21,7 @@ const STATES: [&str; 12] = [
     "new syn received",
 ];
 
-/// States that are not counted as connections: a TIME_WAIT has no socket, and the kernel removes it
-/// after a minute.
+/// States not counted as connections. TIME_WAIT holds no socket and expires after a minute.
 const IGNORED_STATES: [&str; 2] = ["listening", "time wait"];
 
 #[derive(Debug, Default)]
@@ -45,7 +44,7 @@ impl ResourceUsage {
         let memory = fs::read_to_string("/proc/meminfo")?;
         let slab = memory.lines().find_map(|line| line.strip_prefix("Slab:")).unwrap_or_default();
         Ok(Self {
-            states: states(&fs::read_to_string(table)?, server.port()),
+            states: count_by_state(&fs::read_to_string(table)?, server.port()),
             files: first_number(&files),
             kernel_bytes: first_number(slab) * 1_024,
             server_bytes: process.map(Probe::resident_bytes).transpose()?,
@@ -57,8 +56,7 @@ impl ResourceUsage {
         self.states.values().sum()
     }
 
-    /// The connections by state, as text.
-    pub fn states(&self) -> String {
+    pub fn format_states(&self) -> String {
         let states = self.states.iter().map(|(state, count)| format!("{count} {state}"));
         states.collect::<Vec<_>>().join(", ")
     }
@@ -69,7 +67,7 @@ fn first_number(text: &str) -> u64 {
 }
 
 /// Parses `/proc/net/tcp` and counts the connections with local port `port` by state.
-fn states(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
+fn count_by_state(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
     let suffix = format!(":{port:04X}");
     let mut states = BTreeMap::new();
     for line in table.lines().skip(1) {
@@ -101,9 +99,10 @@ mod tests {
    3: 0100007F:2678 0100007F:D432 01 00000000:00000000 00:00000000 00000000     0        0 9 1
    4: 0100007F:2678 0100007F:D433 06 00000000:00000000 03:00000000 00000000     0        0 0 3
 ";
-        let usage = ResourceUsage { states: states(table, 9_848), ..ResourceUsage::default() };
+        let usage =
+            ResourceUsage { states: count_by_state(table, 9_848), ..ResourceUsage::default() };
         assert_eq!(usage.sockets(), 2);
-        assert_eq!(usage.states(), "1 close wait, 1 established");
+        assert_eq!(usage.format_states(), "1 close wait, 1 established");
     }
 
     #[test]

@@ -31,8 +31,7 @@ struct CachedContent {
 }
 
 impl Contents {
-    /// Contents of about `bytes` bytes, but never shorter than the sequence number and the config's
-    /// number.
+    /// Contents are padded to `bytes`; their header (sequence and config number) may be longer.
     pub(super) fn new(bytes: usize) -> Self {
         Self { bytes, md5: Md5::default(), recent: RefCell::default() }
     }

@@ -1,5 +1,4 @@
-//! The version of each config that each client has, and the client's next request: the listen loop
-//! of a Java client as a state machine of 8 bytes per listener.
+//! The Java client's config listen loop, as a state machine of 8 bytes per client and config.
 
 use std::collections::HashMap;
 
@@ -10,8 +9,7 @@ const NO_CONTENT: u32 = u32::MAX;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     Idle,
-    /// Send the version that the listener has, or none at first, to learn whether there is a newer
-    /// one.
+    /// Sends the listener's current version, if any, to check for a newer one.
     Listen(Option<u64>),
     Query,
 }
@@ -28,7 +26,7 @@ enum Phase {
 struct Listener {
     sequence: u32,
     phase: Phase,
-    /// A notification arrived during a listen request, so another one must follow.
+    /// Set if a notification arrived during a request, so another listen request must follow.
     needs_relisten: bool,
 }
 
@@ -99,15 +97,13 @@ impl Listeners {
         (self.clients * self.per_client).saturating_sub(config).div_ceil(self.configs)
     }
 
-    /// The sequence number of a config's next content; `None` while some listeners still lack the
-    /// last one.
+    /// The sequence number for a config's next publish; `None` while the last is still propagating.
     pub(super) fn next_sequence(&self, config: usize) -> Option<u64> {
         let is_free = !self.pending.contains_key(&config);
         is_free.then(|| u64::from(self.newest[config]) + 1)
     }
 
-    /// Records that a new content is being published.
-    pub(super) fn begin(&mut self, config: usize, sequence: u64, started_ns: u64) {
+    pub(super) fn begin_publish(&mut self, config: usize, sequence: u64, started_ns: u64) {
         self.newest[config] = sequence as u32;
         let left = self.listeners_of(config);
         let (notified, received) = (vec![false; left], vec![false; left]);
@@ -134,8 +130,7 @@ impl Listeners {
         }
     }
 
-    /// Handles a notification: returns the next request, and the change if this is how the listener
-    /// first learns of it.
+    /// Returns the next request, and a delivery if the listener did not yet know of the change.
     pub(super) fn on_notify(&mut self, client: usize, at: usize) -> (Step, Option<Delivery>) {
         let (config, rank) = (self.config(client, at), self.rank(client, at));
         let pending = self.pending.get_mut(&config);
@@ -167,8 +162,7 @@ impl Listeners {
         Step::Idle
     }
 
-    /// Handles the response to a query, with the sequence number if the content was correct. A
-    /// listen request follows.
+    /// `sequence` is `None` if the content was wrong. Otherwise a listen request follows.
     pub(super) fn on_query_response(
         &mut self,
         client: usize,
@@ -199,8 +193,7 @@ impl Listeners {
         Some(Delivery { started_ns, was_last })
     }
 
-    /// The low 16 bits of the sequence number that a client has. Zero if it has none, since no
-    /// sequence number is lower.
+    /// The low 16 bits of the sequence number of a listener's content, or zero if it has none.
     pub(super) fn last_seen(&self, client: usize, at: usize) -> u16 {
         match self.listeners[client * self.per_client + at].sequence {
             NO_CONTENT => 0,
@@ -208,8 +201,7 @@ impl Listeners {
         }
     }
 
-    /// The number of listeners that lack the newest content, among clients that are still
-    /// connected.
+    /// Counts the listeners of connected clients that lack the newest content.
     pub(super) fn count_stale(&self, mut is_connected: impl FnMut(u32) -> bool) -> usize {
         let mut behind = 0;
         for client in 0..self.clients {
@@ -244,7 +236,7 @@ mod tests {
         assert_eq!((step, delivery), (Step::Listen(Some(0)), None));
         assert_eq!(all.on_listen_response(0, 0, false), Step::Idle);
         assert_eq!(all.count_stale(|_| true), 0);
-        all.begin(0, all.next_sequence(0).unwrap(), 70);
+        all.begin_publish(0, all.next_sequence(0).unwrap(), 70);
         assert_eq!((all.next_sequence(0), all.count_stale(|_| true)), (None, 1));
         let delivery = Some(Delivery { started_ns: 70, was_last: true });
         assert_eq!(all.on_notify(0, 0), (Step::Listen(Some(0)), delivery));
@@ -269,7 +261,7 @@ mod tests {
     fn last_notification_ignores_up_to_date_listeners() {
         let mut all = Listeners::new(3, 1, 1);
         (0..3).for_each(|client| assert_eq!(all.on_listen_response(client, 0, false), Step::Idle));
-        all.begin(0, 1, 70);
+        all.begin_publish(0, 1, 70);
         let was_last = |delivery: Option<Delivery>| delivery.map(|delivery| delivery.was_last);
         assert_eq!(was_last(all.on_notify(2, 0).1), Some(false));
         assert_eq!(was_last(all.on_notify(2, 0).1), None, "told twice");

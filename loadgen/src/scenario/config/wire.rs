@@ -14,7 +14,7 @@ pub(in crate::scenario) fn data_id(run: &str, config: usize) -> String {
     format!("{run}-{config:0NUMBER_DIGITS$}")
 }
 
-/// The config's number in a name, if the name belongs to a run.
+/// Parses the config number from a name built by [`data_id`].
 pub(super) fn config_number(data_id: &str) -> Option<usize> {
     data_id.get(data_id.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()
 }

@@ -61,7 +61,7 @@ pub(super) fn run(
         barrier(team).await?;
         let after = CostSnapshot::at(server, team.now_ns())?;
         after.report_server(&before, Some(("push", audience.borrow().pushes_measured)), report);
-        after.report_own(&before, report);
+        after.report_generator(&before, report);
         audience.borrow().report(report);
         let all = || subscribers.iter().chain(publisher.iter().map(|it| &it.connection));
         let (lost, reasons) = h2_driver::losses(all());
@@ -85,7 +85,7 @@ async fn subscribe(
     for client in (0..plan.subscribers).take_while(|_| !interrupt::is_interrupted()) {
         let (shared, team) = (audience.clone(), target.team.clone());
         let connection =
-            Connection::open_nacos(target.node(target.first_node(client)), move |push| {
+            Connection::open_nacos(target.node_address(target.first_node(client)), move |push| {
                 shared.borrow_mut().on_push(client as u32, push, team.now_ns());
             });
         let connection = connection.await?;
@@ -110,8 +110,7 @@ impl Publisher<'_> {
         self.subscribers.borrow().check_errors()
     }
 
-    /// Sends a change and waits until every subscriber has it, or none has received it for some
-    /// time.
+    /// Sends a change and waits until every subscriber has it, or until the broadcast stalls.
     async fn broadcast(&self, sequence: u64) -> io::Result<()> {
         self.publish(sequence).await?;
         let mut last_change = (usize::MAX, self.team.now_ns());
@@ -130,7 +129,7 @@ impl Publisher<'_> {
 
     async fn send_measured_changes(&self) -> io::Result<()> {
         for change in (1..=self.plan.changes).take_while(|_| !interrupt::is_interrupted()) {
-            let next_ns = self.team.now_ns() + self.plan.every.as_nanos() as u64;
+            let next_ns = self.team.now_ns() + self.plan.interval.as_nanos() as u64;
             self.broadcast(WARMUP_CHANGES + change).await?;
             sleep(Duration::from_nanos(next_ns.saturating_sub(self.team.now_ns()))).await;
         }

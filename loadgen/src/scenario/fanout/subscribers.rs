@@ -20,7 +20,7 @@ use std::time::Duration;
 /// How long a broadcast may make no progress before the run continues without it.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Value of `seen` for a subscriber that has not received any change.
+/// Value of `last_sequences` for a subscriber that has not received any change.
 const NO_CHANGE: u64 = u64::MAX;
 
 /// The current change, shared by all threads.
@@ -41,54 +41,59 @@ impl Broadcast {
 
 /// One thread's subscribers of the broadcast service.
 pub(super) struct Subscribers {
-    /// The number of the first subscriber among all clients.
+    /// The index of this thread's first subscriber among all clients.
     pub(super) first_client: u32,
     /// The newest change that each subscriber has received.
-    seen: Vec<u64>,
+    last_sequences: Vec<u64>,
     broadcast: Arc<Broadcast>,
-    pub(super) measured_from: u64,
+    pub(super) first_measured: u64,
     pub(super) pushes_measured: u64,
     pub(super) registered: u64,
     pub(super) subscribed: usize,
     register_checker: ResponseChecker,
     subscribe_checker: ResponseChecker,
-    first: Series,
-    each: Series,
-    last: Series,
-    acked: Series,
-    stale: u64,
-    unreadable: u64,
+    first_latency: Series,
+    each_latency: Series,
+    last_latency: Series,
+    ack_latency: Series,
+    stale_pushes: u64,
+    invalid_pushes: u64,
     acks_missed: u64,
-    failed: Option<String>,
+    first_error: Option<String>,
 }
 
 impl Subscribers {
     pub(super) fn new(base: u32, subscribers: usize, broadcast: Arc<Broadcast>) -> Self {
         Self {
             first_client: base,
-            seen: vec![NO_CHANGE; subscribers],
+            last_sequences: vec![NO_CHANGE; subscribers],
             broadcast,
-            measured_from: u64::MAX,
+            first_measured: u64::MAX,
             pushes_measured: 0,
             registered: 0,
             subscribed: 0,
-            register_checker: ResponseChecker::success("InstanceResponse"),
-            subscribe_checker: ResponseChecker::success("SubscribeServiceResponse"),
-            first: Series::default(),
-            each: Series::default(),
-            last: Series::default(),
-            acked: Series::default(),
-            stale: 0,
-            unreadable: 0,
+            register_checker: ResponseChecker::any_success("InstanceResponse"),
+            subscribe_checker: ResponseChecker::any_success("SubscribeServiceResponse"),
+            first_latency: Series::default(),
+            each_latency: Series::default(),
+            last_latency: Series::default(),
+            ack_latency: Series::default(),
+            stale_pushes: 0,
+            invalid_pushes: 0,
             acks_missed: 0,
-            failed: None,
+            first_error: None,
         }
     }
 
     pub(super) fn start_measurement(&mut self, plan: &Plan, now_ns: u64) {
-        self.measured_from = WARMUP_CHANGES + 1;
-        let time = plan.every.saturating_mul(plan.changes as u32);
-        for series in [&mut self.first, &mut self.each, &mut self.last, &mut self.acked] {
+        self.first_measured = WARMUP_CHANGES + 1;
+        let time = plan.interval.saturating_mul(plan.changes as u32);
+        for series in [
+            &mut self.first_latency,
+            &mut self.each_latency,
+            &mut self.last_latency,
+            &mut self.ack_latency,
+        ] {
             series.begin(now_ns, time);
         }
     }
@@ -99,7 +104,7 @@ impl Subscribers {
         self.broadcast.remaining.store(self.broadcast.subscribers, SeqCst);
     }
 
-    /// The subscribers of all threads that have not received the current change.
+    /// The number of subscribers, over all threads, that have not received the current change.
     pub(super) fn remaining(&self) -> usize {
         self.broadcast.remaining.load(SeqCst)
     }
@@ -114,54 +119,53 @@ impl Subscribers {
 
     /// Records when the kernel accepted the last acknowledgement.
     pub(super) fn record_acked(&mut self, now_ns: u64) {
-        if self.remaining() == 0 && self.current_sequence() >= self.measured_from {
-            self.acked.record(now_ns, self.latency_ns(now_ns));
+        if self.remaining() == 0 && self.current_sequence() >= self.first_measured {
+            self.ack_latency.record(now_ns, self.latency_ns(now_ns));
         }
     }
 
     /// Records that the publisher could not publish.
     pub(super) fn fail(&mut self, error: &io::Error) {
-        self.failed.get_or_insert_with(|| error.to_string());
+        self.first_error.get_or_insert_with(|| error.to_string());
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.failed.is_some()
+        self.first_error.is_some()
     }
 
     /// Returns an error for the first rejected or failed call.
     pub(super) fn check_errors(&self) -> io::Result<()> {
         let wrong = self.register_checker.wrong().1.or(self.subscribe_checker.wrong().1);
-        match wrong.or(self.failed.as_deref()) {
+        match wrong.or(self.first_error.as_deref()) {
             Some(reason) => Err(io::Error::other(reason.to_owned())),
             None => Ok(()),
         }
     }
 
-    /// Records that a subscriber has received change `sequence`.
+    /// Records that a subscriber has received change `sequence`. Returns true if it is the first.
     fn record_receipt(&mut self, client: u32, sequence: u64, now_ns: u64) -> bool {
         let at = client.wrapping_sub(self.first_client) as usize;
-        let Some(seen) = self.seen.get_mut(at) else { return false };
+        let Some(seen) = self.last_sequences.get_mut(at) else { return false };
         if *seen != NO_CHANGE && sequence < *seen {
-            self.stale += 1;
+            self.stale_pushes += 1;
             return false;
         }
         if std::mem::replace(seen, sequence) == sequence || sequence != self.current_sequence() {
             return false;
         }
-        // Compute the latency before decrementing `remaining`: at zero the publisher may start the
-        // next change.
+        // Read the latency first: once `remaining` is zero, the next change may start.
         let latency_ns = self.latency_ns(now_ns);
         let counted = self.broadcast.remaining.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
         let Ok(waiting) = counted else { return false };
         let first = waiting == self.broadcast.subscribers;
-        if sequence >= self.measured_from {
+        if sequence >= self.first_measured {
             self.pushes_measured += 1;
-            self.each.record(now_ns, latency_ns);
+            self.each_latency.record(now_ns, latency_ns);
             if first {
-                self.first.record(now_ns, latency_ns);
+                self.first_latency.record(now_ns, latency_ns);
             }
             if waiting == 1 {
-                self.last.record(now_ns, latency_ns);
+                self.last_latency.record(now_ns, latency_ns);
             }
         }
         first
@@ -177,7 +181,7 @@ impl Subscribers {
                 value.is_some_and(|value| *value == feed::sequence_text(sequence))
             })
         });
-        self.unreadable += u64::from(!is_valid);
+        self.invalid_pushes += u64::from(!is_valid);
     }
 
     pub(super) fn on_registered(&mut self, message: &[u8]) {
@@ -203,20 +207,21 @@ impl Subscribers {
                 self.verify_push(push.body, sequence)
             }
             Some(_) => {}
-            None => self.unreadable += 1,
+            None => self.invalid_pushes += 1,
         }
     }
 
     pub(super) fn report(&self, report: &mut Report) {
-        report.series("first", "change to first subscriber", &self.first);
-        report.series("each", "change to each subscriber", &self.each);
-        report.series("last", "change to last subscriber", &self.last);
-        report.series("acked", "change to last acknowledgement", &self.acked);
-        let outdated = self.seen.iter().filter(|seen| **seen != self.current_sequence()).count();
+        report.series("first", "change to first subscriber", &self.first_latency);
+        report.series("each", "change to each subscriber", &self.each_latency);
+        report.series("last", "change to last subscriber", &self.last_latency);
+        report.series("acked", "change to last acknowledgement", &self.ack_latency);
+        let outdated =
+            self.last_sequences.iter().filter(|seen| **seen != self.current_sequence()).count();
         let counts = [
             (outdated as u64, "subscribers without the final state"),
-            (self.stale, "pushes older than one before them"),
-            (self.unreadable, "pushes with other instances than published"),
+            (self.stale_pushes, "pushes older than one before them"),
+            (self.invalid_pushes, "pushes with other instances than published"),
             (self.acks_missed, "pushes that found no window to be acked"),
         ];
         report_counts(&counts, report);
@@ -233,7 +238,7 @@ impl Scenario for Subscribers {
             Event::Response { tag: TAG_REGISTER, message, .. } => self.on_registered(message),
             Event::Response { message, .. } => self.on_subscribed(cx.client, message, cx.now_ns),
             Event::Failed { error, .. } => {
-                self.failed.get_or_insert_with(|| error.to_string());
+                self.first_error.get_or_insert_with(|| error.to_string());
             }
             Event::Push(push) => {
                 self.acks_missed += u64::from(!push::acknowledge(&mut cx, &push));

@@ -52,7 +52,7 @@ pub(super) struct Session {
     etcd_lease: Option<i64>,
 }
 
-/// The request that releases a grant.
+/// The request that releases an acquired lock.
 pub(super) enum Release {
     Nacre(ReleaseLockRequest),
     Etcd(UnlockRequest),

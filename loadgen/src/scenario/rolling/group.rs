@@ -6,7 +6,7 @@ use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::push;
 use crate::report::Report;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{Target, report_counts, report_lost, report_wrong};
+use crate::scenario::{Target, report_counts, report_lost_connections, report_wrong_responses};
 use crate::session::{Event, Script};
 use crate::team::{self, Team};
 use nacre_proto::client::request::HealthCheckRequest;
@@ -19,7 +19,7 @@ const TAG_REQUEST: u32 = 1;
 /// Maximum number of registrations or subscriptions in progress.
 const IN_FLIGHT_MAX: usize = 64;
 
-const TURN_WAIT_MAX: Duration = Duration::from_millis(10);
+const POLL_WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// Receives the bodies of the responses and of the pushed lists, with their client and time.
 pub(super) trait Receiver {
@@ -48,8 +48,7 @@ pub(super) struct EventHandler<R> {
 }
 
 impl<R: Receiver> Group<R> {
-    /// Creates a group whose clients each make one request, expecting a response of type
-    /// `response`.
+    /// Creates a group whose clients each make one request, expecting the type `response`.
     pub(super) fn new(
         plan: &Plan,
         clients: usize,
@@ -63,8 +62,8 @@ impl<R: Receiver> Group<R> {
             drive,
             events: EventHandler {
                 receiver,
-                checker: ResponseChecker::success(response),
-                keepalive_checker: ResponseChecker::success("HealthCheckResponse"),
+                checker: ResponseChecker::any_success(response),
+                keepalive_checker: ResponseChecker::any_success("HealthCheckResponse"),
                 calling: vec![false; clients],
                 in_flight: 0,
                 failed: 0,
@@ -77,22 +76,22 @@ impl<R: Receiver> Group<R> {
         })
     }
 
-    fn turn(&mut self, wait: Duration) -> io::Result<()> {
-        while let Some((number, due_ns)) = self.keepalives.next(self.drive.now_ns()) {
+    fn run_once(&mut self, wait: Duration) -> io::Result<()> {
+        while let Some((number, due_ns)) = self.keepalives.pop_due(self.drive.now_ns()) {
             let client = (number % self.clients as u64) as u32;
             let started = self.drive.call(client, &self.health_check, TAG_KEEPALIVE, due_ns);
             self.events.buffer_full += u64::from(!started && self.drive.is_ready(client));
         }
-        self.drive.turn(wait, &mut self.events)
+        self.drive.run_once(wait, &mut self.events)
     }
 
     pub(super) fn barrier(&mut self) -> io::Result<()> {
-        self.team.clone().barrier(|| self.turn(team::POLL_INTERVAL))
+        self.team.clone().barrier(|| self.run_once(team::POLL_INTERVAL))
     }
 
     pub(super) fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
         while self.drive.now_ns() < end_ns && !self.drive.is_interrupted() {
-            self.turn(Duration::from_nanos(end_ns - self.drive.now_ns()).min(TURN_WAIT_MAX))?;
+            self.run_once(Duration::from_nanos(end_ns - self.drive.now_ns()).min(POLL_WAIT_MAX))?;
         }
         Ok(())
     }
@@ -113,11 +112,11 @@ impl<R: Receiver> Group<R> {
             if left == 0 || is_stalled || self.drive.is_interrupted() {
                 return Ok(left);
             }
-            self.turn(TURN_WAIT_MAX)?;
+            self.run_once(POLL_WAIT_MAX)?;
         }
     }
 
-    /// Connects the clients below `end` that were never connected.
+    /// Connects the clients with an index below `end` that have not been connected before.
     pub(super) fn connect(&mut self, end: usize) -> io::Result<()> {
         let left = self.converge(|group| {
             group.drive.connect_more(end);
@@ -154,10 +153,10 @@ impl<R: Receiver> Group<R> {
 
     pub(super) fn report(&self, report: &mut Report) {
         report.count("disconnects", self.drive.lost().0, "disconnects");
-        report_lost(&self.drive, report);
+        report_lost_connections(&self.drive, report);
         let EventHandler { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
-        report_wrong(checker, None, report);
-        report_wrong(keepalive_checker, None, report);
+        report_wrong_responses(checker, None, report);
+        report_wrong_responses(keepalive_checker, None, report);
         let counts = [(*failed, "calls failed"), (*buffer_full, "calls or acks found no room")];
         report_counts(&counts, report);
     }

@@ -26,7 +26,7 @@ pub(super) fn run(
 ) -> io::Result<()> {
     let (instances, server) = (plan.instances, target.server.as_ref());
     let mut group = Group::new(plan, 2 * instances, "InstanceResponse", Providers, target)?;
-    start(plan, 0..instances, &mut group)?;
+    connect_and_register(plan, 0..instances, &mut group)?;
     group.barrier()?;
     group.barrier()?;
     group.barrier()?;
@@ -40,7 +40,7 @@ pub(super) fn run(
         }
         due_ns = group.drive.now_ns() + plan.every.as_nanos() as u64;
         let end = instances.min(first + plan.batch);
-        start(plan, instances + first..instances + end, &mut group)?;
+        connect_and_register(plan, instances + first..instances + end, &mut group)?;
         deployment.retired.store(end, Ordering::SeqCst);
         deployment.retired_ns.store(group.drive.now_ns(), Ordering::SeqCst);
         for old in first..end.min(group.drive.opened()) {
@@ -59,8 +59,11 @@ pub(super) fn run(
     group.barrier()
 }
 
-/// Connects these providers and registers their instances.
-fn start(plan: &Plan, clients: Range<usize>, group: &mut Group<Providers>) -> io::Result<()> {
+fn connect_and_register(
+    plan: &Plan,
+    clients: Range<usize>,
+    group: &mut Group<Providers>,
+) -> io::Result<()> {
     group.connect(clients.end)?;
     group.call(clients, |client| {
         Script::message(&feed::register(&plan.run, 0, feed::instance(client, 0, 0)))

@@ -45,9 +45,8 @@ impl Contents {
     }
 }
 
-/// Returns one flag per old and new instance, set if it is listed; `None` if the list has an
-/// unknown or duplicate instance.
-fn listed(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
+/// One flag per old and new instance, set if it is listed; `None` on an unknown or duplicate one.
+fn listed_flags(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     let mut listed = vec![false; 2 * instances];
     for instance in list.instances() {
         *listed.get_mut(instance).filter(|is_listed| !**is_listed)? = true;
@@ -88,8 +87,7 @@ struct Subscribers<'a> {
     lists: u64,
     /// Lists that have lost a live instance; on one node, also those with a gap.
     incomplete: u64,
-    /// Cluster only: lists that lack both an instance and its replacement because replication
-    /// reordered them.
+    /// Cluster only: lists that lack an instance and its replacement due to replication reordering.
     reordered: u64,
     invalid: u64,
     out_of_order: u64,
@@ -127,7 +125,7 @@ impl Receiver for Subscribers<'_> {
             self.out_of_order += 1;
             return;
         }
-        let listed = listed(&list, self.instances);
+        let listed = listed_flags(&list, self.instances);
         let contents = listed.as_deref().map_or(Contents::Invalid, Contents::new);
         let retired = self.deployment.retired.load(Ordering::SeqCst);
         let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
@@ -172,7 +170,7 @@ pub(super) fn run(
     group.barrier()?;
     group.converge(|group| count_mismatched(group, Contents::New))?;
     group.barrier()?;
-    CostSnapshot::now(None, &group.drive)?.report_own(&before, report);
+    CostSnapshot::now(None, &group.drive)?.report_generator(&before, report);
     let received = group.drive.traffic().received_bytes - traffic.received_bytes;
     report.count("received_bytes", received, "bytes received");
     report_counts(&[(wrong_before as u64, "wrong lists before the deployment")], report);
@@ -229,7 +227,7 @@ mod tests {
 
     /// Returns the numbers of incomplete and of reordered lists. Each list comes with the number of
     /// retired instances. Instances 2 and 3 replace 0 and 1.
-    fn check(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
+    fn count_list_errors(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
         let deployment = Deployment::default();
         let mut subscribers = Subscribers::new(2, 1, &deployment, is_cluster);
         for (revision, (retired, list)) in lists.iter().enumerate() {
@@ -247,23 +245,31 @@ mod tests {
     #[test]
     fn a_disconnect_may_overtake_a_registration_only_in_a_cluster() {
         let lists: [(usize, &[usize]); 3] = [(0, &[0, 1]), (1, &[1]), (1, &[1, 2])];
-        assert_eq!((check(true, &lists), check(false, &lists)), ((0, 1), (1, 0)));
+        assert_eq!(
+            (count_list_errors(true, &lists), count_list_errors(false, &lists)),
+            ((0, 1), (1, 0))
+        );
     }
 
     #[test]
     fn a_subscription_may_overtake_a_registration_only_in_a_cluster() {
         let lists: [(usize, &[usize]); 2] = [(0, &[1]), (0, &[0, 1])];
-        assert_eq!((check(true, &lists), check(false, &lists)), ((0, 0), (1, 0)));
+        assert_eq!(
+            (count_list_errors(true, &lists), count_list_errors(false, &lists)),
+            ((0, 0), (1, 0))
+        );
     }
 
     #[test]
     fn losing_live_instance_fails_on_node_and_cluster() {
         for is_cluster in [false, true] {
-            // The lost instance is an old one with its replacement listed, an old one without, and
-            // a new one.
-            assert_eq!(check(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));
-            assert_eq!(check(is_cluster, &[(0, &[0, 1]), (1, &[2])]), (1, 0));
-            assert_eq!(check(is_cluster, &[(1, &[1, 2]), (1, &[1]), (2, &[3])]), (2, 0));
+            // Lost: an old instance whose replacement is listed, one without, and a new one.
+            assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));
+            assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (1, &[2])]), (1, 0));
+            assert_eq!(
+                count_list_errors(is_cluster, &[(1, &[1, 2]), (1, &[1]), (2, &[3])]),
+                (2, 0)
+            );
         }
     }
 }

@@ -8,8 +8,7 @@ use crate::scenario::feed::{self, RequestSource, WriteRequests};
 pub(super) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 pub(super) const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
 
-/// Field keys: `key` of both requests, `PutRequest.value`, `KeyValue.value`, and the `header` of
-/// all responses.
+/// Protobuf tags of a request's `key`, `PutRequest.value`, `KeyValue.value`, a response's `header`.
 const KEY: u8 = 1 << 3 | 2;
 const PUT_VALUE: u8 = 2 << 3 | 2;
 const STORED_VALUE: u8 = 5 << 3 | 2;
@@ -21,11 +20,11 @@ const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 /// `RangeResponse.count = 1`, its last field.
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
-/// Puts that change the run's keys, round-robin.
+/// Returns `Put` requests that write the run's keys round-robin, and their response checker.
 pub(super) fn puts(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));
-    let message = message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
+    let message = grpc_message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
     let test = |response: &[u8]| match response.first() {
         Some(&HEADER) => Ok(()),
         _ => Err("a PutResponse without a header".to_owned()),
@@ -34,19 +33,22 @@ pub(super) fn puts(plan: &Plan) -> (RequestSource, ResponseChecker) {
     (RequestSource::Register(feed), ResponseChecker::raw(Box::new(test)))
 }
 
-/// Reads of one key each.
+/// Returns `Range` requests that read one key each, and their response checker.
 pub(super) fn ranges(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let range = |at| {
-        message(&[field(KEY, feed::service_name(&plan.run, at).as_bytes()), SERIALIZABLE.into()])
+        grpc_message(&[
+            field(KEY, feed::service_name(&plan.run, at).as_bytes()),
+            SERIALIZABLE.into(),
+        ])
     };
     (
         RequestSource::Cycle((0..plan.services).map(range).collect()),
-        ResponseChecker::raw(Box::new(has_value)),
+        ResponseChecker::raw(Box::new(check_value)),
     )
 }
 
 /// Checks that a `RangeResponse` has one key, with a value of the written length.
-fn has_value(response: &[u8]) -> Result<(), String> {
+fn check_value(response: &[u8]) -> Result<(), String> {
     let before_value = response
         .strip_suffix(&COUNT_ONE)
         .and_then(|rest| rest.get(..rest.len().checked_sub(CONTENT_BYTES)?));
@@ -70,8 +72,7 @@ fn field(key: u8, value: &[u8]) -> Vec<u8> {
     [&field_head(key, value.len()), value].concat()
 }
 
-/// A gRPC message of these fields.
-fn message(fields: &[Vec<u8>]) -> Vec<u8> {
+fn grpc_message(fields: &[Vec<u8>]) -> Vec<u8> {
     let body = fields.concat();
     [&[0][..], &(body.len() as u32).to_be_bytes(), &body].concat()
 }
@@ -86,8 +87,8 @@ mod tests {
             let stored = [field(KEY, b"k"), field(STORED_VALUE, &vec![b'x'; bytes])].concat();
             [field(HEADER, &[8, 1]), field(2 << 3 | 2, &stored), COUNT_ONE.into()].concat()
         };
-        assert_eq!(has_value(&response(CONTENT_BYTES)), Ok(()));
-        assert!(has_value(&response(CONTENT_BYTES - 1)).is_err());
-        assert!(has_value(&field(HEADER, &[8, 1])).is_err(), "the key does not exist");
+        assert_eq!(check_value(&response(CONTENT_BYTES)), Ok(()));
+        assert!(check_value(&response(CONTENT_BYTES - 1)).is_err());
+        assert!(check_value(&field(HEADER, &[8, 1])).is_err(), "the key does not exist");
     }
 }

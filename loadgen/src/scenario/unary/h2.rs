@@ -1,14 +1,14 @@
-//! `unary` on the h2 driver: a task per call in progress.
+//! `unary` on the h2 driver: one task per in-flight call.
 
 use super::load::DRAIN_TIMEOUT;
-use super::{Plan, Request, end_warmup, etcd, measured_feed, preparation};
+use super::{Plan, Request, end_warmup, etcd, measured_feed, setup_feed};
 use crate::check::ResponseChecker;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
 use crate::scenario::feed::RequestSource;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{CostSnapshot, Target, report_counts, report_losses, report_wrong};
+use crate::scenario::{CostSnapshot, Target, report_counts, report_losses, report_wrong_responses};
 use crate::series::Series;
 use crate::team::Team;
 use bytes::Bytes;
@@ -67,7 +67,7 @@ pub(super) fn run(plan: &Plan, target: &Target, report: &mut Report) -> io::Resu
 async fn connect(plan: &Plan, target: &Target, request: Request) -> io::Result<Rc<[Connection]>> {
     let mut connections = Vec::new();
     for client in 0..plan.connections {
-        let address = target.node(target.first_node(client));
+        let address = target.node_address(target.first_node(client));
         connections.push(match request {
             Request::EtcdPut => Connection::open(address, etcd::PUT_PATH).await?,
             Request::EtcdRange => Connection::open(address, etcd::RANGE_PATH).await?,
@@ -85,7 +85,7 @@ async fn close(connections: &[Connection]) {
 
 /// Creates the data that the requests need.
 async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -> io::Result<()> {
-    let Some((feed, checker)) = preparation(plan) else { return Ok(()) };
+    let Some((feed, checker)) = setup_feed(plan) else { return Ok(()) };
     let writers = match plan.request {
         Request::EtcdRange => connect(plan, target, Request::EtcdPut).await?,
         _ => connections.clone(),
@@ -152,7 +152,7 @@ async fn measure(
     after.report_requests(&before, done - done_before, &state.latency, report);
     let (lost, reasons) = h2_driver::losses(connections.iter());
     report_losses(lost, &reasons, report);
-    report_wrong(&state.checker, None, report);
+    report_wrong_responses(&state.checker, None, report);
     let failure = format!("calls failed, first: {}", state.first_failure.as_deref().unwrap_or(""));
     let counts = [
         (state.failed, failure.as_str()),
@@ -207,8 +207,7 @@ impl Load {
         }
     }
 
-    /// Starts `tasks` tasks, each of which makes sequential calls while `continues` returns true. A
-    /// task ends at its first failed call.
+    /// Spawns `tasks` tasks that make sequential calls until `continues` is false or one fails.
     fn start_closed_loop(
         self: &Rc<Self>,
         tasks: usize,
@@ -234,7 +233,7 @@ impl Load {
         let mut schedule = Schedule::new(Duration::from_secs(1), rate as usize, start_ns);
         while schedule.due_ns() < self.window.end && !self.is_stopped() {
             let now_ns = self.team.now_ns();
-            let Some((number, intended_ns)) = schedule.next(now_ns) else {
+            let Some((number, intended_ns)) = schedule.pop_due(now_ns) else {
                 sleep(Duration::from_nanos(schedule.due_ns() - now_ns)).await;
                 continue;
             };

@@ -6,14 +6,14 @@ use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::push;
 use crate::report::Report;
 use crate::scenario::feed::RequestSource;
-use crate::scenario::report_lost;
+use crate::scenario::report_lost_connections;
 use crate::series::Series;
 use crate::session::Event;
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-/// How long to wait for missing responses after the end.
+/// How long to wait for outstanding responses after the measurement.
 pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of scheduled calls that wait for capacity on a connection.
@@ -51,8 +51,7 @@ impl<'a> Pacer<'a> {
         self.backlog.len() as u64
     }
 
-    /// Runs turns until `end_ns`, with calls as planned. Ends early when every client is
-    /// disconnected.
+    /// Drives the planned load until `end_ns`, or until every client is disconnected.
     pub(super) fn run_until(
         &mut self,
         end_ns: u64,
@@ -60,9 +59,9 @@ impl<'a> Pacer<'a> {
         load: &mut Load,
     ) -> io::Result<()> {
         if self.schedule.is_none() && load.started == 0 {
-            load.fill(drive, self.plan.connections, self.plan.in_flight);
+            load.start_closed_loop(drive, self.plan.connections, self.plan.in_flight);
         }
-        while drive.now_ns() < end_ns && drive.ready() > 0 && !drive.is_interrupted() {
+        while drive.now_ns() < end_ns && drive.ready_count() > 0 && !drive.is_interrupted() {
             let now_ns = drive.now_ns();
             let mut wake_ns = end_ns;
             if let Some(schedule) = &mut self.schedule {
@@ -73,10 +72,10 @@ impl<'a> Pacer<'a> {
                 wake_ns = wake_ns.min(schedule.due_ns());
                 self.start_due(drive, load);
             } else {
-                load.refill(drive);
+                load.retry_blocked(drive);
             }
             let wait = Duration::from_nanos(wake_ns.saturating_sub(now_ns));
-            drive.turn(wait, load)?;
+            drive.run_once(wait, load)?;
         }
         Ok(())
     }
@@ -123,7 +122,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Takes calls from this feed. In a closed loop each response starts the next call.
+    /// Creates a load that sends `feed`'s requests. In a closed loop each response starts a call.
     pub(super) fn new(feed: RequestSource, checker: ResponseChecker, closed_loop: bool) -> Self {
         Self {
             feed,
@@ -158,7 +157,12 @@ impl Load {
     }
 
     /// Starts the calls of the closed loop, distributed over the connections.
-    pub(super) fn fill(&mut self, drive: &mut EventLoop, connections: usize, in_flight: usize) {
+    pub(super) fn start_closed_loop(
+        &mut self,
+        drive: &mut EventLoop,
+        connections: usize,
+        in_flight: usize,
+    ) {
         for at in 0..in_flight {
             let client = (at % connections) as u32;
             if self.started < self.limit && !self.start_call(drive, client, drive.now_ns()) {
@@ -167,8 +171,7 @@ impl Load {
         }
     }
 
-    /// Retries the calls that were blocked.
-    pub(super) fn refill(&mut self, drive: &mut EventLoop) {
+    pub(super) fn retry_blocked(&mut self, drive: &mut EventLoop) {
         for _ in 0..self.blocked.len() {
             let Some(client) = self.blocked.pop_front() else { return };
             if self.started < self.limit && !self.start_call(drive, client, drive.now_ns()) {
@@ -183,8 +186,7 @@ impl Load {
         started
     }
 
-    /// Starts the next call of the closed loop, on the connection that has just received a
-    /// response.
+    /// Starts the next closed-loop call on the connection whose call has just ended.
     fn start_next(&mut self, cx: &mut EventContext<'_>) {
         if !self.closed_loop || self.stopping || self.started >= self.limit {
             return;
@@ -201,13 +203,13 @@ impl Load {
     pub(super) fn drain(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         self.stopping = true;
         let end_ns = drive.now_ns() + DRAIN_TIMEOUT.as_nanos() as u64;
-        while self.finished() < self.started && drive.now_ns() < end_ns && drive.ready() > 0 {
-            drive.turn(Duration::from_millis(10), self)?;
+        while self.finished() < self.started && drive.now_ns() < end_ns && drive.ready_count() > 0 {
+            drive.run_once(Duration::from_millis(10), self)?;
         }
         Ok(())
     }
 
-    /// Returns an error for any loss during the preparation.
+    /// Returns an error if a connection was lost or a call failed during the preparation.
     pub(super) fn check_preparation(&self, drive: &EventLoop) -> io::Result<()> {
         let (lost, reasons) = drive.lost();
         if lost > 0 || self.failed > 0 {
@@ -218,7 +220,7 @@ impl Load {
     }
 
     pub(super) fn report_failures(&self, drive: &EventLoop, late: u64, report: &mut Report) {
-        report_lost(drive, report);
+        report_lost_connections(drive, report);
         if drive.is_interrupted() {
             report.note("interrupted: figures are of the part that was run".to_owned());
         }
@@ -258,8 +260,7 @@ impl Scenario for Load {
                 if self.checker.check(message) {
                     self.succeeded += 1;
                 }
-                // The open loop records calls by their intended time. The closed loop has none and
-                // records them by their end.
+                // An open loop assigns calls to the window by scheduled time, a closed loop by end.
                 let time_ns = if self.closed_loop { cx.now_ns } else { intended_ns };
                 if (self.window.0..self.window.1).contains(&time_ns) {
                     self.latency.record(cx.now_ns, cx.now_ns - intended_ns);

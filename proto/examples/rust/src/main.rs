@@ -1,4 +1,4 @@
-//! Provides an instance of a service, and prints the service's instances after each change.
+//! Registers an instance of a service, and prints the service's instances after each change.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ mod naming {
     tonic::include_proto!("nacre.naming.v1");
 }
 
-/// Until a broken stream is opened again.
+/// Delay before a failed stream is reopened.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Keeps the instance registered: whenever the stream breaks, it is opened again.
+/// Keeps the instance registered by reopening the stream whenever it ends.
 async fn hold(mut registry: NamingServiceClient<Channel>, request: HoldInstanceRequest) {
     loop {
         if let Err(status) = held(&mut registry, &request).await {
@@ -36,7 +36,7 @@ async fn held(
     Ok(())
 }
 
-/// Prints the instances now, and after each change. Nothing is lost while the server is away.
+/// Prints the instances now and after each change. Resumes from the last revision on reconnect.
 async fn follow(mut registry: NamingServiceClient<Channel>, service: Service) {
     let service = Some(service);
     let mut request = SubscribeRequest { service, ..SubscribeRequest::default() };

@@ -1,14 +1,14 @@
 use super::*;
 use crate::auth::resource::ResourceKind;
 
-fn role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAction)]) {
+fn add_role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAction)]) {
     let rows = rows
         .iter()
         .map(|(resource, action)| Permission { pattern: Pattern::new(resource), action: *action });
     identities.permissions.insert(name.into(), Arc::new(rows.collect()));
 }
 
-fn user(identities: &mut Identities, name: &str, roles: &[&str]) {
+fn add_user(identities: &mut Identities, name: &str, roles: &[&str]) {
     let roles = roles.iter().map(|role| Arc::from(*role)).collect();
     let user = User { hash: "h".into(), roles };
     identities.users.insert(name.into(), Arc::new(user));
@@ -16,27 +16,27 @@ fn user(identities: &mut Identities, name: &str, roles: &[&str]) {
 
 fn sample_identities() -> Identities {
     let mut all = Identities::default();
-    role(&mut all, "reader", &[("dev:*:*", PermissionAction::Read)]);
-    role(&mut all, "writer", &[("dev:*:*", PermissionAction::Write)]);
-    role(&mut all, "both", &[("dev:*:*", PermissionAction::Both)]);
-    role(&mut all, "legacy", &[(":*:*", PermissionAction::Both)]);
-    role(
+    add_role(&mut all, "reader", &[("dev:*:*", PermissionAction::Read)]);
+    add_role(&mut all, "writer", &[("dev:*:*", PermissionAction::Write)]);
+    add_role(&mut all, "both", &[("dev:*:*", PermissionAction::ReadWrite)]);
+    add_role(&mut all, "legacy", &[(":*:*", PermissionAction::ReadWrite)]);
+    add_role(
         &mut all,
         "proud",
-        &[("*", PermissionAction::Both), ("console/*", PermissionAction::Both)],
+        &[("*", PermissionAction::ReadWrite), ("console/*", PermissionAction::ReadWrite)],
     );
     for name in ["reader", "writer", "both", "legacy", "proud"] {
-        user(&mut all, name, &[name]);
+        add_user(&mut all, name, &[name]);
     }
-    user(&mut all, "root", &[ROLE_ADMIN]);
-    user(&mut all, "nobody", &[]);
-    user(&mut all, "ghost", &["no such role"]);
-    user(&mut all, "two", &["reader", "writer"]);
+    add_user(&mut all, "root", &[ROLE_ADMIN]);
+    add_user(&mut all, "nobody", &[]);
+    add_user(&mut all, "ghost", &["no such role"]);
+    add_user(&mut all, "two", &["reader", "writer"]);
     all
 }
 
 #[test]
-fn decisions_match_for_each_user_resource_and_action() {
+fn access_depends_on_user_resource_and_action() {
     let all = sample_identities();
     let dev =
         Resource::Item { namespace: "dev", group: "G", kind: ResourceKind::Config, name: "a" };
@@ -66,7 +66,7 @@ fn decisions_match_for_each_user_resource_and_action() {
                 .map(|action| all.decide(&name.into(), action, resource).is_ok())
         });
         assert_eq!(found.collect::<Vec<_>>(), expected, "{name}");
-        let granted = all.granted(&name.into());
+        let granted = all.permissions_of(&name.into());
         let found = cases.iter().flat_map(|resource| {
             [Action::Read, Action::Write].map(|action| granted.decide(action, resource).is_ok())
         });
@@ -87,7 +87,7 @@ fn namespace_is_readable_only_with_a_read_permission() {
         ("nobody", [false, false]),
         ("deleted", [false, false]),
     ] {
-        let granted = all.granted(&name.into());
+        let granted = all.permissions_of(&name.into());
         assert_eq!(["dev", "public"].map(|id| granted.may_read_in(id)), expected, "{name}");
     }
 }
@@ -98,14 +98,14 @@ fn role_and_permission_lookups_match_the_table() {
     assert!(all.has_administrator() && !Identities::default().has_administrator());
     assert!(all.has_role("reader") && !all.has_role("nothing"));
     assert!(all.has_permission("reader", "dev:*:*", PermissionAction::Read));
-    assert!(!all.has_permission("reader", "dev:*:*", PermissionAction::Both));
+    assert!(!all.has_permission("reader", "dev:*:*", PermissionAction::ReadWrite));
     assert!(all.has_permission("both", "dev:*:*", PermissionAction::Read), "rw includes r");
     assert!(
         !all.has_permission("both", "dev:G:*", PermissionAction::Read),
         "the text must be equal, not matched"
     );
     assert_eq!(all.roles().filter(|(_, user)| *user == "two").count(), 2);
-    assert!(all.permissions().any(|row| row == ("legacy", ":*:*", PermissionAction::Both)));
+    assert!(all.permissions().any(|row| row == ("legacy", ":*:*", PermissionAction::ReadWrite)));
     for text in ["r", "w", "rw"] {
         assert_eq!(PermissionAction::parse(text).map(PermissionAction::text), Some(text));
     }
@@ -118,7 +118,7 @@ fn role_and_permission_lookups_match_the_table() {
 fn debug_hides_secrets() {
     let mut all = sample_identities();
     all.signing_key = Some(SigningKey(Arc::from(*b"signing-bytes")));
-    user(&mut all, "u", &[]);
+    add_user(&mut all, "u", &[]);
     let debug = format!("{all:?} {:?}", Secret("$2a$10$hash"));
     assert!(!debug.contains("\"h\"") && !debug.contains("$2a$") && !debug.contains("115"));
 }
@@ -130,7 +130,7 @@ fn each_publish_starts_a_new_epoch() {
     shared.publish(&sample_identities());
     let table = shared.load_full();
     assert!(table.epoch() > before && table.user("root").is_some());
-    assert_eq!(table.granted(&"root".into()).epoch(), table.epoch());
+    assert_eq!(table.permissions_of(&"root".into()).epoch(), table.epoch());
     shared.publish(&sample_identities());
     assert!(shared.load().epoch() > table.epoch(), "also if the content is equal");
 }

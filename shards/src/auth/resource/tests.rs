@@ -44,7 +44,7 @@ fn typical_patterns_cover_the_expected_resources() {
     }
 }
 
-/// `auth.md` 3.3: listing a whole namespace needs a permission that covers the literal star.
+/// Listing a whole namespace needs a permission that covers the literal name `*`.
 #[test]
 fn listing_group_or_namespace_needs_wildcard() {
     assert!(covers("ns:*:*", config("ns", "", "")));
@@ -108,14 +108,16 @@ fn stored_text_round_trips() {
     }
 }
 
-/// A simple recursive glob matcher, used as the reference.
-fn oracle(pattern: &[u8], text: &[u8]) -> bool {
+/// A simple recursive glob matcher.
+fn reference_glob(pattern: &[u8], text: &[u8]) -> bool {
     match (pattern, text) {
         ([], []) => true,
         ([b'*', rest @ ..], _) => {
-            oracle(rest, text) || (!text.is_empty() && oracle(pattern, &text[1..]))
+            reference_glob(rest, text) || (!text.is_empty() && reference_glob(pattern, &text[1..]))
         }
-        ([wanted, rest @ ..], [byte, others @ ..]) if wanted == byte => oracle(rest, others),
+        ([wanted, rest @ ..], [byte, others @ ..]) if wanted == byte => {
+            reference_glob(rest, others)
+        }
         _ => false,
     }
 }
@@ -125,11 +127,10 @@ proptest! {
     fn glob_matches_recursive_oracle(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
         let whole = format!("{first}{second}");
         let found = glob(pattern.as_bytes(), &Segments::new(&[&first, &second]));
-        prop_assert_eq!(found, oracle(pattern.as_bytes(), whole.as_bytes()));
+        prop_assert_eq!(found, reference_glob(pattern.as_bytes(), whole.as_bytes()));
     }
 
-    /// Invariant: a permission for one namespace covers nothing in another, whatever else it
-    /// contains.
+    /// Invariant: a permission that names one namespace never covers a resource in another.
     #[test]
     fn permissions_do_not_cross_namespaces(
         mine in "[a-c]{1,2}",

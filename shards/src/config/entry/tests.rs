@@ -6,7 +6,7 @@ fn draft<'a>(content: &'a str, details: Details<'a>) -> VariantDraft<'a> {
     VariantDraft { content, md5, id: 7, created_ms: 1, modified_ms: 1_795_264_950_755, details }
 }
 
-fn text(variant: &Variant) -> String {
+fn response_json(variant: &Variant) -> String {
     let found = found(variant);
     String::from_utf8(found.json.chunks().concat()).unwrap()
 }
@@ -17,7 +17,7 @@ fn responses_match_reference_server() {
     let details = Details { config_type: "yaml", ..Details::default() };
     let formal = Variant::new(&draft("a: v1 é\n", details), None);
     assert_eq!(
-        text(&formal),
+        response_json(&formal),
         "{\"resultCode\":200,\"errorCode\":0,\"content\":\"a: v1 é\\n\",\"encryptedDataKey\":\"\",\
          \"contentType\":\"yaml\",\"md5\":\"c32ab5951a0460cb3dd1724bdc4f00f2\",\
          \"lastModified\":1795264950755,\"beta\":false,\"success\":true}"
@@ -25,7 +25,7 @@ fn responses_match_reference_server() {
     let rule = Rule { kind: RuleKind::Beta, expression: "192.0.2.2", priority: i32::MAX };
     let beta = Variant::new(&draft("a: beta\n", details), Some(rule));
     assert_eq!(
-        text(&beta),
+        response_json(&beta),
         "{\"resultCode\":200,\"errorCode\":0,\"content\":\"a: beta\\n\",\"contentType\":\"yaml\",\
          \"md5\":\"90b676d147f5e8084c80fe67109c44b1\",\"lastModified\":1795264950755,\
          \"beta\":true,\"success\":true}"
@@ -33,8 +33,11 @@ fn responses_match_reference_server() {
     let rule = Rule { kind: RuleKind::Tag, expression: "t 1/é", priority: 0 };
     let details = Details { encrypted_data_key: "k\"", ..details };
     let tagged = Variant::new(&draft("x", details), Some(rule));
-    assert!(text(&tagged).contains(",\"encryptedDataKey\":\"k\\\"\",\"contentType\""));
-    assert!(text(&tagged).ends_with(",\"beta\":false,\"tag\":\"t+1%2F%C3%A9\",\"success\":true}"));
+    assert!(response_json(&tagged).contains(",\"encryptedDataKey\":\"k\\\"\",\"contentType\""));
+    assert!(
+        response_json(&tagged)
+            .ends_with(",\"beta\":false,\"tag\":\"t+1%2F%C3%A9\",\"success\":true}")
+    );
 }
 
 #[test]
@@ -54,12 +57,12 @@ fn client_gets_the_matching_gray_variant_with_highest_priority() {
         Gray::new(name, rule, &draft(name, Details::default()))
     };
     let mut grays = vec![
-        gray("tag_b", RuleKind::Tag, "b", RuleKind::Tag.priority()),
-        gray("z", RuleKind::Tag, "b", RuleKind::Tag.priority()),
-        gray("beta", RuleKind::Beta, "10.0.0.1", RuleKind::Beta.priority()),
-        gray("a", RuleKind::Tag, "a", RuleKind::Tag.priority()),
+        gray("tag_b", RuleKind::Tag, "b", RuleKind::Tag.default_priority()),
+        gray("z", RuleKind::Tag, "b", RuleKind::Tag.default_priority()),
+        gray("beta", RuleKind::Beta, "10.0.0.1", RuleKind::Beta.default_priority()),
+        gray("a", RuleKind::Tag, "a", RuleKind::Tag.default_priority()),
     ];
-    sort(&mut grays);
+    sort_grays(&mut grays);
     let name = ConfigName { data_id: "d", group: "g", namespace: "public" };
     let formal = Variant::new(&draft("formal", Details::default()), None);
     let entry =

@@ -13,8 +13,7 @@ fn parse(text: &str) -> Option<IpAddr> {
     Some(bare.split('%').next()?.parse::<IpAddr>().ok()?.to_canonical())
 }
 
-/// Rewrites an address list with commas as the only separator, which Nacos and earlier releases
-/// require.
+/// Rewrites an address list with only commas as separators, as Nacos and earlier releases require.
 ///
 /// # Errors
 /// An item is not an IP address, or there is none.

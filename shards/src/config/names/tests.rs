@@ -6,7 +6,7 @@ fn key(namespace: &str, group: &str, data_id: &str) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id, group, namespace })
 }
 
-fn listed(names: &Names, range: Range<usize>) -> Vec<String> {
+fn list_paths(names: &Names, range: Range<usize>) -> Vec<String> {
     let mut scan = names.scan(range.start);
     let mut lines = Vec::new();
     while lines.len() < range.len()
@@ -38,7 +38,7 @@ fn names_with_common_prefix_are_contiguous() {
         }
     }
     names.apply_changes(all);
-    let found = |prefix| listed(&names, names.data_id_range("a", "g1", prefix));
+    let found = |prefix| list_paths(&names, names.data_id_range("a", "g1", prefix));
     assert_eq!(found("app"), ["a/g1/app", "a/g1/app.yml", "a/g1/apple"]);
     assert_eq!(found("app."), ["a/g1/app.yml"]);
     assert_eq!(found("\u{e9}"), ["a/g1/\u{e9}"]);
@@ -85,15 +85,15 @@ proptest! {
         prop_assert_eq!(names.len(), model.len());
         let path = |(n, g, d): &(String, String, String)| format!("{n}/{g}/{d}");
         let all: Vec<_> = model.iter().map(path).collect();
-        prop_assert_eq!(listed(&names, 0..names.len()), &all[..]);
+        prop_assert_eq!(list_paths(&names, 0..names.len()), &all[..]);
         let page: Vec<_> = all.iter().skip(start).take(10).cloned().collect();
-        prop_assert_eq!(listed(&names, start..start + 10), page);
+        prop_assert_eq!(list_paths(&names, start..start + 10), page);
         let of_group = |(n, g, _): &&(String, String, String)| n == "n1" && g == "g3";
         let group: Vec<_> = model.iter().filter(of_group).map(path).collect();
-        prop_assert_eq!(listed(&names, names.group_range("n1", "g3")), &group[..]);
+        prop_assert_eq!(list_paths(&names, names.group_range("n1", "g3")), &group[..]);
         let begins: Vec<_> =
             model.iter().filter(of_group).filter(|it| it.2.starts_with("d1")).map(path).collect();
-        prop_assert_eq!(listed(&names, names.data_id_range("n1", "g3", "d1")), begins);
+        prop_assert_eq!(list_paths(&names, names.data_id_range("n1", "g3", "d1")), begins);
         names.apply_changes(model.iter().map(|(n, g, d)| (key(n, g, d), false)).collect());
         prop_assert!(names.is_empty());
     }

@@ -73,7 +73,7 @@ impl Pattern {
             return None;
         }
         if self.segments.is_none() && !self.is_any() {
-            return Some(NameRange::One(&self.text));
+            return Some(NameRange::Exact(&self.text));
         }
         let prefix = self.text.trim_end_matches('*');
         let is_open = prefix.is_empty();
@@ -124,6 +124,6 @@ impl Pattern {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameRange<'a> {
     All,
-    One(&'a str),
+    Exact(&'a str),
     Prefix(&'a str),
 }

@@ -2,7 +2,7 @@
 
 use super::Filter;
 use super::pattern::NameRange;
-use crate::config::class::ENCODED_GROUPS;
+use crate::config::class::ENCODED_GROUP_PREFIXES;
 use crate::config::names::Names;
 use crate::config::table::Tables;
 use crate::key::{ConfigKey, ConfigName};
@@ -22,12 +22,11 @@ pub struct NameRanges<'a> {
 }
 
 impl<'a> NameRanges<'a> {
-    /// Starts a search. Returns `None` if the filter compares more than names, or its matches are
-    /// not contiguous.
+    /// Returns `None` if the filter compares more than names or its matches are not contiguous.
     pub fn new(filter: &'a Filter, tables: &Tables) -> Option<Self> {
         let Filter { namespace, data_id, group, .. } = filter;
         let has_gaps = filter.hidden.as_ref().is_some_and(|hidden| match group.name_range() {
-            Some(NameRange::One(group)) => hidden.affects(group),
+            Some(NameRange::Exact(group)) => hidden.may_hide_in(group),
             _ => true,
         });
         if has_gaps || !filter.is_name_only() {
@@ -38,15 +37,15 @@ impl<'a> NameRanges<'a> {
         let (ranges, rest) = (Vec::new(), names.namespace_range(namespace));
         let mut search = Self { names, namespace, data_id, filter, ranges, rest };
         match (group.name_range(), data_id) {
-            (Some(NameRange::One(group)), _) => {
+            (Some(NameRange::Exact(group)), _) => {
                 search.rest = 0..0;
                 if filter.matches_group(group.as_bytes()) {
-                    search.add(group);
+                    search.add_group(group);
                 }
             }
             (Some(NameRange::All), NameRange::All) => {
                 let mut all = std::mem::take(&mut search.rest);
-                for prefix in ENCODED_GROUPS.iter().filter(|_| filter.hides_encoded) {
+                for prefix in ENCODED_GROUP_PREFIXES.iter().filter(|_| filter.hides_encoded) {
                     let hidden = search.names.group_prefix_range(namespace, prefix);
                     if !hidden.is_empty() {
                         search.ranges.push(all.start..hidden.start);
@@ -60,12 +59,12 @@ impl<'a> NameRanges<'a> {
         Some(search)
     }
 
-    fn add(&mut self, group: &str) {
+    fn add_group(&mut self, group: &str) {
         let (names, namespace) = (&self.names, self.namespace);
         let range = match self.data_id {
             NameRange::All => names.group_range(namespace, group),
             NameRange::Prefix(text) => names.data_id_range(namespace, group, text),
-            NameRange::One(data_id) => {
+            NameRange::Exact(data_id) => {
                 let start = names.data_id_range(namespace, group, data_id).start;
                 let name = ConfigName { data_id, group, namespace };
                 let found = names.get(start).is_some_and(|key| key.name() == name);
@@ -77,8 +76,7 @@ impl<'a> NameRanges<'a> {
         }
     }
 
-    /// Checks at most `groups_max` groups, some 5 µs each among a million names. Returns false if
-    /// there are more.
+    /// Checks up to `groups_max` groups (about 5 µs each at a million names). Returns true if done.
     pub fn step(&mut self, groups_max: usize) -> bool {
         for _ in 0..groups_max {
             if self.rest.is_empty() {
@@ -87,7 +85,7 @@ impl<'a> NameRanges<'a> {
             let Some(first) = self.names.get(self.rest.start) else { return true };
             let group = first.name().group;
             if self.filter.matches_group(group.as_bytes()) {
-                self.add(group);
+                self.add_group(group);
             }
             self.rest.start = self.names.group_range(self.namespace, group).end;
         }

@@ -1,5 +1,4 @@
-//! Search in the sorted names, for filters whose matches are not contiguous: every name is checked,
-//! in bounded steps.
+//! Incremental scan of the sorted names, for filters whose matches are not contiguous.
 
 use super::Filter;
 use super::pattern::NameRange;
@@ -46,7 +45,7 @@ impl<'a> NameScan<'a> {
         }
         let names = tables.names();
         let remaining = match filter.group.name_range() {
-            Some(NameRange::One(group)) => {
+            Some(NameRange::Exact(group)) => {
                 names.data_id_range(&filter.namespace, group, filter.data_id.prefix())
             }
             _ => names.namespace_range(&filter.namespace),
@@ -55,7 +54,7 @@ impl<'a> NameScan<'a> {
         Some(Self { names, filter, remaining, total: 0, all_max, all, page, page_keys })
     }
 
-    /// Checks at most `names_max` names, some 50 ns each. Returns false if there are more.
+    /// Checks up to `names_max` names (about 50 ns each). Returns true if the scan is complete.
     pub fn step(&mut self, names_max: usize) -> bool {
         let mut scan = self.names.scan(self.remaining.start);
         let mut group_matches = false;

@@ -1,4 +1,4 @@
-//! Tests the assessment on simulated nodes with broken links.
+//! Tests the nodes' assessment of readiness and visibility in a simulated cluster with bad links.
 
 use super::*;
 
@@ -9,9 +9,9 @@ struct Cluster {
     nodes: Vec<Assessment>,
     now_ms: u64,
     /// (from, to) pairs whose connections fail.
-    cut: Vec<(u64, u64)>,
-    /// Like `cut`, but only for core links.
-    failing: Vec<(u64, u64)>,
+    blocked: Vec<(u64, u64)>,
+    /// (from, to) pairs whose core links fail while probes still succeed.
+    failing_links: Vec<(u64, u64)>,
     shut_down: Vec<u64>,
 }
 
@@ -19,19 +19,20 @@ impl Cluster {
     fn new(size: usize) -> Self {
         let nodes = vec![Assessment::default(); size];
         let (cut, failing, shut_down) = Default::default();
-        let mut cluster = Self { nodes, now_ms: 0, cut, failing, shut_down };
+        let mut cluster =
+            Self { nodes, now_ms: 0, blocked: cut, failing_links: failing, shut_down };
         cluster.run_for(2_000);
         cluster
     }
 
     fn reaches(&self, from: u64, to: u64) -> bool {
-        !self.cut.contains(&(from, to))
+        !self.blocked.contains(&(from, to))
             && !self.shut_down.iter().any(|node| [from, to].contains(node))
     }
 
     fn isolate(&mut self, node: u64) {
         let all = 0..self.nodes.len() as u64;
-        self.cut.extend(all.flat_map(|other| [(node, other), (other, node)]));
+        self.blocked.extend(all.flat_map(|other| [(node, other), (other, node)]));
     }
 
     fn assess(&self, node: u64) -> Assessment {
@@ -40,11 +41,11 @@ impl Cluster {
             inbound: match () {
                 () if self.shut_down.contains(&other) => Inbound::ShutDown,
                 () if !self.reaches(other, node) => Inbound::Disconnected,
-                () if self.failing.contains(&(other, node)) => Inbound::Failing,
+                () if self.failing_links.contains(&(other, node)) => Inbound::Failing,
                 () => Inbound::Synced,
             },
             response: self.reaches(node, other).then(|| ProbeResponse {
-                serves: true,
+                is_serving: true,
                 report: Some(&self.nodes[other as usize].report),
             }),
         };
@@ -54,7 +55,7 @@ impl Cluster {
         let has_leader = (followers + 1) * 2 > size && (node == 0 || self.reaches(0, node));
         let inputs = AssessmentInputs {
             node,
-            serves: true,
+            is_serving: true,
             is_healthy: true,
             leader: has_leader.then_some(0),
             voters: &voters,
@@ -70,69 +71,69 @@ impl Cluster {
         }
     }
 
-    fn each<T>(&self, read: impl Fn(&Assessment) -> T) -> Vec<T> {
+    fn per_node<T>(&self, read: impl Fn(&Assessment) -> T) -> Vec<T> {
         self.nodes.iter().map(read).collect()
     }
 
-    fn ready(&self) -> Vec<bool> {
-        self.each(|node| node.replacements.is_empty())
+    fn readiness(&self) -> Vec<bool> {
+        self.per_node(|node| node.replacements.is_empty())
     }
 }
 
 #[test]
 fn only_the_leader_of_a_healthy_cluster_cleans_up() {
     let cluster = Cluster::new(3);
-    assert_eq!(cluster.each(|node| node.may_clean_up), [true, false, false]);
-    assert_eq!(cluster.each(|node| node.report.lists), [ListState::Complete; 3]);
-    assert_eq!(cluster.each(|node| node.visibility), [Visibility::Complete; 3]);
+    assert_eq!(cluster.per_node(|node| node.may_clean_up), [true, false, false]);
+    assert_eq!(cluster.per_node(|node| node.report.lists), [ListState::Complete; 3]);
+    assert_eq!(cluster.per_node(|node| node.visibility), [Visibility::Complete; 3]);
 }
 
 #[test]
 fn followers_that_lose_each_other_become_unready_after_a_delay() {
     let mut cluster = Cluster::new(3);
-    cluster.cut = vec![(1, 2), (2, 1)];
+    cluster.blocked = vec![(1, 2), (2, 1)];
     cluster.run_for(INCOMPLETE_UNREADY_MS - STEP_MS);
-    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.readiness(), [true; 3]);
     assert_eq!(cluster.nodes[0].excluded, [1, 2]);
     cluster.run_for(2 * STEP_MS);
-    assert_eq!(cluster.ready(), [true, false, false]);
+    assert_eq!(cluster.readiness(), [true, false, false]);
     assert_eq!(cluster.nodes[1].missing, [2]);
     assert_eq!(cluster.nodes[0].better_leader, None);
-    cluster.cut.clear();
+    cluster.blocked.clear();
     cluster.run_for(STEP_MS);
-    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.readiness(), [true; 3]);
 }
 
 #[test]
 fn failing_core_links_cause_unreadiness_only_if_a_peer_is_complete() {
     let mut cluster = Cluster::new(3);
-    cluster.failing = vec![(2, 1)];
+    cluster.failing_links = vec![(2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
-    assert_eq!(cluster.ready(), [true, false, true]);
-    cluster.failing = vec![(2, 1), (1, 0), (0, 2)];
+    assert_eq!(cluster.readiness(), [true, false, true]);
+    cluster.failing_links = vec![(2, 1), (1, 0), (0, 2)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
-    assert_eq!(cluster.ready(), [true; 3]);
-    assert_eq!(cluster.each(|node| node.excluded.len()), [0; 3]);
+    assert_eq!(cluster.readiness(), [true; 3]);
+    assert_eq!(cluster.per_node(|node| node.excluded.len()), [0; 3]);
     assert!(!cluster.nodes[0].may_clean_up);
 }
 
 #[test]
 fn unready_node_stays_unready_during_brief_isolation() {
     let mut cluster = Cluster::new(3);
-    cluster.failing = vec![(2, 1)];
+    cluster.failing_links = vec![(2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
     for step in 0..20 {
         match step {
             0 => cluster.isolate(1),
-            2 => cluster.cut.clear(),
+            2 => cluster.blocked.clear(),
             _ => {}
         }
         cluster.run_for(STEP_MS);
-        assert_eq!(cluster.ready(), [true, false, true], "step {step}");
+        assert_eq!(cluster.readiness(), [true, false, true], "step {step}");
     }
     cluster.isolate(1);
     cluster.run_for(INTERRUPTION_MS + STEP_MS);
-    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.readiness(), [true; 3]);
 }
 
 #[test]
@@ -140,7 +141,7 @@ fn brief_isolation_suspends_expiry_only_briefly() {
     let mut cluster = Cluster::new(3);
     cluster.isolate(1);
     cluster.run_for(2 * STEP_MS);
-    cluster.cut.clear();
+    cluster.blocked.clear();
     cluster.run_for((RECONNECT_GRACE_FACTOR - 1) * STEP_MS);
     assert_eq!(cluster.nodes[1].visibility, Visibility::Isolated);
     cluster.run_for(STEP_MS);
@@ -150,9 +151,9 @@ fn brief_isolation_suspends_expiry_only_briefly() {
 #[test]
 fn node_that_receives_no_instances_is_excluded_by_all() {
     let mut cluster = Cluster::new(3);
-    cluster.failing = vec![(1, 0), (2, 0)];
+    cluster.failing_links = vec![(1, 0), (2, 0)];
     cluster.run_for(INCOMPLETE_UNREADY_MS);
-    assert_eq!(cluster.each(|node| node.excluded.clone()), [[0]; 3]);
+    assert_eq!(cluster.per_node(|node| node.excluded.clone()), [[0]; 3]);
 }
 
 #[test]
@@ -161,7 +162,7 @@ fn leadership_is_transferred_when_any_leader_link_fails() {
         let inbound = (1..size).map(|node| (node, 0)).collect();
         for cut in [vec![(0, 1)], vec![(1, 0)], vec![(0, 1), (1, 0)], inbound] {
             let mut cluster = Cluster::new(size as usize);
-            cluster.cut.clone_from(&cut);
+            cluster.blocked.clone_from(&cut);
             cluster.run_for(LEADER_TRANSFER_MS + 4 * STEP_MS);
             assert_eq!(cluster.nodes[0].better_leader, Some(size - 1), "{cut:?} of {size}");
         }
@@ -173,14 +174,14 @@ fn isolated_node_stays_ready_and_blocks_cleanup_while_absent() {
     let mut cluster = Cluster::new(3);
     cluster.isolate(2);
     cluster.run_for(179_000);
-    assert_eq!(cluster.ready(), [true; 3]);
-    assert_eq!(cluster.each(|node| node.is_in_minority), [false, false, true]);
+    assert_eq!(cluster.readiness(), [true; 3]);
+    assert_eq!(cluster.per_node(|node| node.is_in_minority), [false, false, true]);
     let visibility = |cluster: &Cluster| [0, 2].map(|node| cluster.nodes[node].visibility);
     assert_eq!(visibility(&cluster), [Visibility::MemberUnreachable, Visibility::Isolated]);
     cluster.run_for(2_000);
     assert_eq!(visibility(&cluster), [Visibility::Complete, Visibility::Isolated]);
     assert!(!cluster.nodes[0].may_clean_up);
-    cluster.cut.clear();
+    cluster.blocked.clear();
     cluster.run_for(RECONNECT_GRACE_MS - STEP_MS);
     assert_eq!(visibility(&cluster), [Visibility::Complete, Visibility::Isolated]);
     cluster.run_for(STEP_MS);
@@ -190,10 +191,10 @@ fn isolated_node_stays_ready_and_blocks_cleanup_while_absent() {
 #[test]
 fn node_that_cannot_send_leaves_other_nodes_ready() {
     let mut cluster = Cluster::new(3);
-    cluster.cut = vec![(2, 0), (2, 1)];
+    cluster.blocked = vec![(2, 0), (2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
-    assert_eq!(cluster.ready(), [true; 3]);
-    assert_eq!(cluster.each(|node| node.is_in_minority), [false, false, true]);
+    assert_eq!(cluster.readiness(), [true; 3]);
+    assert_eq!(cluster.per_node(|node| node.is_in_minority), [false, false, true]);
     assert_eq!(cluster.nodes[0].visibility, Visibility::MemberUnreachable);
 }
 
@@ -210,33 +211,39 @@ fn last_node_after_graceful_shutdowns_is_not_isolated() {
 #[test]
 fn incomplete_nodes_stay_ready_briefly_after_a_peer_recovers() {
     let mut cluster = Cluster::new(3);
-    cluster.failing = vec![(2, 1), (1, 0), (0, 2)];
+    cluster.failing_links = vec![(2, 1), (1, 0), (0, 2)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
-    cluster.failing.pop();
+    cluster.failing_links.pop();
     cluster.run_for(REPLACEMENT_MS);
-    assert_eq!(cluster.ready(), [true; 3]);
+    assert_eq!(cluster.readiness(), [true; 3]);
     cluster.run_for(2 * STEP_MS);
-    assert_eq!(cluster.ready(), [false, false, true]);
+    assert_eq!(cluster.readiness(), [false, false, true]);
 }
 
 #[test]
-fn older_voter_makes_visibility_incomplete_when_member_is_unreachable() {
-    let response = Some(ProbeResponse { serves: true, report: None });
+fn unreachable_member_makes_visibility_incomplete_if_a_voter_runs_an_old_release() {
+    let response = Some(ProbeResponse { is_serving: true, report: None });
     let voters = [
         Voter { node: 1, inbound: Inbound::Synced, response },
         Voter { node: 2, inbound: Inbound::Disconnected, response: None },
     ];
     let (serves, is_healthy, leader) = (true, true, Some(0));
-    let inputs =
-        AssessmentInputs { node: 0, serves, is_healthy, leader, voters: &voters, retention_ms: 1 };
+    let inputs = AssessmentInputs {
+        node: 0,
+        is_serving: serves,
+        is_healthy,
+        leader,
+        voters: &voters,
+        retention_ms: 1,
+    };
     assert_eq!(Assessment::default().next(0, &inputs).visibility, Visibility::Incomplete);
 }
 
 #[test]
 fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
     let mut cluster = Cluster::new(3);
-    cluster.cut = vec![(2, 1)];
+    cluster.blocked = vec![(2, 1)];
     cluster.nodes[1] = Assessment::default();
     cluster.run_for(STEP_MS);
-    assert_eq!(cluster.ready(), [true, false, true]);
+    assert_eq!(cluster.readiness(), [true, false, true]);
 }

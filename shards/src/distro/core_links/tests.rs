@@ -1,13 +1,13 @@
 use super::*;
 use crate::distro::message;
 
-const LOW: SlotRange = SlotRange { first: 0, end: 2 };
-const HIGH: SlotRange = SlotRange { first: 2, end: 4 };
+const LOW_SLOTS: SlotRange = SlotRange { first: 0, end: 2 };
+const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
 
-/// Links 1 and 2, for [`LOW`] and [`HIGH`]. A task is identified by the number of its link.
-fn links() -> CoreLinks<u32> {
+/// Opens link 1 for [`LOW_SLOTS`] and link 2 for [`HIGH_SLOTS`]. A task's id is its link number.
+fn two_links() -> CoreLinks<u32> {
     let mut links = CoreLinks::new(Core(0));
-    for (link, slots) in [(1, LOW), (2, HIGH)] {
+    for (link, slots) in [(1, LOW_SLOTS), (2, HIGH_SLOTS)] {
         links.open(link, slots, true);
         links.wait(link, None, link);
     }
@@ -30,25 +30,25 @@ fn digests() -> Digests {
 
 #[test]
 fn link_sends_only_changes_of_its_slots() {
-    let mut links = links();
+    let mut links = two_links();
     let revision = Bytes::from(item::served_revision(7));
-    links.put(&vec![(0, revision.clone()), change(3, 1)], None);
+    links.queue_changes(&vec![(0, revision.clone()), change(3, 1)], None);
     let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
     assert_eq!(message::decode(sent.clone()), Some((vec![(2, revision), change(3, 1)], None)));
-    links.put(&Vec::new(), Some(&digests()));
+    links.queue_changes(&Vec::new(), Some(&digests()));
     let [(1, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("link 2 is busy") };
     // The fixture of `docs/formats.md`: no items, the first slot, two digests.
     let fixture = b"\0\0\0\0\0\0\x0a\0\0\0\0\0\0\0\x0b\0\0\0\0\0\0\0";
     assert_eq!(sent[..], fixture[..]);
-    assert!(links.take_digest_request() && !links.is_ready());
+    assert!(links.take_digest_request() && !links.has_work());
 }
 
 #[test]
 fn a_full_queue_closes_its_link_only() {
-    let mut links = links();
-    links.put_page(0, 2, &vec![change(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
+    let mut links = two_links();
+    links.queue_page(0, 2, &vec![change(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
     for _ in 0..2 {
-        links.put(&vec![change(0, LINK_QUEUE_BYTES_MIN), change(2, 1)], None);
+        links.queue_changes(&vec![change(0, LINK_QUEUE_BYTES_MIN), change(2, 1)], None);
     }
     assert_eq!(links.take_reports(), [LinkReport::Closed { link: 1, is_overflow: true }]);
     let replies = replies(&mut links);
@@ -57,26 +57,26 @@ fn a_full_queue_closes_its_link_only() {
 
 #[test]
 fn core_stall_closes_links_and_discards_queued_changes() {
-    let mut links = links();
-    links.put(&vec![change(0, 1)], None);
+    let mut links = two_links();
+    links.queue_changes(&vec![change(0, 1)], None);
     links.check_stall(2_000);
     assert_eq!(replies(&mut links), [(1, LinkReply::Closed), (2, LinkReply::Closed)]);
 }
 
 #[test]
 fn repair_is_paged_and_skipped_on_a_stopping_node() {
-    let mut links = links();
+    let mut links = two_links();
     let differ = |slots| Some(Differences { has_compared: true, slots }.encode());
-    links.put(&Vec::new(), Some(&digests()));
+    links.queue_changes(&Vec::new(), Some(&digests()));
     replies(&mut links);
     links.wait(1, differ(vec![0, 1, 3]), 1);
     assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 0)));
-    links.put_page(0, 1, &vec![change(0, 1)], Some(1));
+    links.queue_page(0, 1, &vec![change(0, 1)], Some(1));
     assert_eq!(links.next_repair(), None);
     replies(&mut links);
     links.wait(1, None, 1);
     assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 1)));
-    links.put_page(0, 1, &vec![change(1, 1)], None);
+    links.queue_page(0, 1, &vec![change(1, 1)], None);
     links.stop();
     links.wait(2, differ(vec![2]), 2);
     assert_eq!(links.next_repair(), None);
@@ -84,8 +84,10 @@ fn repair_is_paged_and_skipped_on_a_stopping_node() {
 
 #[test]
 fn only_the_latest_connection_of_a_peer_is_admitted() {
-    let mut links = links();
-    for (peer, connection, slots) in [(1, 5, LOW), (1, 6, HIGH), (2, 7, LOW), (1, 8, LOW)] {
+    let mut links = two_links();
+    for (peer, connection, slots) in
+        [(1, 5, LOW_SLOTS), (1, 6, HIGH_SLOTS), (2, 7, LOW_SLOTS), (1, 8, LOW_SLOTS)]
+    {
         links.admit(Peer(peer), connection, slots);
     }
     let admitted = |links: &CoreLinks<u32>| [5, 6, 7, 8].map(|of| links.admitted(of).is_some());
@@ -95,8 +97,8 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
 }
 
 #[test]
-fn repaired_slot_is_not_awaited_even_if_it_differs() {
-    let mut links = links();
+fn repaired_slot_is_not_reported_as_mismatched() {
+    let mut links = two_links();
     let awaited = |links: &mut CoreLinks<u32>, connection| {
         links.on_verified(connection, vec![0, 1]);
         let Some(LinkReport::Verified { mismatched: differ, .. }) = links.take_reports().pop()
@@ -105,9 +107,9 @@ fn repaired_slot_is_not_awaited_even_if_it_differs() {
         };
         differ
     };
-    links.admit(Peer(1), 7, LOW);
+    links.admit(Peer(1), 7, LOW_SLOTS);
     links.on_received(7, &vec![change(0, 1), (1, item::full_slot(0).into())]);
     assert_eq!(awaited(&mut links, 7), [0]);
-    links.admit(Peer(1), 8, LOW);
+    links.admit(Peer(1), 8, LOW_SLOTS);
     assert_eq!(awaited(&mut links, 8), [0, 1]);
 }

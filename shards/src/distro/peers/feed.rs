@@ -36,98 +36,96 @@ enum ConnectionState {
 pub struct Feed {
     /// Unique id of this feed within this node's run.
     pub number: u32,
-    link: ConnectionState,
+    state: ConnectionState,
     queue: Queue,
-    /// The digests of the message in flight.
+    /// The slots whose digests are in the message in flight.
     compared_slots: Option<DigestSlots>,
     /// The peer's identity; `None` while it is unreachable.
     pub identity: Option<PeerIdentity>,
-    /// The run that has received this node's retained publications.
-    pub introduced: Option<Run>,
+    /// The peer run (incarnation) that has received this node's retained publications.
+    pub retained_sent_to: Option<Run>,
     /// True while differing slots are being resent.
     pub is_repairing: bool,
     repair_rate: RepairRate,
     /// Jobs that wait for the queue to drain.
-    pub parked: Vec<u32>,
+    pub waiting_jobs: Vec<u32>,
     /// Number of slots that differed at the last comparison, by the slot range of the digests.
     mismatched: BTreeMap<(u16, u16), usize>,
-    /// True if all slots have matched at some time since the peer received the retained
-    /// publications.
+    /// True if all slots have matched at least once since the retained publications were sent.
     pub was_synced: bool,
-    /// The run that has announced its shutdown, until a later one connects.
+    /// The peer run that has announced its shutdown; cleared when a later run connects.
     pub shut_down: Option<Run>,
-    /// The earliest time of the next relay request.
-    pub relay_request_ms: u64,
+    pub next_relay_request_ms: u64,
     /// The node has accepted core links since the last handshake.
     pub has_links: bool,
-    /// The earliest time of the next heartbeat.
-    pub heartbeat_ms: u64,
+    pub next_heartbeat_ms: u64,
 }
 
 impl Feed {
     pub fn new(number: u32) -> Self {
         Self {
             number,
-            link: ConnectionState::Down { until_ms: 0 },
+            state: ConnectionState::Down { until_ms: 0 },
             queue: Queue::default(),
             compared_slots: None,
             identity: None,
-            introduced: None,
+            retained_sent_to: None,
             is_repairing: false,
             repair_rate: RepairRate::default(),
-            parked: Vec::new(),
+            waiting_jobs: Vec::new(),
             mismatched: BTreeMap::new(),
             was_synced: false,
             shut_down: None,
-            relay_request_ms: 0,
+            next_relay_request_ms: 0,
             has_links: false,
-            heartbeat_ms: 0,
+            next_heartbeat_ms: 0,
         }
     }
 
     /// Whether a handshake is due. If so, marks it as in progress.
     pub fn start_handshake(&mut self, now_ms: u64) -> bool {
-        let is_due = matches!(self.link, ConnectionState::Down { until_ms } if until_ms <= now_ms);
+        let is_due = matches!(self.state, ConnectionState::Down { until_ms } if until_ms <= now_ms);
         if is_due {
-            self.link = ConnectionState::Handshaking;
+            self.state = ConnectionState::Handshaking;
         }
         is_due
     }
 
     pub fn on_response(&mut self) {
-        self.link = ConnectionState::Idle;
+        self.state = ConnectionState::Idle;
     }
 
     /// Marks the node as unreachable and clears its queue.
     pub fn fail(&mut self, now_ms: u64) {
-        self.link = ConnectionState::Down { until_ms: now_ms + HELLO_RETRY_MS };
-        (self.identity, self.has_links, self.heartbeat_ms) = (None, false, 0);
+        self.state = ConnectionState::Down { until_ms: now_ms + HELLO_RETRY_MS };
+        (self.identity, self.has_links, self.next_heartbeat_ms) = (None, false, 0);
         self.queue.clear();
     }
 
     pub fn is_down(&self) -> bool {
-        matches!(self.link, ConnectionState::Down { .. } | ConnectionState::Handshaking)
+        matches!(self.state, ConnectionState::Down { .. } | ConnectionState::Handshaking)
     }
 
     /// Whether no message is queued or in flight.
     pub fn is_idle(&self) -> bool {
-        self.link == ConnectionState::Idle && self.queue.bytes() == 0
+        self.state == ConnectionState::Idle && self.queue.bytes() == 0
     }
 
     /// Whether the node's current run has received this node's retained publications.
-    pub fn is_introduced(&self) -> bool {
-        self.introduced.is_some() && self.introduced == self.identity.map(|identity| identity.run)
+    pub fn has_sent_retained(&self) -> bool {
+        self.retained_sent_to.is_some()
+            && self.retained_sent_to == self.identity.map(|identity| identity.run)
     }
 
     /// Queues changes. They are dropped until the peer has the initial state, and the queue is
     /// cleared on overflow. The next digest comparison repairs both.
-    pub fn put(&mut self, changes: QueueEntry) {
-        if self.is_introduced() {
+    pub fn queue_changes(&mut self, changes: QueueEntry) {
+        if self.has_sent_retained() {
             self.queue(changes);
         }
     }
 
-    /// Like [`Feed::put`], but also queues before the peer has received the retained publications.
+    /// Like [`Feed::queue_changes`], but does not wait for the retained publications to be sent.
     pub fn queue(&mut self, batch: QueueEntry) {
         if self.is_down() {
             return;
@@ -138,14 +136,14 @@ impl Feed {
         }
     }
 
-    /// The next message to send now.
+    /// Takes the next message, unless one is in flight or the node is down.
     pub fn next(&mut self) -> Option<Bytes> {
-        if self.link != ConnectionState::Idle {
+        if self.state != ConnectionState::Idle {
             return None;
         }
         let message = self.queue.next()?;
         self.compared_slots = message.compared_slots;
-        self.link = ConnectionState::Sending;
+        self.state = ConnectionState::Sending;
         Some(message.bytes)
     }
 
@@ -160,9 +158,8 @@ impl Feed {
         self.queue.bytes() >= FEED_BYTES_MAX / 2
     }
 
-    /// Records the response to a message. Returns true if the differing slots must be resent, or
-    /// false if a repair was already queued after the digests. Otherwise every queued comparison
-    /// would trigger another repair.
+    /// Records a response. Returns whether to resend the differing slots: not if a repair was
+    /// queued after the digests, or every queued comparison would trigger another repair.
     pub fn on_compared(&mut self, response: &Differences) -> bool {
         let Some(compares) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;

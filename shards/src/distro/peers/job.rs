@@ -1,6 +1,6 @@
 //! Jobs: sequences of related requests to owner cores, sent one at a time.
 
-use super::take_over::Introduction;
+use super::take_over::RetainedTransfer;
 use crate::distro::item::Run;
 use crate::distro::{Digests, PurgeScope, Request};
 use crate::key::{Core, Peer};
@@ -16,7 +16,7 @@ pub struct Job {
 #[derive(Debug)]
 pub enum JobKind {
     /// Collect the changes of a core, in a loop.
-    Gather,
+    CollectChanges,
     /// Notify cores; no result is needed.
     Notify,
     /// Apply a message of another node, and respond.
@@ -24,10 +24,9 @@ pub enum JobKind {
     /// Execute a call of another node, and respond.
     Execute { number: u64 },
     /// Send a starting node the retained publications of one departed node, then of the rest.
-    Introduce { introduction: Introduction, source: (Peer, Run), left_ms: u32 },
+    SendRetained { introduction: RetainedTransfer, source: (Peer, Run), left_ms: u32 },
     /// Resend the slots that differ.
     Repair { feed: u32, slots: Vec<u16> },
-    /// Remove a departed node's publications. `over_limit` counts the services that lose too much
-    /// at once.
+    /// Remove a departed node's publications. `over_limit`: services over the sudden-loss limit.
     Purge { peer: Peer, scope: PurgeScope, over_limit: u32, kept: u32 },
 }

@@ -1,5 +1,4 @@
-//! Decides which [core links](crate::distro::link) exist. These rules order link events relative to
-//! peer state changes:
+//! Decides which [core links](crate::distro::link) exist, under these ordering rules:
 //!
 //! 1. Links are opened only after the peer has acknowledged [`Control::CoreLinks`]. That item
 //!    follows the retained publications and every change that was sent on the control connection,
@@ -26,11 +25,11 @@ pub struct Link {
     feed: u32,
     core: Core,
     slots: SlotRange,
-    state: State,
+    state: LinkState,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum LinkState {
     Closed { until_ms: u64 },
     Connecting,
     Open,
@@ -50,7 +49,7 @@ impl Peers {
         self.check_stall(now_ms);
         let Some(link) = self.links.get_mut(&number) else { return };
         if is_open {
-            link.state = State::Open;
+            link.state = LinkState::Open;
             self.update_links(now_ms);
         } else {
             self.close_link(number);
@@ -61,7 +60,7 @@ impl Peers {
     /// Handles a peer's request for a link on a new connection. Leads to a [`PeerAction::Admit`].
     pub fn on_link_request(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
         self.check_stall(now_ms);
-        // A message of the control connection that is still being applied must come first.
+        // Reject the link while a message from the peer's control connection is being applied.
         let is_applying = |peer: Peer| {
             let mut jobs = self.jobs.values();
             jobs.any(|job| matches!(job.kind, JobKind::Apply { peer: from, .. } if from == peer))
@@ -107,21 +106,21 @@ impl Peers {
 
     pub(super) fn send_heartbeat(&mut self, now_ms: u64, number: u32) {
         let uses_links = self.uses_links;
-        let Some(feed) = self.feed(number).filter(|_| uses_links) else { return };
-        if feed.is_introduced() && feed.is_idle() && now_ms >= feed.heartbeat_ms {
-            feed.heartbeat_ms = now_ms + LINK_HEARTBEAT_MS;
+        let Some(feed) = self.feed_mut(number).filter(|_| uses_links) else { return };
+        if feed.has_sent_retained() && feed.is_idle() && now_ms >= feed.next_heartbeat_ms {
+            feed.next_heartbeat_ms = now_ms + LINK_HEARTBEAT_MS;
             self.send_control(number, &Control::CoreLinks);
         }
     }
 
     /// Handles a peer's acknowledgement of [`Control::CoreLinks`]. `remote` describes its cores.
     pub(super) fn on_links_accepted(&mut self, now_ms: u64, number: u32, remote: CoreMap) {
-        if self.feed(number).is_none_or(|feed| feed.has_links) {
+        if self.feed_mut(number).is_none_or(|feed| feed.has_links) {
             return;
         }
         // Removes the links from before the feed failed.
         self.update_links(now_ms);
-        if let Some(feed) = self.feed(number) {
+        if let Some(feed) = self.feed_mut(number) {
             feed.has_links = true;
         }
         for slots in SlotRange::between(self.map, remote) {
@@ -131,28 +130,30 @@ impl Peers {
     }
 
     fn add_link(&mut self, feed: u32, slots: SlotRange, until_ms: u64) {
-        if let Some(feed) = self.feed(feed) {
+        if let Some(feed) = self.feed_mut(feed) {
             feed.set_mismatched(slots, slots.count());
         }
-        let (number, core) = (self.next_number(), self.map.core_of_slot(slots.first.into()));
-        self.links.insert(number, Link { feed, core, slots, state: State::Closed { until_ms } });
+        let (number, core) = (self.next_id(), self.map.core_of_slot(slots.first.into()));
+        self.links
+            .insert(number, Link { feed, core, slots, state: LinkState::Closed { until_ms } });
     }
 
     /// Opens a feed's links that are due. All peers may connect to one node at once, so each uses
     /// only its share of the handshake limit.
     fn open_links(&mut self, now_ms: u64, number: u32) {
         let share = (LINK_HANDSHAKES_MAX / self.feeds.len().max(1)).max(1);
-        let Some(feed) = self.feed(number).filter(|feed| feed.has_links) else { return };
+        let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_links) else { return };
         let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
-        let is_connecting = |link: &&Link| link.feed == number && link.state == State::Connecting;
+        let is_connecting =
+            |link: &&Link| link.feed == number && link.state == LinkState::Connecting;
         let free = share.saturating_sub(self.links.values().filter(is_connecting).count());
         let due = self.links.iter_mut().filter(|(_, link)| {
             link.feed == number
-                && matches!(link.state, State::Closed { until_ms } if until_ms <= now_ms)
+                && matches!(link.state, LinkState::Closed { until_ms } if until_ms <= now_ms)
         });
         let mut requests = Vec::new();
         for (&link, Link { core, slots, state, .. }) in due.take(free) {
-            *state = State::Connecting;
+            *state = LinkState::Connecting;
             requests.push((*core, LinkRequest::Open { link, slots: *slots, is_synced }));
         }
         requests.into_iter().for_each(|(core, request)| self.notify_link(core, request));
@@ -168,8 +169,8 @@ impl Peers {
     fn retry_link(&mut self, now_ms: u64, number: u32) {
         let Some(link) = self.links.remove(&number) else { return };
         // Send a heartbeat now, to find out whether the whole peer is down.
-        if let Some(feed) = self.feed(link.feed) {
-            feed.heartbeat_ms = 0;
+        if let Some(feed) = self.feed_mut(link.feed) {
+            feed.next_heartbeat_ms = 0;
         }
         self.add_link(link.feed, link.slots, now_ms + HELLO_RETRY_MS);
     }
@@ -212,7 +213,7 @@ impl Peers {
         match report {
             LinkReport::Compared { link, mismatched } => {
                 if let Some(&Link { feed, slots, .. }) = self.links.get(&link)
-                    && let Some(feed) = self.feed(feed)
+                    && let Some(feed) = self.feed_mut(feed)
                 {
                     feed.set_mismatched(slots, mismatched);
                 }

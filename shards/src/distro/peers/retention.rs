@@ -13,25 +13,24 @@ use crate::limits::SENDERS_RETAINED_MAX;
 use crate::settings::PlantedBug;
 
 impl Peers {
-    /// Whether many clients of a departed node have yet to return.
+    /// Whether many clients of a departed node have yet to register again.
     pub fn awaits_clients(&self) -> bool {
         self.senders.values().any(|sender| sender.is_departed && sender.departure.awaits_clients())
     }
 
-    /// The conditions that were last sent to the cores.
+    /// The retention conditions that were last sent to the cores.
     pub fn conditions(&self) -> Conditions {
         self.reachability.conditions
     }
 
     /// The addresses of connected members whose links have been down or failing for a while.
     pub fn links_down(&self) -> Vec<String> {
-        let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
+        let is_overdue = |since_ms| self.last_tick_ms >= since_ms + LINKS_DOWN_REPORT_MS;
         let down = self.senders.values().filter(|peer| peer.links_down_ms.is_some_and(is_overdue));
         down.map(|sender| sender.address.clone()).collect()
     }
 
-    /// Returns the state of replication from a member. `incarnation` is from its last probe
-    /// response, if any.
+    /// The state of replication from a member. `incarnation` is from its last probe response.
     pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         let Some(sender) =
             self.senders.values().find(|other| other.run.node == node && !other.is_departed)
@@ -42,10 +41,10 @@ impl Peers {
             });
             return if is_stopped { Inbound::ShutDown } else { Inbound::Disconnected };
         };
-        let is_overdue = |since_ms| self.ticked_ms >= since_ms + LINKS_DOWN_REPORT_MS;
+        let is_overdue = |since_ms| self.last_tick_ms >= since_ms + LINKS_DOWN_REPORT_MS;
         let is_opening =
-            sender.links_since_ms.is_some_and(|at| self.ticked_ms < at + LINKS_OPEN_MS);
-        match sender.is_in_contact(self.ticked_ms) {
+            sender.links_since_ms.is_some_and(|at| self.last_tick_ms < at + LINKS_OPEN_MS);
+        match sender.is_in_contact(self.last_tick_ms) {
             _ if self.has_bug(PlantedBug::BrokenLinkIsIgnored) => Inbound::Synced,
             _ if sender.lacks_links() && is_opening => Inbound::Syncing,
             _ if sender.lacks_links() => Inbound::Failing,
@@ -66,7 +65,7 @@ impl Peers {
             has_started: !self.is_starting,
             conditions: Conditions { visibility, retention_ms: self.retention_ms },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
-            is_excluded: assessment.excluded.contains(&self.local),
+            is_excluded: assessment.excluded.contains(&self.local_node),
             awaits_clients,
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
         };
@@ -83,13 +82,13 @@ impl Peers {
         if let Some(feed) = self.feeds.get_mut(&sender.address) {
             feed.shut_down = Some(sender.run);
         }
-        self.depart(|sender| sender.is_stopping);
+        self.mark_departed(|sender| sender.is_stopping);
     }
 
     /// Detects unresponsive nodes, and links that are down.
     pub(super) fn update_senders(&mut self, now_ms: u64) {
         // Use a timeout, because the kernel keeps a frozen process's connections open.
-        self.depart(|sender| !sender.is_responsive(now_ms));
+        self.mark_departed(|sender| !sender.is_responsive(now_ms));
         for sender in self.senders.values_mut() {
             let is_down = !sender.is_departed
                 && sender.links_since_ms.is_some()
@@ -102,7 +101,7 @@ impl Peers {
         }
     }
 
-    /// Starts the sweeps that are due.
+    /// Starts the due purges of departed nodes' publications.
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
         let conditions = match () {
             () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),
@@ -113,7 +112,7 @@ impl Peers {
         let mut due = Vec::new();
         for (peer, sender) in &mut self.senders {
             if sender.is_departed
-                && sender.sweeps == 0
+                && sender.running_purges == 0
                 && let Some(scope) =
                     sender.departure.due_sweep(sender.elapsed_ms(now_ms), conditions)
             {
@@ -129,7 +128,7 @@ impl Peers {
 
     pub(super) fn purge(&mut self, peer: Peer, scope: PurgeScope) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
-        sender.sweeps += 1;
+        sender.running_purges += 1;
         // Revoke the links first, so that they cannot add publications during the purge.
         let revokes = sender.is_dropped && sender.links_since_ms.is_some();
         let mut steps = Vec::new();
@@ -150,7 +149,7 @@ impl Peers {
         kept: u32,
     ) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
-        sender.sweeps = sender.sweeps.saturating_sub(1);
+        sender.running_purges = sender.running_purges.saturating_sub(1);
         let node = sender.run.node;
         if sender.departure.on_swept(sender.elapsed_ms(now_ms), scope, services, kept) {
             self.actions.push_back(PeerAction::Returning { node, outstanding: kept });

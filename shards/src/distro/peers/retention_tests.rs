@@ -4,7 +4,9 @@ use super::*;
 use crate::distro::Digests;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
-use crate::limits::{DISTRO_EXPIRY_MS, MISSING_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS};
+use crate::limits::{
+    DISTRO_EXPIRY_MS, RELAY_REQUEST_DELAY_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS,
+};
 
 const TICK_MS: u64 = 100;
 
@@ -19,7 +21,7 @@ struct Node {
     dropped_ms: BTreeMap<u64, u64>,
 }
 
-fn run(node: u64) -> Run {
+fn first_run(node: u64) -> Run {
     Run { node, incarnation: 1 }
 }
 
@@ -28,7 +30,7 @@ impl Node {
         let mut peers = Peers::new(CoreMap { cores: 1 }, 0, UNREACHABLE_RETENTION_MS);
         peers.start(1);
         peers.set_addresses(0, &["2".to_owned(), "3".to_owned()]);
-        let live = live.iter().copied().map(run).collect();
+        let live = live.iter().copied().map(first_run).collect();
         let (assessment, dropped_ms) = Default::default();
         Self { peers, now_ms: 0, live, assessment, dropped_ms }
     }
@@ -37,7 +39,7 @@ impl Node {
     fn serving() -> Self {
         let mut node = Self::starting(&[2, 3]);
         node.run_for(TICK_MS);
-        node.peers.serve(InstanceSync::Complete);
+        node.peers.finish_startup(InstanceSync::Complete);
         node
     }
 
@@ -45,7 +47,7 @@ impl Node {
         let from = Caller { run, address: run.node.to_string(), connection: run.incarnation };
         let message = message::encode(vec![item::pack(items).into()], digests);
         self.peers.on_message(self.now_ms, &from, 0, message);
-        self.execute();
+        self.execute_actions();
     }
 
     fn run_for(&mut self, ms: u64) {
@@ -58,7 +60,7 @@ impl Node {
             }
             self.assess();
             self.peers.tick(self.now_ms);
-            self.execute();
+            self.execute_actions();
         }
     }
 
@@ -66,7 +68,7 @@ impl Node {
         let voter = |address: &String| {
             let node = address.parse().expect("a node");
             let run = self.live.iter().find(|run| run.node == node);
-            let response = run.map(|_| ProbeResponse { serves: true, report: None });
+            let response = run.map(|_| ProbeResponse { is_serving: true, report: None });
             Voter {
                 node,
                 inbound: self.peers.inbound(node, run.map(|live| live.incarnation)),
@@ -75,7 +77,7 @@ impl Node {
         };
         let inputs = AssessmentInputs {
             node: 1,
-            serves: !self.peers.is_starting,
+            is_serving: !self.peers.is_starting,
             is_healthy: true,
             leader: None,
             voters: &self.peers.feeds.keys().map(voter).collect::<Vec<_>>(),
@@ -85,7 +87,7 @@ impl Node {
         self.peers.set_assessment(&self.assessment);
     }
 
-    fn execute(&mut self) {
+    fn execute_actions(&mut self) {
         while let Some(action) = self.peers.next_action() {
             match action {
                 PeerAction::Request { request: Request::Changes, .. } => {}
@@ -111,8 +113,7 @@ impl Node {
         }
     }
 
-    /// Makes a peer stop responding.
-    fn lose(&mut self, node: u64) {
+    fn make_unreachable(&mut self, node: u64) {
         self.live.retain(|run| run.node != node);
         let feed = self.peers.feeds[&node.to_string()].number;
         self.peers.on_sent(self.now_ms, feed, None);
@@ -128,7 +129,7 @@ impl Node {
 #[test]
 fn an_unreachable_member_is_retained_for_the_retention_time() {
     let mut node = Node::serving();
-    node.lose(3);
+    node.make_unreachable(3);
     let expiry_ms = node.expiry_ms().expect("it expires");
     assert_eq!(expiry_ms, UNREACHABLE_RETENTION_MS);
 }
@@ -136,13 +137,13 @@ fn an_unreachable_member_is_retained_for_the_retention_time() {
 #[test]
 fn a_member_that_has_stopped_restarted_or_been_removed_expires_early() {
     let reasons: [fn(&mut Node); 3] = [
-        |node| node.deliver(run(3), &vec![Control::Shutdown.to_item(0)], &[]),
+        |node| node.deliver(first_run(3), &vec![Control::Shutdown.to_item(0)], &[]),
         |node| node.peers.set_addresses(node.now_ms, &["2".to_owned()]),
         |node| node.live.push(Run { node: 3, incarnation: 2 }),
     ];
     for (number, reason) in reasons.into_iter().enumerate() {
         let mut node = Node::serving();
-        node.lose(3);
+        node.make_unreachable(3);
         reason(&mut node);
         assert_eq!(node.expiry_ms(), Some(DISTRO_EXPIRY_MS), "reason {number}");
     }
@@ -151,10 +152,10 @@ fn a_member_that_has_stopped_restarted_or_been_removed_expires_early() {
 #[test]
 fn expiry_waits_for_quorum_and_grace_period() {
     let mut node = Node::serving();
-    node.lose(2);
-    node.lose(3);
+    node.make_unreachable(2);
+    node.make_unreachable(3);
     node.run_for(3_600_000);
-    node.live.push(run(2));
+    node.live.push(first_run(2));
     node.run_for(DISTRO_EXPIRY_MS - 1_000);
     assert_eq!(node.dropped_ms, BTreeMap::new());
     assert!(node.expiry_ms().is_some());
@@ -172,47 +173,47 @@ fn startup_without_quorum_waits_only_for_the_take_over_timeout() {
 fn startup_with_quorum_waits_for_relay_unless_peer_is_older() {
     let end = |is_relay| Some(RetainedEnd { is_complete: true, is_relay });
     let mut node = Node::starting(&[2]);
-    node.run_for(2 * MISSING_MS);
+    node.run_for(2 * RELAY_REQUEST_DELAY_MS);
     for (end, expected) in [
         (None, Some(InstanceSync::Partial)),
         (end(false), None),
         (end(true), Some(InstanceSync::Complete)),
     ] {
-        node.deliver(run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
+        node.deliver(first_run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
         assert_eq!(node.peers.take_over_status(60_000), expected, "{end:?}");
     }
 }
 
 impl Node {
     /// Node 2 announces core links, and opens those for these halves of the slots.
-    fn link(&mut self, halves: &[u16]) {
-        self.deliver(run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
+    fn open_links(&mut self, halves: &[u16]) {
+        self.deliver(first_run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
         for half in halves {
             let slots = SlotRange { first: half * 2_048, end: (half + 1) * 2_048 };
-            self.peers.on_link_request(self.now_ms, run(2), 10 + u64::from(*half), slots);
+            self.peers.on_link_request(self.now_ms, first_run(2), 10 + u64::from(*half), slots);
         }
-        self.execute();
+        self.execute_actions();
     }
 }
 
 #[test]
 fn nothing_expires_while_a_core_link_of_the_only_other_voter_is_down() {
     let mut node = Node::serving();
-    node.link(&[0, 1]);
+    node.open_links(&[0, 1]);
     node.peers.on_link_report(node.now_ms, link::LinkReport::Ended { connection: 11 });
-    node.lose(3);
+    node.make_unreachable(3);
     node.run_for(2 * UNREACHABLE_RETENTION_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
     assert_eq!(node.peers.links_down(), ["2"]);
     assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
-    node.link(&[1]);
+    node.open_links(&[1]);
     assert!(node.expiry_ms().is_some());
 }
 
 #[test]
 fn newly_announced_links_count_as_syncing_until_timeout() {
     let mut node = Node::serving();
-    node.link(&[0]);
+    node.open_links(&[0]);
     assert_eq!(node.peers.inbound(2, None), Inbound::Syncing);
     node.run_for(crate::distro::limits::LINKS_OPEN_MS);
     assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
@@ -221,14 +222,14 @@ fn newly_announced_links_count_as_syncing_until_timeout() {
 #[test]
 fn flapping_core_link_is_reported_until_it_stays_open() {
     let mut node = Node::serving();
-    node.link(&[0, 1]);
+    node.open_links(&[0, 1]);
     for round in 1..=10 {
         // The link is admitted, but no comparison succeeds on it.
-        node.link(&[1]);
+        node.open_links(&[1]);
         for _ in 0..20 {
             node.now_ms += TICK_MS;
             node.peers.tick(node.now_ms);
-            node.execute();
+            node.execute_actions();
         }
         assert_eq!(node.peers.links_down().len(), usize::from(round >= 8), "round {round}");
     }
@@ -240,7 +241,7 @@ fn flapping_core_link_is_reported_until_it_stays_open() {
 fn flapping_core_link_delays_startup_for_a_limited_time() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
-    node.link(&[0, 1]);
+    node.open_links(&[0, 1]);
     assert_eq!(node.peers.take_over_status(UNREACHABLE_RETENTION_MS), None);
     assert_eq!(
         node.peers.take_over_status(2 * UNREACHABLE_RETENTION_MS),
@@ -252,7 +253,7 @@ fn flapping_core_link_delays_startup_for_a_limited_time() {
 fn startup_waits_for_a_slow_core_link() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
-    node.link(&[0, 1]);
-    node.peers.ticked_ms += 60_000;
+    node.open_links(&[0, 1]);
+    node.peers.last_tick_ms += 60_000;
     assert_eq!(node.peers.take_over_status(60_000), None);
 }

@@ -1,4 +1,4 @@
-//! The state of one run of another node that has sent messages.
+//! What this node tracks about one run (incarnation) of a peer that has sent it messages.
 
 use crate::distro::Digests;
 use crate::distro::control::{Expiry, RetainedEnd};
@@ -15,22 +15,20 @@ pub struct Sender {
     pub address: String,
     /// The expiry schedule of the node's publications while it is departed.
     pub departure: Departure,
-    /// Number of purges of the node's publications in progress.
-    pub sweeps: u32,
+    pub running_purges: u32,
     /// How long the node had already been departed when a peer relayed its publications.
     relayed_ms: u64,
-    /// Time of the node's last message. `since_ms` is the start of the current uninterrupted
-    /// contact.
+    /// Time of the node's last message.
     last_seen_ms: u64,
-    pub since_ms: u64,
+    pub contact_since_ms: u64,
     /// The connection on which the node's latest message arrived.
     connection: u64,
     /// For each slot, whether the digests of both nodes are equal.
-    equal: Vec<bool>,
-    /// All slots were equal at some time since `since_ms`.
-    was_equal: bool,
+    is_slot_synced: Vec<bool>,
+    /// All slots have matched at least once since `contact_since_ms`.
+    was_synced: bool,
     /// The node has sent the publications that it retains for departed nodes.
-    pub has_introduced: bool,
+    pub has_sent_retained: bool,
     /// The node's end marker of the retained publications; `None` if it runs an older release.
     pub retained_end: Option<RetainedEnd>,
     /// The node has disconnected, timed out, or is shutting down.
@@ -53,14 +51,14 @@ impl Sender {
             run,
             address,
             departure: Departure::NODE,
-            sweeps: 0,
+            running_purges: 0,
             relayed_ms: 0,
             last_seen_ms: now_ms,
-            since_ms: now_ms,
+            contact_since_ms: now_ms,
             connection: 0,
-            equal: vec![false; SLOTS as usize],
-            was_equal: false,
-            has_introduced: false,
+            is_slot_synced: vec![false; SLOTS as usize],
+            was_synced: false,
+            has_sent_retained: false,
             retained_end: None,
             is_departed: false,
             is_stopping: false,
@@ -84,8 +82,8 @@ impl Sender {
     pub fn on_message(&mut self, connection: u64, now_ms: u64) {
         // After a reconnect or departure, changes may have been lost.
         if connection != self.connection || self.is_departed && !self.is_stopping {
-            self.equal.fill(false);
-            (self.was_equal, self.since_ms) = (false, now_ms);
+            self.is_slot_synced.fill(false);
+            (self.was_synced, self.contact_since_ms) = (false, now_ms);
         }
         (self.connection, self.last_seen_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
@@ -108,8 +106,8 @@ impl Sender {
     pub fn add_link(&mut self, now_ms: u64, connection: u64, slots: SlotRange) {
         self.links.retain(|(_, other)| !other.overlaps(slots));
         self.links.push((connection, slots));
-        self.equal[usize::from(slots.first)..usize::from(slots.end)].fill(false);
-        (self.was_equal, self.since_ms) = (false, now_ms);
+        self.is_slot_synced[usize::from(slots.first)..usize::from(slots.end)].fill(false);
+        (self.was_synced, self.contact_since_ms) = (false, now_ms);
     }
 
     pub fn remove_link(&mut self, connection: u64) {
@@ -130,24 +128,23 @@ impl Sender {
     /// Records which slots of a link differ, if the connection is one of its links.
     pub fn on_verified(&mut self, connection: u64, mismatched: &[u16]) {
         if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
-            self.set_equal(slots.first, slots.count(), mismatched);
+            self.record_comparison(slots.first, slots.count(), mismatched);
         }
     }
 
     pub fn discount_stall(&mut self, gap_ms: u64) {
         self.last_seen_ms += gap_ms;
-        self.since_ms += gap_ms;
+        self.contact_since_ms += gap_ms;
     }
 
-    /// Returns true if the node has neither timed out nor begun to stop, so it is still responsible
-    /// for its HTTP clients.
+    /// Whether the node has neither timed out nor begun to stop, so it still owns its HTTP clients.
     pub fn is_responsive(&self, now_ms: u64) -> bool {
         now_ms < self.last_seen_ms + MEMBER_TIMEOUT_MS && !self.is_stopping
     }
 
     /// Returns true if the node is connected and has either resynced or had enough time to.
     pub fn is_in_contact(&self, now_ms: u64) -> bool {
-        !self.is_departed && (self.was_equal || now_ms >= self.since_ms + SYNC_MS_MAX)
+        !self.is_departed && (self.was_synced || now_ms >= self.contact_since_ms + SYNC_MS_MAX)
     }
 
     /// Time since the node's last message.
@@ -162,19 +159,19 @@ impl Sender {
 
     /// Records which of the slots differ.
     pub fn on_compared(&mut self, digests: &Digests, mismatched: &[u16]) {
-        self.set_equal(digests.first, digests.digests.len(), mismatched);
+        self.record_comparison(digests.first, digests.digests.len(), mismatched);
     }
 
-    fn set_equal(&mut self, first: u16, count: usize, mismatched: &[u16]) {
-        self.equal[usize::from(first)..][..count].fill(true);
+    fn record_comparison(&mut self, first: u16, count: usize, mismatched: &[u16]) {
+        self.is_slot_synced[usize::from(first)..][..count].fill(true);
         for slot in mismatched {
-            self.equal[usize::from(*slot)] = false;
+            self.is_slot_synced[usize::from(*slot)] = false;
         }
-        self.was_equal = self.was_equal || self.is_synced();
+        self.was_synced = self.was_synced || self.is_synced();
     }
 
     /// Returns true if all slots matched the sender's latest digests.
     pub fn is_synced(&self) -> bool {
-        !self.equal.contains(&false)
+        !self.is_slot_synced.contains(&false)
     }
 }

@@ -13,12 +13,12 @@ use crate::distro::control::{Control, Expiry, RetainedEnd, RetentionStage};
 use crate::distro::item::{Items, Run};
 use crate::distro::queue::QueueEntry;
 use crate::key::{Core, Peer};
-use crate::limits::{DISTRO_EXPIRY_MS, MISSING_MS, TAKE_OVER_MS};
+use crate::limits::{DISTRO_EXPIRY_MS, RELAY_REQUEST_DELAY_MS, TAKE_OVER_MS};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A transfer of the publications of departed or unreachable nodes to a starting node.
 #[derive(Debug)]
-pub struct Introduction {
+pub struct RetainedTransfer {
     pub feed: u32,
     pub to: Run,
     /// The nodes whose publications are still to be sent.
@@ -35,8 +35,8 @@ impl Peers {
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {
             let Some(sender) = self.connected_sender(address, feed) else { continue };
-            // Every reconnect resets `since_ms`, so cap the total wait for a flapping link.
-            let is_syncing = self.ticked_ms < sender.since_ms + TAKE_OVER_MS
+            // A reconnect resets `contact_since_ms`, so cap the total wait for a flapping link.
+            let is_syncing = self.last_tick_ms < sender.contact_since_ms + TAKE_OVER_MS
                 && waited_ms < longest_ms + TAKE_OVER_MS;
             // Wait for a link that is down or slow, because no peer relays its slots.
             let has_clients =
@@ -47,7 +47,7 @@ impl Peers {
             }
             let is_complete = sender.retained_end.is_some_and(|end| end.is_complete)
                 || feed.identity.is_some_and(|peer| peer.is_settled);
-            has_all &= is_complete && sender.has_introduced && sender.is_synced();
+            has_all &= is_complete && sender.has_sent_retained && sender.is_synced();
             synced.push((sender, feed));
         }
         let has_quorum = (synced.len() + 1) * 2 > self.feeds.len() + 1;
@@ -64,8 +64,8 @@ impl Peers {
         (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
     }
 
-    /// Marks startup as finished, and records whether all instances were received.
-    pub fn serve(&mut self, instances: InstanceSync) {
+    /// Records whether all instances were received during startup.
+    pub fn finish_startup(&mut self, instances: InstanceSync) {
         self.is_starting = false;
         self.is_complete = instances == InstanceSync::Complete;
     }
@@ -78,8 +78,7 @@ impl Peers {
         self.senders.values().find(is_match)
     }
 
-    /// While this node starts: requests from its peers the publications of members that send
-    /// nothing.
+    /// During startup, requests the publications of unreachable members from the other peers.
     pub(super) fn request_relay(&mut self, now_ms: u64) {
         if !self.is_starting {
             return;
@@ -88,17 +87,17 @@ impl Peers {
         let connected = |(address, feed): (&String, &Feed)| {
             let sender = self.connected_sender(address, feed)?;
             let can_relay = sender.retained_end.is_some_and(|end| !end.is_relay) && !feed.is_down();
-            Some((sender.run.node, feed.number, can_relay && now_ms >= feed.relay_request_ms))
+            Some((sender.run.node, feed.number, can_relay && now_ms >= feed.next_relay_request_ms))
         };
         let connected: Vec<_> = self.feeds.iter().filter_map(connected).collect();
-        if now_ms < since_ms + MISSING_MS || connected.len() == self.feeds.len() {
+        if now_ms < since_ms + RELAY_REQUEST_DELAY_MS || connected.len() == self.feeds.len() {
             return;
         }
         let synced = connected.iter().map(|(node, ..)| *node).collect();
         let request = Control::RelayRequest { synced };
         for (_, number, _) in connected.into_iter().filter(|(.., is_due)| *is_due) {
-            if let Some(feed) = self.feed(number) {
-                feed.relay_request_ms = now_ms + TAKE_OVER_MS;
+            if let Some(feed) = self.feed_mut(number) {
+                feed.next_relay_request_ms = now_ms + TAKE_OVER_MS;
             }
             self.send_control(number, &request);
         }
@@ -108,7 +107,7 @@ impl Peers {
     fn relay(&mut self, to: Peer, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
         // Ignore the request until the initial transfer is done; the starting node repeats it.
-        let Some(feed) = self.feeds.get(address).filter(|feed| feed.introduced == Some(*run))
+        let Some(feed) = self.feeds.get(address).filter(|feed| feed.retained_sent_to == Some(*run))
         else {
             return;
         };
@@ -118,7 +117,7 @@ impl Peers {
         let rest =
             self.senders.iter().filter(|(_, other)| is_missing(other)).map(|(peer, _)| *peer);
         let rest = rest.collect();
-        self.introduce(Introduction {
+        self.send_retained(RetainedTransfer {
             feed: feed.number,
             to: *run,
             remaining: rest,
@@ -126,36 +125,36 @@ impl Peers {
         });
     }
 
-    /// Sends the publications of the next node of an introduction, or its end.
-    pub(super) fn introduce(&mut self, mut introduction: Introduction) {
-        let Introduction { feed: number, to, is_relay, .. } = introduction;
+    /// Sends the publications of the transfer's next node, or the end marker if none is left.
+    pub(super) fn send_retained(&mut self, mut introduction: RetainedTransfer) {
+        let RetainedTransfer { feed: number, to, is_relay, .. } = introduction;
         if self
-            .feed(number)
+            .feed_mut(number)
             .is_none_or(|feed| feed.identity.map(|identity| identity.run) != Some(to))
         {
             return;
         }
         while let Some(peer) = introduction.remaining.pop() {
             let Some(sender) = self.senders.get(&peer) else { continue };
-            let (run, expiry) = (sender.run, sender.expiry(self.ticked_ms));
+            let (run, expiry) = (sender.run, sender.expiry(self.last_tick_ms));
             self.send_control(number, &Control::RetainedExpiry { run, expiry });
             let steps =
                 (0..self.map.cores).map(|core| (Core(core), Request::Retained { peer, from: 0 }));
             let steps: Vec<_> = steps.collect();
             let (source, left_ms) = ((peer, run), expiry.left_ms);
-            self.start_job(JobKind::Introduce { introduction, source, left_ms }, steps);
+            self.start_job(JobKind::SendRetained { introduction, source, left_ms }, steps);
             return;
         }
         let end = RetainedEnd { is_complete: self.is_complete, is_relay };
         self.send_control(number, &Control::RetainedEnd(Some(end)));
-        if let Some(feed) = self.feed(number).filter(|_| !is_relay) {
-            (feed.introduced, feed.was_synced) = (Some(to), false);
+        if let Some(feed) = self.feed_mut(number).filter(|_| !is_relay) {
+            (feed.retained_sent_to, feed.was_synced) = (Some(to), false);
             self.request_digests();
         }
     }
 
     pub(super) fn send_control(&mut self, number: u32, control: &Control) {
-        if let Some(feed) = self.feed(number) {
+        if let Some(feed) = self.feed_mut(number) {
             feed.queue(QueueEntry::page(&vec![control.to_item(0)]));
         }
         self.send_next(number);
@@ -183,7 +182,7 @@ impl Peers {
                 Some(Control::RelayRequest { synced }) => self.relay(from, &synced),
                 Some(Control::RetainedEnd(end)) => {
                     if let Some(sender) = self.senders.get_mut(&from) {
-                        (sender.has_introduced, sender.retained_end) = (true, end);
+                        (sender.has_sent_retained, sender.retained_end) = (true, end);
                     }
                 }
                 // Ignore retained publications after startup: this node already has them, and their
@@ -213,14 +212,13 @@ impl Peers {
         others
     }
 
-    /// Returns the [`Peer`] id of a node that a peer reports as departed. `None` if this node is in
-    /// contact with it.
+    /// The [`Peer`] id of a node that a peer reports as departed; `None` if it is connected here.
     fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {
             return (sender.is_departed && !sender.is_dropped).then_some(*peer);
         }
-        let peer = self.free_peer()?;
+        let peer = self.unused_peer_id()?;
         self.senders.insert(peer, Sender::departed(run, now_ms, expiry));
         self.notify_cores(|| Request::Departed { peer, is_departed: true });
         Some(peer)

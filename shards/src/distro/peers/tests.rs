@@ -2,7 +2,7 @@ use super::*;
 use crate::distro::message::encode;
 use crate::limits::{HELLO_RETRY_MS, UNREACHABLE_RETENTION_MS};
 
-const MAP: CoreMap = CoreMap { cores: 1 };
+const ONE_CORE: CoreMap = CoreMap { cores: 1 };
 
 /// Delivers an empty message. Returns whether it was accepted.
 fn is_accepted(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
@@ -20,7 +20,7 @@ fn is_accepted(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
 
 #[test]
 fn message_on_older_connection_is_ignored() {
-    let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
+    let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
     assert!(is_accepted(&mut peers, 1, 4));
     assert!(is_accepted(&mut peers, 1, 5));
     assert!(!is_accepted(&mut peers, 1, 4));
@@ -32,7 +32,7 @@ fn message_on_older_connection_is_ignored() {
 /// Clients may have moved during the stall, and the cores may not have noticed it yet.
 #[test]
 fn stall_repeats_handshake_with_all_nodes() {
-    let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
+    let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
     peers.set_addresses(0, &["other".to_owned()]);
     let next_hello = |peers: &mut Peers| {
         let mut actions = std::iter::from_fn(|| peers.next_action());
@@ -46,17 +46,17 @@ fn stall_repeats_handshake_with_all_nodes() {
     let late_ms = 10 * STALL_MS;
     peers.on_hello(late_ms, first, Some(identity));
     assert_eq!(next_hello(&mut peers), None);
-    assert!(peers.differences() == [("other".to_owned(), None)], "the answer does not count");
+    assert!(peers.mismatched_slots() == [("other".to_owned(), None)], "the answer does not count");
     peers.tick(late_ms + HELLO_RETRY_MS);
     let second = next_hello(&mut peers).expect("another greeting");
     peers.on_hello(late_ms + HELLO_RETRY_MS, second, Some(identity));
-    assert!(peers.differences() == [("other".to_owned(), Some(0))]);
+    assert!(peers.mismatched_slots() == [("other".to_owned(), Some(0))]);
 }
 
-const OTHER: Run = Run { node: 2, incarnation: 1 };
-const ALL: SlotRange = SlotRange { first: 0, end: SLOTS as u16 };
+const PEER_RUN: Run = Run { node: 2, incarnation: 1 };
+const ALL_SLOTS: SlotRange = SlotRange { first: 0, end: SLOTS as u16 };
 
-/// Replies to the requests to the core. Returns them, and the other actions.
+/// Replies `Done` to all core requests. Returns those requests and the other actions.
 fn execute(peers: &mut Peers) -> (Vec<Request>, Vec<PeerAction>) {
     let (mut requests, mut others) = (Vec::new(), Vec::new());
     while let Some(action) = peers.next_action() {
@@ -73,10 +73,10 @@ fn execute(peers: &mut Peers) -> (Vec<Request>, Vec<PeerAction>) {
 
 #[test]
 fn links_open_only_after_control_connection_is_drained() {
-    let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
+    let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
     peers.set_addresses(0, &["other".to_owned()]);
     let feed = peers.feeds["other"].number;
-    peers.on_hello(0, feed, Some(PeerIdentity { run: OTHER, is_settled: true, serves: true }));
+    peers.on_hello(0, feed, Some(PeerIdentity { run: PEER_RUN, is_settled: true, serves: true }));
     let change = |slot| {
         let items = vec![(slot, Bytes::from_static(b"\x01"))];
         Reply::Changes { items, digests: None, calls: Vec::new() }
@@ -99,34 +99,34 @@ fn links_open_only_after_control_connection_is_drained() {
         assert_eq!(requests.iter().filter(opens).count(), 0);
         let Some(PeerAction::Send { message, .. }) = actions.last() else { panic!("{actions:?}") };
         assert_eq!(message::decode(message.clone()), Some((vec![item], None)));
-        peers.on_sent(0, feed, Some((response, OTHER.incarnation)));
+        peers.on_sent(0, feed, Some((response, PEER_RUN.incarnation)));
     }
     assert_eq!(execute(&mut peers).0.iter().filter(opens).count(), 3);
 }
 
 #[test]
 fn links_are_revoked_before_departure_and_admitted_after_return() {
-    let mut peers = Peers::new(MAP, 0, UNREACHABLE_RETENTION_MS);
+    let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
     let announce = |peers: &mut Peers, connection| {
-        let from = Caller { run: OTHER, address: "other".to_owned(), connection };
+        let from = Caller { run: PEER_RUN, address: "other".to_owned(), connection };
         peers.on_message(0, &from, 9, item::pack(&vec![Control::CoreLinks.to_item(0)]).into());
     };
     let is_rejected = |peers: &mut Peers| {
-        peers.on_link_request(0, OTHER, 20, ALL);
+        peers.on_link_request(0, PEER_RUN, 20, ALL_SLOTS);
         matches!(execute(peers).1[..], [PeerAction::Admit { connection: 20, core: None }])
     };
     assert!(is_rejected(&mut peers), "before the announcement");
     announce(&mut peers, 1);
     execute(&mut peers);
     assert!(!is_rejected(&mut peers));
-    peers.on_disconnect(OTHER, 1);
+    peers.on_disconnect(PEER_RUN, 1);
     let (peer, (mut requests, _)) = (Peer(1), execute(&mut peers));
     requests.retain(|request| !matches!(request, Request::Purge { .. }));
     let revoke = Request::Link(LinkRequest::Revoke { peer });
     assert_eq!(requests, [revoke, Request::Departed { peer, is_departed: true }]);
     assert!(is_rejected(&mut peers), "while it is gone");
     announce(&mut peers, 2);
-    peers.on_link_request(0, OTHER, 21, ALL);
-    let admit = Request::Link(LinkRequest::Admit { peer, connection: 21, slots: ALL });
+    peers.on_link_request(0, PEER_RUN, 21, ALL_SLOTS);
+    let admit = Request::Link(LinkRequest::Admit { peer, connection: 21, slots: ALL_SLOTS });
     assert_eq!(execute(&mut peers).0, [Request::Departed { peer, is_departed: false }, admit]);
 }

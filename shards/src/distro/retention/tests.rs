@@ -1,6 +1,6 @@
 use super::*;
 
-const NEVER: u64 = u64::MAX / 1_000;
+const NEVER_S: u64 = u64::MAX / 1_000;
 
 const VISIBILITIES: [Visibility; 4] = [
     Visibility::Complete,
@@ -17,17 +17,17 @@ fn conditions(visibility: Visibility) -> Conditions {
 #[test]
 fn retention_time_depends_on_cause_and_visibility() {
     let redirect = Cause::Redirect { grace_ms: 30_000 };
-    let heartbeats = Cause::Heartbeats { timeout_ms: 15_000 };
+    let heartbeats = Cause::HeartbeatTimeout { timeout_ms: 15_000 };
     for (cause, is_slow_sdk, returning_ms, expected) in [
-        (redirect, false, 0, [30, 180, 180, NEVER]),
-        (Cause::Departure, false, 0, [15, 180, 180, NEVER]),
-        (Cause::SuddenLoss, false, 0, [30, 180, 180, NEVER]),
-        (heartbeats, false, 0, [15, 15, 180, NEVER]),
-        (Cause::Handover, false, 0, [8, 15, 180, NEVER]),
-        (redirect, true, 0, [120, 180, 180, NEVER]),
-        (Cause::Departure, true, 0, [120, 180, 180, NEVER]),
-        (redirect, false, 300_000, [300, 300, 300, NEVER]),
-        (Cause::SuddenLoss, false, 300_000, [315, 315, 315, NEVER]),
+        (redirect, false, 0, [30, 180, 180, NEVER_S]),
+        (Cause::Departure, false, 0, [15, 180, 180, NEVER_S]),
+        (Cause::SuddenLoss, false, 0, [30, 180, 180, NEVER_S]),
+        (heartbeats, false, 0, [15, 15, 180, NEVER_S]),
+        (Cause::Handover, false, 0, [8, 15, 180, NEVER_S]),
+        (redirect, true, 0, [120, 180, 180, NEVER_S]),
+        (Cause::Departure, true, 0, [120, 180, 180, NEVER_S]),
+        (redirect, false, 300_000, [300, 300, 300, NEVER_S]),
+        (Cause::SuddenLoss, false, 300_000, [315, 315, 315, NEVER_S]),
     ] {
         for (visibility, seconds) in VISIBILITIES.into_iter().zip(expected) {
             let at = |elapsed_ms| {
@@ -43,7 +43,7 @@ fn retention_time_depends_on_cause_and_visibility() {
 
 /// Returns the time in seconds and the scope of each sweep that drops connection-based clients.
 /// `outstanding` maps a time to the number of retained publications.
-fn sweeps(
+fn purge_schedule(
     mut departure: Departure,
     visibility: Visibility,
     guarded: u32,
@@ -68,7 +68,8 @@ fn sweeps(
 
 #[test]
 fn departed_node_publications_expire_in_stages() {
-    let few = |departure, visibility, guarded| sweeps(departure, visibility, guarded, |_| 1);
+    let few =
+        |departure, visibility, guarded| purge_schedule(departure, visibility, guarded, |_| 1);
     let (within_limit, all) = ((15, PurgeScope::WithinLossLimit), (120, PurgeScope::All));
     assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [within_limit, all]);
     let guarded = (30, PurgeScope::PromptRedo);
@@ -84,7 +85,8 @@ fn departed_node_publications_expire_in_stages() {
 #[test]
 fn returning_clients_extend_the_retention() {
     let first = |guarded, outstanding: fn(u32) -> u32| {
-        sweeps(Departure::NODE, Visibility::Complete, guarded, outstanding)[guarded as usize]
+        purge_schedule(Departure::NODE, Visibility::Complete, guarded, outstanding)
+            [guarded as usize]
     };
     let three_are_dead = |second: u32| 6_000u32.saturating_sub(100 * second) + 3;
     assert_eq!(first(0, three_are_dead), (75, PurgeScope::WithinLossLimit));

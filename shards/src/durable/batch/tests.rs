@@ -20,7 +20,7 @@ fn name(data_id: &str) -> ConfigName<'_> {
 }
 
 /// Encodes a single publish, or a deletion if `content` is empty.
-fn single(data_id: &str, content: &str) -> Bytes {
+fn single_write(data_id: &str, content: &str) -> Bytes {
     let (at_ms, limits, name) = (1, LIMITS, name(data_id));
     if content.is_empty() {
         let remove = Remove { at_ms, limits, name, gray: "", source_user: "", source_ip: "" };
@@ -39,7 +39,7 @@ fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
         let base = (!base.is_empty()).then(|| Md5::digest(base));
         match *content {
             "keep" => builder.keep(base, name(data_id), false),
-            _ => builder.write(base, &single(data_id, content)),
+            _ => builder.write(base, &single_write(data_id, content)),
         }
     }
     builder.finish("n", source, None)
@@ -74,7 +74,8 @@ fn a_batch_has_the_effect_of_its_single_writes() {
     };
     for items in rounds {
         let records = apply(&mut batched, &batch("", &items)).unwrap();
-        let each = items.iter().flat_map(|it| apply(&mut singly, &single(it[0], it[2])).unwrap());
+        let each =
+            items.iter().flat_map(|it| apply(&mut singly, &single_write(it[0], it[2])).unwrap());
         assert_eq!(without_revision(records), without_revision(each.collect()));
     }
     assert_eq!((batched.revision(), baselines(&batched)), (5, vec![]));
@@ -117,8 +118,8 @@ fn baselines_outlive_other_writes_and_are_limited() {
     let baseline =
         |source: &str, content, is_owner| (source.to_owned(), Md5::digest(content), is_owner);
     apply(&mut state, &batch("s", &[["a", "", "1"]])).unwrap();
-    apply(&mut state, &single("a", "")).unwrap();
-    apply(&mut state, &single("a", "2")).unwrap();
+    apply(&mut state, &single_write("a", "")).unwrap();
+    apply(&mut state, &single_write("a", "2")).unwrap();
     assert_eq!(baselines(&state), [baseline("s", "1", true)]);
     apply(&mut state, &batch("t", &[["a", "2", "3"]])).unwrap();
     assert_eq!(baselines(&state), [baseline("s", "1", false), baseline("t", "3", true)]);
@@ -140,13 +141,13 @@ fn baselines_outlive_other_writes_and_are_limited() {
 
 #[test]
 fn encodings_match_released_format() {
-    let (md5, remove) = (Md5::digest("1").0, single("b", ""));
+    let (md5, remove) = (Md5::digest("1").0, single_write("b", ""));
     let items =
         [&[1][..], &md5, b"\x02\x01a\x01g\x01n", &[0, 1, remove.len() as u8], &remove].concat();
     let fixture = [&b"\x01\x09\x01n\x01s"[..], &[items.len() as u8], &items].concat();
     assert_eq!(batch("s", &[["a", "1", "keep"], ["b", "", ""]]), fixture);
     let mut state = ReplicatedState::new(Arc::default());
-    apply(&mut state, &single("a", "1")).unwrap();
+    apply(&mut state, &single_write("a", "1")).unwrap();
     let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
     assert_eq!((record.table as u8, &record.key[..]), (13, &b"\x01a\x01g\x01n"[..]));
     assert_eq!(record.value.as_deref(), Some(&[&b"\x01\x01s"[..], &md5, &[0]].concat()[..]));
@@ -192,9 +193,11 @@ fn apply_log_is_conditional_bounded_and_persisted() {
 
 #[test]
 fn batch_with_foreign_or_non_write_items_fails_to_decode() {
-    for (namespace, command) in
-        [("other", single("a", "1")), ("n", batch("", &[])), ("n", Command::CheckState.encode())]
-    {
+    for (namespace, command) in [
+        ("other", single_write("a", "1")),
+        ("n", batch("", &[])),
+        ("n", Command::CheckState.encode()),
+    ] {
         let mut builder = BatchBuilder::default();
         builder.write(None, &command);
         assert!(Command::decode(&builder.finish(namespace, "", None)).is_err());

@@ -100,7 +100,7 @@ fn config_examples() -> Vec<Command<'static>> {
         Command::Identity(IdentityChange::AddPermission {
             role: "r",
             resource: "dev:*:*",
-            action: PermissionAction::Both,
+            action: PermissionAction::ReadWrite,
         }),
         Command::Identity(IdentityChange::RemovePermission {
             role: "r",
@@ -185,7 +185,7 @@ fn config_encoding_matches_released_format() {
 
 /// A publish without a comment must stay readable for members of cluster version 1.
 #[test]
-fn only_a_publish_with_a_comment_has_the_new_opcode() {
+fn publish_uses_the_comment_opcode_only_with_a_comment() {
     let Command::Publish(publish) = examples()[0] else { panic!("not a publish") };
     let plain = Command::Publish(publish);
     let commented = Command::Publish(Publish { comment: "why", ..publish });
@@ -200,15 +200,15 @@ fn only_a_publish_with_a_comment_has_the_new_opcode() {
 /// The released encodings of services and persistent instances must never change.
 #[test]
 fn naming_encodings_match_released_format() {
-    const START: &[u8] = b"\x06public\x01G\x01s";
+    const SERVICE_KEY: &[u8] = b"\x06public\x01G\x01s";
     let mut register = b"\x01\x11\x01".to_vec();
-    register.extend_from_slice(START);
+    register.extend_from_slice(SERVICE_KEY);
     register.push(ENCODED_HOST.len() as u8);
     register.extend_from_slice(ENCODED_HOST);
     let mut health = b"\x01\x11\x03".to_vec();
     health.push(HEALTH_CHANGES.len() as u8);
     health.extend_from_slice(HEALTH_CHANGES);
-    let with = |before: &[u8], after: &[u8]| [before, START, after].concat();
+    let with = |before: &[u8], after: &[u8]| [before, SERVICE_KEY, after].concat();
     let settings = b"\0\0\0\x3f\x02{}\x02{}";
     let expected = [
         register,

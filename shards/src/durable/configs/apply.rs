@@ -200,7 +200,7 @@ impl Configs {
         }
         cx.records.push(record::gray(publish.name, gray.name, gray.rule, &draft));
         grays.push(Gray::new(gray.name, gray.rule, &draft));
-        entry::sort(&mut grays);
+        entry::sort_grays(&mut grays);
         let formal = current.and_then(|current| current.formal.clone());
         let existed = formal.is_some();
         self.put(Entry { key, formal, grays: grays.into() }, existed, notifies, cx);
@@ -307,10 +307,9 @@ impl Configs {
         );
     }
 
-    /// Stores a config and marks it as changed. `existed` is true if the formal config existed
-    /// before.
+    /// Stores a config and marks it dirty. `existed` is whether the formal config existed before.
     pub fn put(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
-        self.touched.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
+        self.dirty.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
         self.store(entry, cx);
     }
 }

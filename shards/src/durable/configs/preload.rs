@@ -23,7 +23,7 @@ pub(super) struct Preload {
     /// clients of a promoted gray release would read the old formal content again.
     deferred: BTreeSet<ConfigKey>,
     /// The configs that were replaced.
-    pub touched: Vec<DirtyConfig>,
+    pub dirty: Vec<DirtyConfig>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Configs {
         if let Some(gray) = gray {
             let others = old.grays.iter().filter(|other| *other.name != *gray).cloned();
             new.grays = others.chain([record::read_gray(gray, value)?]).collect();
-            entry::sort(&mut new.grays);
+            entry::sort_grays(&mut new.grays);
         } else {
             new.formal = Some(record::read_config(value)?);
         }
@@ -113,7 +113,7 @@ impl Configs {
 
     fn replace(&mut self, old: &Entry, new: Entry) {
         let existed = old.formal.is_some();
-        self.preload.touched.push(DirtyConfig { key: old.key.clone(), existed, notifies: true });
+        self.preload.dirty.push(DirtyConfig { key: old.key.clone(), existed, notifies: true });
         if new.formal.is_none() && new.grays.is_empty() {
             self.entries.remove(old.key.name());
         } else {

@@ -16,7 +16,7 @@ impl Model {
         self.0.remove(at).0
     }
 
-    fn bound(&mut self, config: u8, entries_max: u32, bytes_max: u64) -> Vec<u64> {
+    fn enforce_limits(&mut self, config: u8, entries_max: u32, bytes_max: u64) -> Vec<u64> {
         let mut dropped = Vec::new();
         while self.0.iter().filter(|row| row.3 == config).count() > entries_max.max(1) as usize {
             let first = self.0.iter().position(|row| row.3 == config).unwrap();
@@ -43,7 +43,7 @@ fn has_own_record(number: u64) -> bool {
     number % 3 == 1
 }
 
-fn dropped(records: &[Record]) -> Vec<u64> {
+fn deleted_rows(records: &[Record]) -> Vec<u64> {
     let number = |record: &Record| {
         assert_eq!(record.value, None);
         (record.table, record::read_history_key(&record.key).unwrap())
@@ -62,7 +62,7 @@ fn dropped(records: &[Record]) -> Vec<u64> {
 #[derive(Debug, Clone)]
 enum Action {
     Add { config: u8, bytes: u32 },
-    Bound { config: u8, entries_max: u32, bytes_max: u64 },
+    EnforceLimits { config: u8, entries_max: u32, bytes_max: u64 },
     Sweep { back_ms: u64 },
 }
 
@@ -71,7 +71,7 @@ fn action() -> impl Strategy<Value = Action> {
         8 => (0u8..4, 1u32..100).prop_map(|(config, bytes)| Action::Add { config, bytes }),
         2 => (0u8..4, 0u32..6, 0u64..2_000)
             .prop_map(|(config, entries_max, bytes_max)| {
-                Action::Bound { config, entries_max, bytes_max }
+                Action::EnforceLimits { config, entries_max, bytes_max }
             }),
         1 => (0u64..40).prop_map(|back_ms| Action::Sweep { back_ms }),
     ]
@@ -90,18 +90,18 @@ proptest! {
                     history.add(now, now, weight, &key(config));
                     model.0.push((now, now, bytes, config));
                 }
-                Action::Bound { config, entries_max, bytes_max } => {
+                Action::EnforceLimits { config, entries_max, bytes_max } => {
                     if let Some(config) = history.find(&key(config)) {
                         history.enforce_limits(config, entries_max, bytes_max, &mut records);
                     } else {
                         continue;
                     }
-                    prop_assert_eq!(dropped(&records), model.bound(config, entries_max, bytes_max));
+                    prop_assert_eq!(deleted_rows(&records), model.enforce_limits(config, entries_max, bytes_max));
                 }
                 Action::Sweep { back_ms } => {
                     let before_ms = now.saturating_sub(back_ms);
                     history.sweep(before_ms, &mut records);
-                    prop_assert_eq!(dropped(&records), model.sweep(before_ms));
+                    prop_assert_eq!(deleted_rows(&records), model.sweep(before_ms));
                 }
             }
             prop_assert_eq!(history.len(), model.0.len());

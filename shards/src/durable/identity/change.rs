@@ -1,5 +1,4 @@
-//! The encoding of commands that change users, roles and permissions, and the checks before they
-//! are proposed.
+//! Encoding and validation of the commands that change users, roles and permissions.
 
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -14,8 +13,7 @@ pub const RESOURCE_UNITS_MAX: usize = 512;
 /// Maximum password length. Longer ones are rejected, because bcrypt would ignore the rest.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
-/// A change of users, roles or permissions. [`IdentityChange::check`] must succeed before it is
-/// proposed.
+/// A change of users, roles or permissions. It must pass [`Self::check`] before it is proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdentityChange<'a> {
     /// Creates the first administrator, unless there is one.

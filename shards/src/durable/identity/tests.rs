@@ -30,12 +30,12 @@ impl Fixture {
         reply
     }
 
-    fn done(&mut self, change: IdentityChange<'_>) {
+    fn apply_ok(&mut self, change: IdentityChange<'_>) {
         let reply = self.apply(change);
         assert!(matches!(reply, CommandReply::Done { .. }), "{change:?}: {reply:?}");
     }
 
-    fn rejected(&mut self, change: IdentityChange<'_>) -> (i32, String) {
+    fn apply_err(&mut self, change: IdentityChange<'_>) -> (i32, String) {
         let before = self.disk.clone();
         match self.apply(change) {
             CommandReply::Rejected(CommandRejection { code, text }) => {
@@ -54,31 +54,31 @@ impl Fixture {
 }
 
 const HASH: Secret<'static> = Secret("$2a$10$hash");
-const FIRST: IdentityChange<'static> = IdentityChange::FirstAdministrator { hash: HASH };
-const BOB: IdentityChange<'static> = IdentityChange::CreateUser { name: "bob", hash: HASH };
-const DEV: IdentityChange<'static> = IdentityChange::AddRole { role: "dev", user: "bob" };
-const ROW: IdentityChange<'static> = IdentityChange::AddPermission {
+const FIRST_ADMIN: IdentityChange<'static> = IdentityChange::FirstAdministrator { hash: HASH };
+const CREATE_BOB: IdentityChange<'static> = IdentityChange::CreateUser { name: "bob", hash: HASH };
+const ADD_ROLE: IdentityChange<'static> = IdentityChange::AddRole { role: "dev", user: "bob" };
+const ADD_PERMISSION: IdentityChange<'static> = IdentityChange::AddPermission {
     role: "dev",
     resource: "dev:*:*",
-    action: PermissionAction::Both,
+    action: PermissionAction::ReadWrite,
 };
 
 #[test]
 fn first_administrator_is_created_only_once() {
     let mut fixture = Fixture::new();
-    fixture.done(FIRST);
+    fixture.apply_ok(FIRST_ADMIN);
     assert_eq!(fixture.roles(FIRST_ADMINISTRATOR), [ROLE_ADMIN]);
-    assert_eq!(fixture.rejected(FIRST), (409, "have admin user cannot use it.".to_owned()));
+    assert_eq!(fixture.apply_err(FIRST_ADMIN), (409, "have admin user cannot use it.".to_owned()));
     let gone = IdentityChange::DeleteUser { name: FIRST_ADMINISTRATOR };
-    assert_eq!(fixture.rejected(gone), (400, "cannot delete admin: nacos".to_owned()));
+    assert_eq!(fixture.apply_err(gone), (400, "cannot delete admin: nacos".to_owned()));
 }
 
 #[test]
 fn existing_user_becomes_administrator_and_keeps_its_roles() {
     let mut fixture = Fixture::new();
-    fixture.done(IdentityChange::CreateUser { name: "nacos", hash: Secret("old") });
-    fixture.done(IdentityChange::AddRole { role: "zeta", user: "nacos" });
-    fixture.done(FIRST);
+    fixture.apply_ok(IdentityChange::CreateUser { name: "nacos", hash: Secret("old") });
+    fixture.apply_ok(IdentityChange::AddRole { role: "zeta", user: "nacos" });
+    fixture.apply_ok(FIRST_ADMIN);
     assert_eq!(fixture.roles("nacos"), [ROLE_ADMIN, "zeta"]);
     let identities = fixture.state.tables().identities().load_full();
     assert_eq!(&*identities.user("nacos").unwrap().hash, HASH.0);
@@ -87,38 +87,38 @@ fn existing_user_becomes_administrator_and_keeps_its_roles() {
 #[test]
 fn valid_changes_apply_and_invalid_ones_are_rejected() {
     let mut fixture = Fixture::new();
-    fixture.done(BOB);
-    assert_eq!(fixture.rejected(BOB), (400, "user 'bob' already exist!".to_owned()));
-    fixture.done(IdentityChange::SetPassword { name: "bob", hash: Secret("new") });
+    fixture.apply_ok(CREATE_BOB);
+    assert_eq!(fixture.apply_err(CREATE_BOB), (400, "user 'bob' already exist!".to_owned()));
+    fixture.apply_ok(IdentityChange::SetPassword { name: "bob", hash: Secret("new") });
     let absent = IdentityChange::SetPassword { name: "eve", hash: HASH };
-    assert_eq!(fixture.rejected(absent), (400, "user eve not exist!".to_owned()));
-    assert_eq!(fixture.rejected(ROW), (400, "role dev not found!".to_owned()));
-    fixture.done(DEV);
+    assert_eq!(fixture.apply_err(absent), (400, "user eve not exist!".to_owned()));
+    assert_eq!(fixture.apply_err(ADD_PERMISSION), (400, "role dev not found!".to_owned()));
+    fixture.apply_ok(ADD_ROLE);
     let again = "user 'bob' already bound to the role 'dev'!";
-    assert_eq!(fixture.rejected(DEV), (400, again.to_owned()));
+    assert_eq!(fixture.apply_err(ADD_ROLE), (400, again.to_owned()));
     let eve = IdentityChange::AddRole { role: "dev", user: "eve" };
-    assert_eq!(fixture.rejected(eve), (400, "user 'eve' not found!".to_owned()));
-    fixture.done(ROW);
-    fixture.done(ROW);
+    assert_eq!(fixture.apply_err(eve), (400, "user 'eve' not found!".to_owned()));
+    fixture.apply_ok(ADD_PERMISSION);
+    fixture.apply_ok(ADD_PERMISSION);
     assert_eq!(fixture.state.identities().permissions().count(), 1, "no duplicate permissions");
     for change in [
         IdentityChange::AddRole { role: ROLE_ADMIN, user: "bob" },
         IdentityChange::RemoveRole { role: ROLE_ADMIN, user: "" },
         IdentityChange::RemoveRole { role: ROLE_ADMIN, user: "bob" },
     ] {
-        let (code, text) = fixture.rejected(change);
+        let (code, text) = fixture.apply_err(change);
         assert!(code == 400 && text.contains("is not permitted to"), "{text}");
     }
-    fixture.done(IdentityChange::RemovePermission {
+    fixture.apply_ok(IdentityChange::RemovePermission {
         role: "dev",
         resource: "dev:*:*",
         action: PermissionAction::Read,
     });
     assert_eq!(fixture.state.identities().permissions().count(), 1, "the rights differ");
-    fixture.done(IdentityChange::RemovePermission {
+    fixture.apply_ok(IdentityChange::RemovePermission {
         role: "dev",
         resource: "dev:*:*",
-        action: PermissionAction::Both,
+        action: PermissionAction::ReadWrite,
     });
     assert_eq!(fixture.state.identities().permissions().count(), 0);
 }
@@ -126,31 +126,31 @@ fn valid_changes_apply_and_invalid_ones_are_rejected() {
 #[test]
 fn roles_are_removed_per_user_globally_and_with_their_user() {
     let mut fixture = Fixture::new();
-    fixture.done(BOB);
-    fixture.done(IdentityChange::CreateUser { name: "eve", hash: HASH });
+    fixture.apply_ok(CREATE_BOB);
+    fixture.apply_ok(IdentityChange::CreateUser { name: "eve", hash: HASH });
     for user in ["bob", "eve"] {
-        fixture.done(IdentityChange::AddRole { role: "dev", user });
-        fixture.done(IdentityChange::AddRole { role: "ops", user });
+        fixture.apply_ok(IdentityChange::AddRole { role: "dev", user });
+        fixture.apply_ok(IdentityChange::AddRole { role: "ops", user });
     }
-    fixture.done(IdentityChange::RemoveRole { role: "ops", user: "eve" });
+    fixture.apply_ok(IdentityChange::RemoveRole { role: "ops", user: "eve" });
     assert_eq!((fixture.roles("bob").len(), fixture.roles("eve").len()), (2, 1));
-    fixture.done(IdentityChange::RemoveRole { role: "dev", user: "" });
+    fixture.apply_ok(IdentityChange::RemoveRole { role: "dev", user: "" });
     assert_eq!((fixture.roles("bob").len(), fixture.roles("eve").len()), (1, 0));
-    fixture.done(IdentityChange::DeleteUser { name: "bob" });
-    fixture.done(IdentityChange::DeleteUser { name: "bob" });
-    fixture.done(BOB);
+    fixture.apply_ok(IdentityChange::DeleteUser { name: "bob" });
+    fixture.apply_ok(IdentityChange::DeleteUser { name: "bob" });
+    fixture.apply_ok(CREATE_BOB);
     assert_eq!(fixture.roles("bob"), [""; 0], "a new user has no roles");
 }
 
 #[test]
 fn role_and_permission_limits_are_enforced() {
     let mut fixture = Fixture::new();
-    fixture.done(BOB);
+    fixture.apply_ok(CREATE_BOB);
     let names: Vec<_> = (0..=ROLES_PER_USER_MAX).map(|at| format!("r{at}")).collect();
     for role in &names[1..] {
-        fixture.done(IdentityChange::AddRole { role, user: "bob" });
+        fixture.apply_ok(IdentityChange::AddRole { role, user: "bob" });
     }
-    let (code, _) = fixture.rejected(IdentityChange::AddRole { role: &names[0], user: "bob" });
+    let (code, _) = fixture.apply_err(IdentityChange::AddRole { role: &names[0], user: "bob" });
     assert_eq!(code, 400);
     let resources: Vec<_> = (0..=PERMISSIONS_PER_ROLE_MAX).map(|at| format!("n{at}:*:*")).collect();
     let row = |resource| IdentityChange::AddPermission {
@@ -159,16 +159,16 @@ fn role_and_permission_limits_are_enforced() {
         action: PermissionAction::Read,
     };
     for resource in &resources[1..] {
-        fixture.done(row(resource));
+        fixture.apply_ok(row(resource));
     }
-    assert_eq!(fixture.rejected(row(&resources[0])).0, 400);
+    assert_eq!(fixture.apply_err(row(&resources[0])).0, 400);
 }
 
 #[test]
 fn first_offered_signing_key_wins() {
     let mut fixture = Fixture::new();
-    fixture.done(IdentityChange::OfferKey { key: b"first" });
-    fixture.done(IdentityChange::OfferKey { key: b"second" });
+    fixture.apply_ok(IdentityChange::OfferKey { key: b"first" });
+    fixture.apply_ok(IdentityChange::OfferKey { key: b"second" });
     let identities = fixture.state.tables().identities().load_full();
     assert_eq!(&*identities.signing_key().unwrap().0, b"first");
 }
@@ -176,8 +176,14 @@ fn first_offered_signing_key_wins() {
 #[test]
 fn identities_survive_restart() {
     let mut fixture = Fixture::new();
-    for change in [FIRST, BOB, DEV, ROW, IdentityChange::OfferKey { key: &[7; 32] }] {
-        fixture.done(change);
+    for change in [
+        FIRST_ADMIN,
+        CREATE_BOB,
+        ADD_ROLE,
+        ADD_PERMISSION,
+        IdentityChange::OfferKey { key: &[7; 32] },
+    ] {
+        fixture.apply_ok(change);
     }
     let mut state = ReplicatedState::new(Arc::default());
     for (key, value) in &fixture.disk {
@@ -197,7 +203,7 @@ fn identities_survive_restart() {
 
 #[test]
 fn check_rejects_invalid_names_and_resources() {
-    let long = "x".repeat(NAME_UNITS);
+    let long = "x".repeat(TOO_LONG_NAME_UNITS);
     for (change, expected) in [
         (IdentityChange::CreateUser { name: " ", hash: HASH }, "username is blank"),
         (IdentityChange::CreateUser { name: &long, hash: HASH }, "username is illegal"),
@@ -224,10 +230,15 @@ fn check_rejects_invalid_names_and_resources() {
         let error = change.check().unwrap_err();
         assert!(error.starts_with(expected), "{change:?}: {error}");
     }
-    for change in [FIRST, BOB, DEV, ROW, IdentityChange::RemoveRole { role: "r", user: "" }] {
+    for change in [
+        FIRST_ADMIN,
+        CREATE_BOB,
+        ADD_ROLE,
+        ADD_PERMISSION,
+        IdentityChange::RemoveRole { role: "r", user: "" },
+    ] {
         assert_eq!(change.check(), Ok(()));
     }
 }
 
-/// A name length that exceeds the limit by one.
-const NAME_UNITS: usize = change::NAME_UNITS_MAX + 1;
+const TOO_LONG_NAME_UNITS: usize = change::NAME_UNITS_MAX + 1;

@@ -5,8 +5,8 @@ use crate::codec::{DecodeError, Reader, Writer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockChange<'a> {
-    /// Unix milliseconds by the proposer's clock: displayed, and the lower bound of fencing tokens.
-    /// No lease depends on it.
+    /// The proposer's Unix time. For display and as a lower bound of fencing tokens, not for
+    /// leases.
     pub at_ms: u64,
     pub operation: LockOperation<'a>,
 }
@@ -42,7 +42,7 @@ pub enum LockOperation<'a> {
     },
 }
 
-/// A lock, and the owner that uses it.
+/// Identifies a lock and the owner on whose behalf a command acts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockTarget<'a> {
     pub lock_type: LockType,
@@ -155,8 +155,7 @@ impl<'a> LockChange<'a> {
         Ok(Self { at_ms, operation })
     }
 
-    /// Returns true if the command may add a claim.
-    pub fn may_grow(&self) -> bool {
+    pub fn may_add_claim(&self) -> bool {
         matches!(self.operation, LockOperation::Acquire(acquire) if !acquire.is_refresh())
     }
 }
@@ -179,8 +178,8 @@ impl<'a> LockTarget<'a> {
 
 impl<'a> Acquire<'a> {
     /// Builds a command that only records that `cluster` has taken over restored locks. It
-    /// refreshes a claim that cannot exist (no lock has an empty name), so every release can apply
-    /// it.
+    /// refreshes a nonexistent claim (no lock has an empty name), so older server versions can
+    /// apply it too.
     pub const fn adoption(cluster: u64) -> Self {
         Self {
             target: LockTarget { lock_type: LockType::Mutex, name: "", owner: "" },

@@ -4,7 +4,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Nacos' lock types. The numbers are stored.
+/// Nacos' lock types. The discriminants are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum LockType {
@@ -38,7 +38,7 @@ pub struct LockKey {
     pub lock_type: LockType,
 }
 
-/// The API through which a lock is used. The numbers are stored.
+/// The API through which a lock is used. The discriminants are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Api {
@@ -103,7 +103,7 @@ pub struct Claim {
     pub is_offered: bool,
     /// Unix time of the grant, or of joining the queue. For display only.
     pub since_ms: u64,
-    /// Unix time of this version. For display only.
+    /// Unix time at which the timeout was last restarted. For display only.
     pub renewed_ms: u64,
 }
 

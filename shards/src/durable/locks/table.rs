@@ -1,5 +1,4 @@
-//! All locks with their indexes. Every change goes through `take` and `put`, which keep the indexes
-//! and the records in step.
+//! The lock table. All changes go through `take` and `put`, which keep indexes and records in sync.
 
 use super::claim::{Claim, Lock, LockKey, Session};
 use crate::durable::record::{delete, put};
@@ -39,16 +38,16 @@ impl LockTable {
     }
 
     /// The number of holders and waiters.
-    pub fn claims(&self) -> usize {
+    pub fn claim_count(&self) -> usize {
         self.by_version.len()
     }
 
-    pub fn holders(&self) -> usize {
+    pub fn holder_count(&self) -> usize {
         self.holders
     }
 
     /// The lock of a claim; `None` if the claim has ended or has been renewed.
-    pub fn key_of(&self, version: u64) -> Option<&LockKey> {
+    pub fn key_by_version(&self, version: u64) -> Option<&LockKey> {
         self.by_version.get(&version).map(|(key, _)| key)
     }
 

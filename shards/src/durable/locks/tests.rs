@@ -45,7 +45,7 @@ impl Fixture {
         self.state.locks().table().holder(&target("").key())
     }
 
-    fn restarted(&self) -> Self {
+    fn reload(&self) -> Self {
         let mut state = ReplicatedState::new(Arc::default());
         for (key, value) in self.disk.clone().into_iter().rev() {
             state.load(Record { table: Table::Lock, key, value: Some(value) }).unwrap();
@@ -55,7 +55,7 @@ impl Fixture {
     }
 }
 
-fn token(outcome: LockOutcome) -> u64 {
+fn granted_token(outcome: LockOutcome) -> u64 {
     let LockOutcome::Held { token, .. } = outcome else { panic!("{outcome:?}") };
     token
 }
@@ -63,7 +63,7 @@ fn token(outcome: LockOutcome) -> u64 {
 #[test]
 fn only_a_reentrant_lock_counts_acquisitions() {
     let mut locks = Fixture::new();
-    let token = token(locks.acquire(acquire("a", Api::Nacos, 1)));
+    let token = granted_token(locks.acquire(acquire("a", Api::Nacos, 1)));
     let again = locks.acquire(acquire("a", Api::Nacos, 1));
     assert_eq!(again, LockOutcome::Held { token, hold_count: 2, lease_ms: 100 });
     assert_eq!(locks.release("b"), LockOutcome::NotFound);
@@ -102,7 +102,7 @@ fn an_offered_lock_is_reserved_until_the_offer_expires() {
 #[test]
 fn renewal_cancels_pending_expiry_and_never_shortens_lease() {
     let mut locks = Fixture::new();
-    let token = token(locks.acquire(acquire("a", Api::Nacos, 1)));
+    let token = granted_token(locks.acquire(acquire("a", Api::Nacos, 1)));
     let version = locks.holder().unwrap().version;
     let renew = |token| LockOperation::Renew {
         target: target("a"),
@@ -151,9 +151,9 @@ fn adopting_restored_locks_changes_only_the_cluster_id() {
     locks.acquire(acquire("a", Api::Typed, 1));
     let (header, holder) = (locks.state.locks().header(), locks.holder().cloned());
     assert_eq!(locks.acquire(Acquire::adoption(11)), LockOutcome::NotFound);
-    let locks = locks.restarted();
+    let locks = locks.reload();
     assert_eq!(locks.state.locks().header(), LockHeader { cluster: 11, ..header });
-    assert_eq!((locks.holder().cloned(), locks.state.locks().table().claims()), (holder, 1));
+    assert_eq!((locks.holder().cloned(), locks.state.locks().table().claim_count()), (holder, 1));
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn fencing_tokens_increase_even_if_the_clock_goes_back() {
         let operation = LockOperation::Acquire(acquire("a", Api::Nacos, 1));
         let outcome = locks.apply_encoded(&Command::Lock(LockChange { at_ms, operation }).encode());
         locks.release("a");
-        token(outcome)
+        granted_token(outcome)
     });
     assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
     assert!(tokens[0] > 2_000_000 && tokens[3] < 1 << 53, "{tokens:?}");
@@ -251,7 +251,7 @@ proptest! {
                 (None, Some(first)) => prop_assert!(first.is_offered),
                 _ => {}
             }
-            let restarted = locks.restarted();
+            let restarted = locks.reload();
             prop_assert_eq!(restarted.state.dump(), locks.state.dump());
             locks = restarted;
         }

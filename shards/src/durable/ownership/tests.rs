@@ -37,7 +37,7 @@ impl Store {
                 IdentityChange::AddPermission {
                     role: "all",
                     resource: "public:*:*",
-                    action: PermissionAction::Both,
+                    action: PermissionAction::ReadWrite,
                 },
             ];
             changes.into_iter().for_each(|it| _ = store.apply(&Command::Identity(it).encode()));
@@ -73,7 +73,10 @@ impl Store {
         let may_read = |user: &&str| {
             let (subject, resource) = (Subject::from(*user), for_config(&key));
             let decision = identities.decide(&subject, Action::Read, &resource);
-            assert_eq!(identities.granted(&subject).decide(Action::Read, &resource), decision);
+            assert_eq!(
+                identities.permissions_of(&subject).decide(Action::Read, &resource),
+                decision
+            );
             decision.is_ok()
         };
         ["alice", "bob"].into_iter().filter(may_read).collect()
@@ -105,7 +108,7 @@ fn history_is_omitted_only_from_the_required_cluster_version() {
         store.put(RECORD, content, entries_max);
         store.state.history().row_count(&key(RECORD))
     };
-    // The commands of older releases have a limit, and are replayed as before.
+    // Commands from older releases carry a history limit, so replaying them still adds rows.
     assert_eq!([rows_after(3, "1", 9), rows_after(3, "2", 9)], [1, 2]);
     assert_eq!(rows_after(3, "3", Limits::NO_HISTORY), 1);
     assert_eq!(rows_after(version::NO_HISTORY, "4", 9), 2);
@@ -114,7 +117,7 @@ fn history_is_omitted_only_from_the_required_cluster_version() {
 }
 
 #[test]
-fn only_the_owner_reads_the_projections_of_a_private_resource() {
+fn only_the_owner_reads_the_configs_of_a_private_resource() {
     let (mut store, both) = (Store::new(), ["alice", "bob"]);
     store.put(RECORD, &record("PRIVATE").to_string(), 9);
     assert_eq!([VERSION, MIRROR].map(|it| store.readers(it)), [["alice"]; 2]);
@@ -142,10 +145,12 @@ fn a_released_resource_has_no_owner_and_keeps_its_size() {
     let (mut store, content) = (Store::new(), record("PRIVATE").to_string());
     store.put(RECORD, &content, 9);
     let tables = store.state.tables().clone();
-    assert!(owned_by(&tables, "ali").is_empty() && owned_by(&tables, "").is_empty());
-    assert_eq!(owned_by(&tables, "alice"), [key(RECORD)]);
+    assert!(
+        records_owned_by(&tables, "ali").is_empty() && records_owned_by(&tables, "").is_empty()
+    );
+    assert_eq!(records_owned_by(&tables, "alice"), [key(RECORD)]);
     store.apply(&release(&tables, &key(RECORD), "alice").unwrap());
-    assert!(store.readers(VERSION).is_empty() && owned_by(&tables, "alice").is_empty());
+    assert!(store.readers(VERSION).is_empty() && records_owned_by(&tables, "alice").is_empty());
     let entry = tables.get_any(key(RECORD).name()).unwrap();
     let released = entry.formal.as_ref().unwrap().content();
     let mut expected = record("PRIVATE");

@@ -38,8 +38,9 @@ pub fn commands() -> Vec<Bytes> {
         enabled: Some(false),
         metadata: None,
     };
-    let instances =
-        InstanceRef::list([InstanceRef { ip, port, cluster: "DEFAULT", seen: 0 }].into_iter());
+    let instances = InstanceRef::encode_list(
+        [InstanceRef { ip, port, cluster: "DEFAULT", revision: 0 }].into_iter(),
+    );
     let changes = [
         NamingChange::Create { service, seen: 0, ephemeral: false, settings },
         NamingChange::Register { service, instance: EncodedInstance(&encoded) },

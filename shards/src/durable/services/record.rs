@@ -1,4 +1,4 @@
-//! The encoding of services, persistent instances and overrides as records of a checkpoint.
+//! Encodes services, persistent instances and overrides as checkpoint records.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::naming::{ClusterDraft, ServiceRef, SettingsDraft, read_bool};
@@ -14,8 +14,8 @@ use nacre_proto::open_api::json_object;
 use nacre_proto::text::Pairs;
 
 /// First byte of a key of [`Table::Metadata`]: the type of the record.
-const SERVICE: u8 = 1;
-const INSTANCE: u8 = 2;
+const SERVICE_TAG: u8 = 1;
+const INSTANCE_TAG: u8 = 2;
 
 fn instance_key(service: &ServiceKey, ip: &str, port: i32) -> Bytes {
     let mut key = Writer::with_capacity(service.text().len() + ip.len() + 16);
@@ -55,7 +55,7 @@ pub fn read_instance(
 
 fn service_key(service: &ServiceKey) -> Bytes {
     let mut key = Writer::with_capacity(service.text().len() + 8);
-    key.u8(SERVICE);
+    key.u8(SERVICE_TAG);
     ServiceRef::from_key(service).write(&mut key);
     key.finish().into()
 }
@@ -91,7 +91,7 @@ pub fn delete_service(service: &ServiceKey) -> Record {
 
 fn override_key(service: &ServiceKey, value: &Override) -> Bytes {
     let mut key = Writer::with_capacity(service.text().len() + value.ip.len() + 32);
-    key.u8(INSTANCE);
+    key.u8(INSTANCE_TAG);
     ServiceRef::from_key(service).write(&mut key);
     key.text(&value.ip);
     key.u64(u64::from(value.port as u32));
@@ -127,11 +127,11 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
     let mut value = read_value(value)?;
     let revision = value.u64()?;
     let read = match kind {
-        SERVICE => {
+        SERVICE_TAG => {
             let explicit = read_explicit(revision, &mut value)?;
             Metadata::Service(service, explicit)
         }
-        INSTANCE => {
+        INSTANCE_TAG => {
             let (ip, port, cluster) = (key.text()?, key.u32()? as i32, key.text()?);
             let (weight, enabled, metadata) = naming::read_override_values(&mut value)?;
             let metadata = match metadata {
@@ -160,7 +160,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
 
 fn read_explicit(revision: u64, value: &mut Reader<'_>) -> Result<ExplicitSettings, DecodeError> {
     let ephemeral = read_bool(value)?;
-    let settings = super::settings(&SettingsDraft::read(value)?);
+    let settings = super::to_settings(&SettingsDraft::read(value)?);
     let mut clusters: Vec<std::sync::Arc<Cluster>> = Vec::new();
     for _ in 0..value.u32()? {
         let cluster = to_cluster(&ClusterDraft::read(value)?);

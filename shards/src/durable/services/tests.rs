@@ -26,7 +26,7 @@ const SETTINGS: SettingsDraft<'static> = SettingsDraft {
     selector: "{}",
 };
 
-fn encoded(ip: &str, port: i64, healthy: bool) -> Vec<u8> {
+fn encode_host(ip: &str, port: i64, healthy: bool) -> Vec<u8> {
     let key = SERVICE.key();
     let ip = Some(ip.to_owned().into());
     let instance = Instance { ip, port, healthy, ..Instance::default() };
@@ -57,7 +57,7 @@ impl Fixture {
     }
 
     fn register(&mut self, ip: &str, healthy: bool) -> CommandReply {
-        let host = encoded(ip, 80, healthy);
+        let host = encode_host(ip, 80, healthy);
         self.change(NamingChange::Register { service: SERVICE, instance: EncodedInstance(&host) })
     }
 
@@ -67,8 +67,8 @@ impl Fixture {
     }
 
     fn edit(&mut self, ip: &str, edit: EditDraft<'_>) -> CommandReply {
-        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen: 0 };
-        let instances = InstanceRef::list(std::iter::once(instance));
+        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: 0 };
+        let instances = InstanceRef::encode_list(std::iter::once(instance));
         self.change(NamingChange::Edit {
             service: SERVICE,
             edit,
@@ -77,13 +77,13 @@ impl Fixture {
     }
 
     fn set_health(&mut self, ip: &str, healthy: bool, seen: u64) -> CommandReply {
-        let change = HealthChange { service: SERVICE, ip, port: 80, healthy, seen };
-        let list = HealthChange::list(std::iter::once(change));
+        let change = HealthChange { service: SERVICE, ip, port: 80, healthy, revision: seen };
+        let list = HealthChange::encode_list(std::iter::once(change));
         self.change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
     }
 
-    /// A second state, loaded from the records.
-    fn restarted(&self) -> ReplicatedState {
+    /// Builds a new state from the written records, as a restart does.
+    fn reload(&self) -> ReplicatedState {
         let mut state = ReplicatedState::new(Arc::default());
         for ((table, key), value) in &self.disk {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
@@ -93,13 +93,13 @@ impl Fixture {
         state
     }
 
-    fn all(state: &ReplicatedState) -> Vec<Arc<Entry>> {
+    fn all_entries(state: &ReplicatedState) -> Vec<Arc<Entry>> {
         let services = state.tables().services();
         (0..SLOTS).flat_map(|slot| services.slot(slot).entries.to_vec()).collect()
     }
 }
 
-fn rejected(reply: CommandReply) -> Code {
+fn rejection_code(reply: CommandReply) -> Code {
     match reply {
         CommandReply::Rejected(rejection) => rejection.code,
         done => panic!("{done:?}"),
@@ -173,14 +173,22 @@ fn service_create_and_remove_check_the_revision() {
         settings: SETTINGS,
     };
     assert_eq!(fixture.change(create(0, true)), CommandReply::Done { revision: 1 });
-    assert_eq!(rejected(fixture.change(create(0, true))), Code::ServiceAlreadyExist);
-    assert_eq!(rejected(fixture.register("10.0.0.1", true)), Code::InvalidParam, "of clients");
+    assert_eq!(rejection_code(fixture.change(create(0, true))), Code::ServiceAlreadyExist);
+    assert_eq!(
+        rejection_code(fixture.register("10.0.0.1", true)),
+        Code::InvalidParam,
+        "of clients"
+    );
     assert_eq!(fixture.change(create(1, false)), CommandReply::Done { revision: 2 });
     fixture.register("10.0.0.1", true);
     let remove = |seen| NamingChange::Remove { service: SERVICE, seen };
-    assert_eq!(rejected(fixture.change(remove(2))), Code::ServiceDeleteFailure);
+    assert_eq!(rejection_code(fixture.change(remove(2))), Code::ServiceDeleteFailure);
     fixture.change(NamingChange::Deregister { service: SERVICE, ip: "10.0.0.1", port: 80 });
-    assert_eq!(rejected(fixture.change(remove(1))), Code::ServiceDeleteFailure, "changed since");
+    assert_eq!(
+        rejection_code(fixture.change(remove(1))),
+        Code::ServiceDeleteFailure,
+        "changed since"
+    );
     assert!(matches!(fixture.change(remove(2)), CommandReply::Done { .. }));
     assert!(matches!(fixture.change(remove(2)), CommandReply::Done { .. }), "and again");
     assert_eq!(fixture.entry(), None);
@@ -225,14 +233,14 @@ fn edit_modes_combine_with_existing_override() {
     let enabled = Some(false);
     fixture.edit(ip, EditDraft { mode: EditMode::Replace, enabled, ..patch(None, None) });
     assert_eq!(current(&mut fixture), (None, enabled, "{}".into()));
-    assert_eq!(rejected(fixture.edit(ip, patch(None, Some("[]")))), Code::InvalidParam);
+    assert_eq!(rejection_code(fixture.edit(ip, patch(None, Some("[]")))), Code::InvalidParam);
     let many: Vec<_> = (0..=OVERRIDE_KEYS_MAX).map(|key| format!("\"{key}\":\"\"")).collect();
     let many = format!("{{{}}}", many.join(","));
-    assert_eq!(rejected(fixture.edit(ip, patch(None, Some(&many)))), Code::OverThreshold);
+    assert_eq!(rejection_code(fixture.edit(ip, patch(None, Some(&many)))), Code::OverThreshold);
     let revision = fixture.entry().unwrap().overrides[0].revision;
     for (seen, left) in [(revision - 1, 1), (revision, 0), (revision, 0)] {
-        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", seen };
-        let instances = InstanceRef::list(std::iter::once(instance));
+        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: seen };
+        let instances = InstanceRef::encode_list(std::iter::once(instance));
         fixture.change(NamingChange::RemoveOverrides {
             service: SERVICE,
             instances: InstanceRefs::new(&instances),
@@ -246,16 +254,16 @@ fn instances_services_and_overrides_over_the_limit_are_rejected() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1", true);
     fixture.state.kinds.services.instances = INSTANCES_MAX;
-    assert_eq!(rejected(fixture.register("10.0.0.2", true)), Code::OverThreshold);
+    assert_eq!(rejection_code(fixture.register("10.0.0.2", true)), Code::OverThreshold);
     assert!(
         matches!(fixture.register("10.0.0.1", false), CommandReply::Done { .. }),
         "an existing one can be replaced"
     );
-    fixture.state.kinds.services.explicit = EXPLICIT_MAX;
+    fixture.state.kinds.services.explicit_count = EXPLICIT_SERVICES_MAX;
     let update = NamingChange::Update { service: SERVICE, settings: SETTINGS };
-    assert_eq!(rejected(fixture.change(update)), Code::OverThreshold);
+    assert_eq!(rejection_code(fixture.change(update)), Code::OverThreshold);
     fixture.state.kinds.services.overrides = OVERRIDES_MAX;
-    assert_eq!(rejected(fixture.edit("10.0.0.1", patch(None, None))), Code::OverThreshold);
+    assert_eq!(rejection_code(fixture.edit("10.0.0.1", patch(None, None))), Code::OverThreshold);
 }
 
 /// Loading the same records again must not count as a change: owner cores are not notified.
@@ -345,7 +353,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
                 name: &name,
                 check_port: 80,
                 use_instance_port: true,
-                checker: replicated::TCP,
+                checker: replicated::DEFAULT_CHECKER_JSON,
                 metadata: "{}",
             };
             fixture.change(NamingChange::SetCluster { service: SERVICE, cluster })
@@ -358,8 +366,8 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
         }
         Step::RemoveOverride(number, seen) => {
             let ip = ip(number);
-            let instance = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", seen };
-            let instances = InstanceRef::list(std::iter::once(instance));
+            let instance = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", revision: seen };
+            let instances = InstanceRef::encode_list(std::iter::once(instance));
             fixture.change(NamingChange::RemoveOverrides {
                 service: SERVICE,
                 instances: InstanceRefs::new(&instances),
@@ -373,8 +381,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
 }
 
 proptest! {
-    /// Invariant: equal commands give equal state, replies and records, regardless of batches and
-    /// restarts.
+    /// The same commands give the same state, replies and records, despite batching and restarts.
     #[test]
     fn state_is_identical_after_restart(
         before in vec(step(), 0..40),
@@ -383,8 +390,8 @@ proptest! {
         let mut fixture = Fixture::new();
         before.iter().for_each(|step| _ = run_step(&mut fixture, step));
         fixture.state.publish();
-        let mut other = Fixture { state: fixture.restarted(), disk: fixture.disk.clone() };
-        prop_assert_eq!(Fixture::all(&fixture.state), Fixture::all(&other.state));
+        let mut other = Fixture { state: fixture.reload(), disk: fixture.disk.clone() };
+        prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
         prop_assert_eq!(fixture.state.service_counts(), other.state.service_counts());
         for step in &after {
             prop_assert_eq!(run_step(&mut fixture, step), run_step(&mut other, step), "{:?}", step);
@@ -392,8 +399,8 @@ proptest! {
         fixture.state.publish();
         other.state.publish();
         prop_assert_eq!(&fixture.disk, &other.disk);
-        prop_assert_eq!(Fixture::all(&fixture.state), Fixture::all(&other.state));
-        let entries = Fixture::all(&fixture.state);
+        prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
+        let entries = Fixture::all_entries(&fixture.state);
         let instances: usize = entries.iter().map(|entry| entry.instances.len()).sum();
         let explicit = entries.iter().filter(|entry| entry.explicit.is_some()).count();
         let overrides: usize = entries.iter().map(|entry| entry.overrides.len()).sum();

@@ -94,7 +94,7 @@ impl Fixture {
         entry.formal.as_ref().map(|formal| formal.content().into_owned())
     }
 
-    fn tagged(&self, data_id: &str, tag: &str) -> Option<String> {
+    fn content_for_tag(&self, data_id: &str, tag: &str) -> Option<String> {
         let entry = self.state.tables().get(name(data_id))?;
         let gray = entry.gray_for(Labels::new("", Some(tag)))?;
         Some(gray.variant.content().into_owned())
@@ -144,8 +144,8 @@ impl Fixture {
         }
     }
 
-    /// A second state, loaded from the records.
-    fn restarted(&self) -> ReplicatedState {
+    /// Builds a new state from the written records, as a restart does.
+    fn reload(&self) -> ReplicatedState {
         let mut state = ReplicatedState::new(Arc::default());
         for ((table, key), value) in &self.disk {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
@@ -165,7 +165,7 @@ fn summary(changes: &[ConfigChange]) -> Vec<(&str, bool, Option<NameChange>)> {
     changes.iter().map(|it| (it.key.name().data_id, change(it).0, change(it).1)).collect()
 }
 
-fn rejected(reply: CommandReply) -> (Code, String) {
+fn expect_rejection(reply: CommandReply) -> (Code, String) {
     match reply {
         CommandReply::Rejected(CommandRejection { code, text }) => (code, text.into_owned()),
         done => panic!("{done:?}"),
@@ -188,11 +188,10 @@ fn batch_is_published_atomically_with_one_change_per_config() {
     fixture.remove("a", "");
     assert_eq!(summary(&fixture.state.publish()), [("a", true, Some(NameChange::Deleted))]);
     assert_eq!(summary(&fixture.state.publish()), []);
-    assert_eq!(fixture.state.tables().configs(), 1);
+    assert_eq!(fixture.state.tables().config_count(), 1);
 }
 
-/// `config.md` 9: a change of fields other than the content is stored, but listeners are not
-/// notified.
+/// `config.md` 9: changes to other fields are stored without notifying listeners.
 #[test]
 fn listeners_are_notified_only_of_content_changes() {
     let mut fixture = Fixture::new();
@@ -232,7 +231,7 @@ fn cas_publish_with_stale_md5_is_rejected() {
         "no config yet: inserts"
     );
     assert!(matches!(cas("a", &hex("1"), "2"), CommandReply::Done { .. }));
-    let (code, text) = rejected(cas("a", &hex("1"), "3"));
+    let (code, text) = expect_rejection(cas("a", &hex("1"), "3"));
     assert_eq!(text, "Cas publish fail, server md5 may have changed.");
     assert_eq!(code, Code::ResourceConflict);
     assert!(matches!(cas("a", " ", "4"), CommandReply::Done { .. }), "a blank md5 is no condition");
@@ -243,8 +242,11 @@ fn cas_publish_with_stale_md5_is_rejected() {
     let gray = Some(GrayDraft { name: "tag_t", rule });
     let draft = fixture.draft("a", "g2");
     let stale = hex("4");
-    let (_, text) =
-        rejected(fixture.apply(Command::Publish(Publish { gray, cas_md5: &stale, ..draft })));
+    let (_, text) = expect_rejection(fixture.apply(Command::Publish(Publish {
+        gray,
+        cas_md5: &stale,
+        ..draft
+    })));
     assert_eq!(text, "Cas publish gray config fail, server md5 may have changed.");
     let good = hex("g1");
     let done = fixture.apply(Command::Publish(Publish { gray, cas_md5: &good, ..draft }));
@@ -257,7 +259,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     fixture.publish("a", "formal");
     fixture.publish_tag("a", "x", "gx");
     fixture.publish_tag("a", "y", "gy");
-    let (code, text) = rejected(fixture.publish_tag("a", "z", "gz"));
+    let (code, text) = expect_rejection(fixture.publish_tag("a", "z", "gz"));
     assert_eq!(text, "gray config version is over max count :2");
     assert_eq!(code, Code::GrayOverMaxVersion);
     assert!(
@@ -271,7 +273,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
         "created and removed in one batch"
     );
     assert_eq!(fixture.content("a"), None);
-    assert_eq!(fixture.tagged("a", "y").as_deref(), Some("gy2"));
+    assert_eq!(fixture.content_for_tag("a", "y").as_deref(), Some("gy2"));
     // Remove by tag, by variant name, and a variant that is already gone. Each succeeds.
     for gray in ["y", "tag_x", "x"] {
         assert!(matches!(fixture.remove("a", gray), CommandReply::Done { .. }));
@@ -348,13 +350,13 @@ fn capacity_is_enforced_when_quotas_are_set() {
         fixture.apply(Command::Publish(Publish { name, limits, ..draft }))
     };
     assert!(matches!(publish("public", "a", "1234567890"), CommandReply::Done { .. }));
-    let (code, text) = rejected(publish("public", "b", "12345678901"));
+    let (code, text) = expect_rejection(publish("public", "b", "12345678901"));
     assert_eq!(code, Code::ContentTooLarge);
     let location = "[group=g, namespaceId=public].";
     assert_eq!(text, format!("Configuration content size limit exceeded {location}"));
-    assert_eq!(rejected(publish("public", "a", "12345678901")).0, Code::ContentTooLarge);
+    assert_eq!(expect_rejection(publish("public", "a", "12345678901")).0, Code::ContentTooLarge);
     publish("public", "b", "1");
-    let (code, text) = rejected(publish("public", "c", "1"));
+    let (code, text) = expect_rejection(publish("public", "c", "1"));
     assert_eq!(code, Code::TenantQuotaReached);
     assert_eq!(text, format!("Configuration limit exceeded {location}"));
     assert!(
@@ -363,7 +365,7 @@ fn capacity_is_enforced_when_quotas_are_set() {
     );
     publish("dev", "a", "1");
     publish("dev", "b", "1");
-    assert_eq!(rejected(publish("new", "a", "12345678901")).0, Code::ClusterQuotaReached);
+    assert_eq!(expect_rejection(publish("new", "a", "12345678901")).0, Code::ClusterQuotaReached);
     // A quota of the namespace takes precedence over the settings.
     let sizes = CapacityLimits { quota: 3, content_bytes: 20, ..CapacityLimits::default() };
     let draft = CapacityDraft { at_ms: 9, scope: Scope::Namespace, id: "public", sizes };
@@ -382,13 +384,13 @@ fn namespaces_are_created_updated_and_deleted() {
     let create =
         |fixture: &mut Fixture, id| fixture.apply(Command::CreateNamespace(draft(id, "n")));
     assert!(matches!(create(&mut fixture, "dev"), CommandReply::Done { .. }));
-    assert_eq!(rejected(create(&mut fixture, "dev")).0, Code::NamespaceAlreadyExist);
-    assert_eq!(rejected(create(&mut fixture, "public")).0, Code::NamespaceAlreadyExist);
+    assert_eq!(expect_rejection(create(&mut fixture, "dev")).0, Code::NamespaceAlreadyExist);
+    assert_eq!(expect_rejection(create(&mut fixture, "public")).0, Code::NamespaceAlreadyExist);
     let unknown = fixture.apply(Command::UpdateNamespace(draft("test", "n")));
-    assert_eq!(rejected(unknown).0, Code::NamespaceNotExist);
+    assert_eq!(expect_rejection(unknown).0, Code::NamespaceNotExist);
     fixture.apply(Command::UpdateNamespace(draft("dev", "Dev")));
     assert_eq!(&*fixture.state.namespaces().get("dev").unwrap().name, "Dev");
-    assert_eq!(fixture.restarted().namespaces(), fixture.state.namespaces());
+    assert_eq!(fixture.reload().namespaces(), fixture.state.namespaces());
     for _ in 0..2 {
         let done = fixture.apply(Command::DeleteNamespace { id: "dev" });
         assert!(matches!(done, CommandReply::Done { .. }));
@@ -402,7 +404,7 @@ fn malformed_command_is_rejected_and_changes_nothing() {
     fixture.publish("a", "1");
     let disk = fixture.disk.clone();
     for bytes in [&b""[..], b"\x01", b"\x02\x01", b"\x01\xff", b"\x01\x01garbage"] {
-        assert_eq!(rejected(fixture.apply_bytes(bytes)).0, Code::ServerError);
+        assert_eq!(expect_rejection(fixture.apply_bytes(bytes)).0, Code::ServerError);
     }
     assert_eq!((fixture.disk, fixture.state.revision()), (disk, 1));
 }
@@ -431,8 +433,7 @@ fn invalid_record_errors_name_table_and_reason() {
     );
 }
 
-/// While the store is reopened or a snapshot is loaded, readers see the old state, then the new
-/// one.
+/// While a snapshot loads or the store reopens, readers see the old state, then the new one.
 #[test]
 fn reload_is_atomic_for_readers() {
     let mut fixture = Fixture::new();
@@ -538,7 +539,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-fn run(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
+fn run_action(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
     let data_id = |at: &u8| format!("c{at}");
     Some(match action {
         Action::Publish(at, content, cas) => {
@@ -587,24 +588,23 @@ fn assert_same(a: &ReplicatedState, b: &ReplicatedState) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    /// Invariant: the same commands give the same state, replies and records, and the records give
-    /// the same state again.
+    /// The same commands give the same state, replies and records; the records restore that state.
     #[test]
     fn applying_commands_is_deterministic(actions in vec(action(), 0..60)) {
         let (mut one, mut other) = (Fixture::new(), Fixture::new());
         for act in &actions {
-            prop_assert_eq!(run(&mut one, act), run(&mut other, act));
+            prop_assert_eq!(run_action(&mut one, act), run_action(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }
         one.state.publish();
         other.state.publish();
         assert_same(&one.state, &other.state);
-        let mut restarted = one.restarted();
+        let mut restarted = one.reload();
         assert_same(&one.state, &restarted);
         // The restarted state must behave the same from here on.
         std::mem::swap(&mut other.state, &mut restarted);
         for act in &actions {
-            prop_assert_eq!(run(&mut one, act), run(&mut other, act));
+            prop_assert_eq!(run_action(&mut one, act), run_action(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }
     }

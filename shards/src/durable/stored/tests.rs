@@ -36,12 +36,12 @@ fn variant(content: &str, id: u64) -> Variant {
     Variant::new(&VariantDraft { content, md5, id, created_ms: 1, modified_ms: 2, details }, None)
 }
 
-fn formal(formal: Option<Variant>) -> StoredRow {
+fn config_row(formal: Option<Variant>) -> StoredRow {
     StoredRow::Config { key: ConfigKey::from_valid(NAME), formal, grays: [].into() }
 }
 
-fn existing(content: &str) -> StoredRow {
-    formal(Some(variant(content, 5)))
+fn existing_row(content: &str) -> StoredRow {
+    config_row(Some(variant(content, 5)))
 }
 
 fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> Evaluation {
@@ -49,7 +49,7 @@ fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> Evaluation {
 }
 
 #[test]
-fn a_first_publish_adds_a_config_and_its_row_of_history() {
+fn first_publish_adds_config_and_history_row() {
     let Evaluation { reply, rows, history } = evaluate(&Command::Publish(publish("one")), vec![]);
     assert!(matches!(reply, CommandReply::Done { .. }));
     let [StoredRow::Config { key, formal: Some(formal), .. }] = &rows[..] else {
@@ -65,7 +65,7 @@ fn a_first_publish_adds_a_config_and_its_row_of_history() {
 
 #[test]
 fn update_records_replaced_content_in_history() {
-    let evaluation = evaluate(&Command::Publish(publish("two")), vec![existing("one")]);
+    let evaluation = evaluate(&Command::Publish(publish("two")), vec![existing_row("one")]);
     let [StoredRow::Config { formal: Some(formal), .. }] = &evaluation.rows[..] else { panic!() };
     assert_eq!((&*formal.content(), formal.id), ("two", 5));
     let [row] = &evaluation.history[..] else { panic!("{:?}", evaluation.history) };
@@ -82,7 +82,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
     let cas = std::str::from_utf8(&old).unwrap();
     let command = Command::Publish(Publish { cas_md5: cas, ..publish("two") });
     let evaluation =
-        scratch.evaluate(&command, vec![existing("one")], QuotaUsage::default()).unwrap();
+        scratch.evaluate(&command, vec![existing_row("one")], QuotaUsage::default()).unwrap();
     let CommandReply::Rejected(rejection) = &evaluation.reply else { panic!("{evaluation:?}") };
     assert_eq!((rejection.code, evaluation.rows.len()), (Code::ResourceConflict, 0));
     // Without the row, any md5 is accepted: the rejected command has left no state.
@@ -109,7 +109,7 @@ fn gray_variant_is_added_and_removed_without_changing_formal_config() {
     let rule = Rule { kind: RuleKind::Beta, expression: "10.0.0.1", priority: 9 };
     let gray = Some(GrayDraft { name: "beta", rule });
     let command = Command::Publish(Publish { gray, ..publish("new") });
-    let evaluation = evaluate(&command, vec![existing("one")]);
+    let evaluation = evaluate(&command, vec![existing_row("one")]);
     let [StoredRow::Config { grays, formal: Some(_), .. }] = &evaluation.rows[..] else {
         panic!("{evaluation:?}")
     };
@@ -125,7 +125,7 @@ fn gray_variant_is_added_and_removed_without_changing_formal_config() {
         source_ip: "",
     };
     let removed = evaluate(&Command::Remove(remove), evaluation.rows);
-    assert_eq!(removed.rows, [existing("one")]);
+    assert_eq!(removed.rows, [existing_row("one")]);
     assert_eq!(removed.history[0].content.as_deref(), Some("new"));
 }
 
@@ -150,23 +150,23 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
     let tables = Arc::<Tables>::default();
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
-    stored.load_row(existing("one"));
+    stored.load_row(existing_row("one"));
     let changes = stored.publish();
     assert!(changes[0].notifies && changes[0].presence == Some(NameChange::Added), "{changes:?}");
-    assert_eq!((tables.configs(), tables.names().len()), (1, 1));
-    stored.load_row(existing("one"));
+    assert_eq!((tables.config_count(), tables.names().len()), (1, 1));
+    stored.load_row(existing_row("one"));
     assert!(stored.publish().is_empty());
-    stored.load_row(formal(Some(variant("one", 6))));
+    stored.load_row(config_row(Some(variant("one", 6))));
     assert!(stored.publish().is_empty(), "the same content");
     assert_eq!(tables.get(NAME).unwrap().formal.as_ref().unwrap().id, 6);
     // The log's state has configs of an earlier run, which stay invisible.
     let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
     assert!(log.publish().is_empty());
-    assert_eq!((tables.configs(), tables.names().len()), (1, 1));
-    stored.load_row(formal(None));
+    assert_eq!((tables.config_count(), tables.names().len()), (1, 1));
+    stored.load_row(config_row(None));
     assert_eq!(stored.publish()[0].presence, Some(NameChange::Deleted));
-    assert_eq!((tables.configs(), tables.get(NAME)), (0, None));
+    assert_eq!((tables.config_count(), tables.get(NAME)), (0, None));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, key, register, reply, requests, service, subscribe};
+use crate::home::fixture::{Fixture, conn_key, only_reply, register, requests, service, subscribe};
 use crate::limits::QueueLimits;
 use crate::message::effect::Effect;
 use crate::message::waiter::{QueryPurpose, Waiter};
@@ -23,23 +23,23 @@ fn pipeline_checks_run_in_order() {
     let null =
         || Message::Call { conn, stream: 3, app: None, author: None, tag: None, request: Ok(None) };
     let starting = "\"errorCode\":300,\"message\":\"Server is starting,please try later.\"";
-    let (kind, text, _) = reply(&bench.handle(malformed()));
+    let (kind, text, _) = only_reply(&bench.handle(malformed()));
     assert!(kind == "ErrorResponse" && text.contains(starting), "{text}");
-    let (kind, text, _) = reply(&bench.handle(Message::ServerCheck { conn, stream: 1 }));
+    let (kind, text, _) = only_reply(&bench.handle(Message::ServerCheck { conn, stream: 1 }));
     assert!(kind == "ErrorResponse" && text.contains(starting), "{text}");
 
     bench.handle(Message::Started);
-    let (kind, text, _) = reply(&bench.handle(Message::ServerCheck { conn, stream: 1 }));
+    let (kind, text, _) = only_reply(&bench.handle(Message::ServerCheck { conn, stream: 1 }));
     assert!(kind == "ServerCheckResponse" && text.contains("42_10.0.0.7_5000"), "{text}");
-    let (_, text, _) = reply(&bench.handle(malformed()));
+    let (_, text, _) = only_reply(&bench.handle(malformed()));
     assert!(text.contains("\"errorCode\":301,\"message\":\"Connection is unregistered.\""));
 
     bench.set_up(conn, "naming", false);
-    let (_, text, _) = reply(&bench.handle(malformed()));
+    let (_, text, _) = only_reply(&bench.handle(malformed()));
     assert!(text.contains("\"errorCode\":502,\"message\":\"bad\""), "{text}");
-    let (_, text, _) = reply(&bench.handle(null()));
+    let (_, text, _) = only_reply(&bench.handle(null()));
     assert!(text.contains("\"errorCode\":502,\"message\":\"Invalid request\""), "{text}");
-    let (kind, text, delay) = reply(&bench.call(conn, 3, Request::HealthCheck));
+    let (kind, text, delay) = only_reply(&bench.call(conn, 3, Request::HealthCheck));
     assert_eq!((kind, delay), ("HealthCheckResponse", 0));
     assert!(text.contains("\"resultCode\":200"));
     let rejections = bench.home.cx.env.counters.rejections;
@@ -68,7 +68,7 @@ fn only_naming_clients_publish_and_subscribe() {
                 assert_eq!(requests(&effects).len(), 1, "{module}");
                 continue;
             }
-            let (kind, text, _) = reply(&effects);
+            let (kind, text, _) = only_reply(&effects);
             assert_eq!(kind, "ErrorResponse");
             let expected = "errCode: -401, errMsg: Client [42_10.0.0.7_5000] connection already \
                             disconnect, can't register ephemeral instance. ";
@@ -90,7 +90,7 @@ fn requests_are_routed_to_owner_and_responses_return() {
     assert_eq!((sent_waiter, key), (&waiter, &service(0)));
     let effects =
         bench.owner_reply(CoreReply::Response { waiter, body: response::naming::registered() });
-    assert_eq!(reply(&effects).0, "InstanceResponse");
+    assert_eq!(only_reply(&effects).0, "InstanceResponse");
 
     let effects = bench.register(conn, &service(0), "deregisterInstance");
     let [CoreRequest::Withdraw { waiter: sent_waiter, .. }] = requests(&effects)[..] else {
@@ -114,7 +114,7 @@ fn validation_errors_are_typed_responses() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     let service = crate::key::ServiceKey::from_valid("public", "bad group!", "s");
-    let (kind, text, delay) = reply(&bench.register(conn, &service, "registerInstance"));
+    let (kind, text, delay) = only_reply(&bench.register(conn, &service, "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 0));
     assert!(text.contains("Param check invalid"), "{text}");
     assert_eq!(bench.home.cx.env.counters.rejections.invalid, 1);
@@ -130,17 +130,17 @@ fn full_queue_rejects_with_delay_until_a_reply_arrives() {
         let effects = bench.register(conn, &service(0), "registerInstance");
         assert_eq!(requests(&effects).len(), usize::from(n < share), "as many more are queued");
     }
-    let (kind, text, delay) = reply(&bench.register(conn, &service(1), "registerInstance"));
+    let (kind, text, delay) = only_reply(&bench.register(conn, &service(1), "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 1_000));
     assert!(text.contains("\"errorCode\":503"), "{text}");
-    let (kind, _, _) = reply(&bench.subscribe(conn, &service(1), true));
+    let (kind, _, _) = only_reply(&bench.subscribe(conn, &service(1), true));
     assert_eq!(kind, "SubscribeServiceResponse");
     assert_eq!(bench.home.subscriptions.records().len(), 0, "refused before anything was recorded");
     assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 2);
 
     let effects = bench.handle(Message::Disconnected { conn });
     assert_eq!(requests(&effects).len(), 0, "the withdraw waits behind the publishes");
-    let gone = Waiter::without_response(key(1));
+    let gone = Waiter::without_response(conn_key(1));
     let answer = || CoreReply::Response { waiter: gone, body: response::naming::registered() };
     let mut sent = Vec::new();
     for _ in 0..2 * share {

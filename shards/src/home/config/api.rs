@@ -1,5 +1,4 @@
-//! Config writes, long polls and listener queries of the HTTP API (`http-api.md` 2, 5, 6). The
-//! rules are the same as for gRPC.
+//! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), with gRPC's rules.
 
 use crate::config::md5::md5_string;
 use crate::durable::admission;
@@ -27,7 +26,7 @@ fn caller<'a>(source: &'a WriteSource, turn: &Turn<'_>) -> Caller<'a> {
 }
 
 impl HomeState {
-    /// Handles one call. The reply is sent now or later.
+    /// Handles one config call. The reply may be deferred.
     pub(crate) fn config_api_call(
         &mut self,
         ticket: u32,
@@ -38,35 +37,35 @@ impl HomeState {
         let (tables, rules) = (&env.config_tables, &env.settings.config);
         match call {
             Call::Publish { request, source } => {
-                self.publish_for(ticket, &request, None, &source, turn)
+                self.propose_publish(ticket, &request, None, &source, turn)
             }
-            Call::Batch { batch, source } => self.batch_for(ticket, &batch, &source, turn),
+            Call::Batch { batch, source } => self.propose_batch(ticket, &batch, &source, turn),
             Call::PublishGray { request, gray, source } => {
                 let gray = validate::gray::draft(&gray)?;
-                self.publish_for(ticket, &request, Some(gray), &source, turn)
+                self.propose_publish(ticket, &request, Some(gray), &source, turn)
             }
             Call::RemoveGray { request, source } => {
                 let caller = caller(&source, turn);
                 let command = validate::config::remove_gray(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_for(source.purpose, ticket, command, turn)
+                self.propose_with(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
                 let command = validate::config::remove(&request, rules, caller(&source, turn))?;
                 env.counters.configs.removes += 1;
-                self.propose_for(source.purpose, ticket, command, turn)
+                self.propose_with(source.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, source } => {
                 let caller = caller(&source, turn);
                 let command = validate::config::registry_publish(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
-                self.propose_for(source.purpose, ticket, command, turn)
+                self.propose_with(source.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, source } => {
                 let caller = caller(&source, turn);
                 let command = validate::config::registry_remove(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_for(source.purpose, ticket, command, turn)
+                self.propose_with(source.purpose, ticket, command, turn)
             }
             Call::Namespace { id, name, description, exists } => {
                 let (id, name, description) = (&*id, &*name, &*description);
@@ -89,17 +88,17 @@ impl HomeState {
             Call::Listeners { core, filter, from } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
                 let request = CoreRequest::Listeners { waiter, filter: Box::new(filter), from };
-                self.request_core(core, request, turn)
+                self.send_to_core(core, request, turn)
             }
             Call::QueryClients { core, query } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
                 let request = CoreRequest::QueryClients { waiter, query: Box::new(query) };
-                self.request_core(core, request, turn)
+                self.send_to_core(core, request, turn)
             }
         }
     }
 
-    fn publish_for(
+    fn propose_publish(
         &mut self,
         ticket: u32,
         request: &ConfigPublishRequest<'_>,
@@ -111,10 +110,10 @@ impl HomeState {
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
-        self.propose_for(source.purpose, ticket, command, turn)
+        self.propose_with(source.purpose, ticket, command, turn)
     }
 
-    fn batch_for(
+    fn propose_batch(
         &mut self,
         ticket: u32,
         batch: &BatchRequest,
@@ -124,7 +123,7 @@ impl HomeState {
         let caller = caller(source, turn);
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         validate::read::check_ready(tables)?;
-        let command = validate::batch::command(batch, tables, rules, caller)?;
+        let command = validate::batch::build_command(batch, tables, rules, caller)?;
         if batch.dry_run {
             let outcome = admission::dry_run(tables, &command);
             turn.reply(ticket, outcome.map_or_else(CallResult::Proposed, |()| CallResult::Done));
@@ -137,10 +136,10 @@ impl HomeState {
                 BatchAction::Keep | BatchAction::Claim => {}
             }
         }
-        self.propose_for(source.purpose, ticket, command, turn)
+        self.propose_with(source.purpose, ticket, command, turn)
     }
 
-    fn request_core(
+    fn send_to_core(
         &mut self,
         core: Core,
         core_request: CoreRequest,
@@ -164,10 +163,10 @@ impl HomeState {
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        self.propose_for(Purpose::Http, ticket, command, turn)
+        self.propose_with(Purpose::Http, ticket, command, turn)
     }
 
-    fn propose_for(
+    fn propose_with(
         &mut self,
         purpose: Purpose,
         ticket: u32,
@@ -175,7 +174,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         if purpose == Purpose::HttpBulk {
-            validate::config::bulk(&command, &self.cx.env.config_tables)?;
+            validate::config::check_bulk_command(&command, &self.cx.env.config_tables)?;
         }
         let raft_core = self.cx.env.map.raft_core();
         if !self.cx.env.queues.has_capacity(raft_core, turn) {
@@ -219,10 +218,10 @@ impl ConfigListeners {
         match filter {
             _ if last < end => return CallResult::Listeners { found, next: Some(last) },
             ListenerFilter::Config(key) => {
-                self.polls.waiting_for(key, |ip, md5| found.push((ip.to_owned(), md5)));
+                self.polls.for_each_poller(key, |ip, md5| found.push((ip.to_owned(), md5)));
             }
             ListenerFilter::Client(ip) => {
-                self.polls.polled_by(ip, |key, md5| found.push((group_key(key), md5)));
+                self.polls.for_each_polled_config(ip, |key, md5| found.push((group_key(key), md5)));
             }
         }
         CallResult::Listeners { found, next: None }

@@ -15,7 +15,7 @@ use crate::message::{CoreRequest, result};
 use crate::response;
 use bytes::Bytes;
 
-/// The connection's properties that select a gray variant.
+/// The connection properties that select a gray (canary) variant of a config.
 pub(crate) struct ClientLabels<'a> {
     client_ip: String,
     tag: Option<&'a str>,
@@ -72,11 +72,11 @@ impl Connections {
             match outcome {
                 Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {}
                 Ok(CommandReply::Rejected(_)) => env.counters.configs.rejected += 1,
-                Err(_) => env.counters.configs.unready += 1,
+                Err(_) => env.counters.configs.commit_failures += 1,
             }
             response::config::proposed(purpose, outcome)
         };
-        // Every 503 is delayed, to slow down clients that retry at once.
+        // Every 503 is delayed, to slow down clients that retry immediately.
         let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
         self.respond_after(waiter, body, delay_ms, turn);
     }

@@ -1,8 +1,5 @@
-//! Queries config clients for their metrics on behalf of an operator (`config.md` 15). Each client
-//! gets a request on its stream, and responses are collected for one second. Clients that have not
-//! responded by then are omitted.
-//!
-//! Runs on the home core of the clients.
+//! Queries config clients for their metrics on behalf of an operator (`config.md` 15). The clients'
+//! home core pushes a request to each, and returns the responses that arrive within one second.
 
 pub mod query;
 

@@ -24,7 +24,7 @@ impl ConfigFixture {
     /// A node that has replayed its (empty) log.
     pub fn new(settings: Settings) -> Self {
         let mut centre = Self::starting(settings);
-        centre.serve();
+        centre.finish_replay();
         centre
     }
 
@@ -35,8 +35,7 @@ impl ConfigFixture {
         Self { bench, state: ReplicatedState::new(tables) }
     }
 
-    /// Marks the log as replayed.
-    pub fn serve(&mut self) {
+    pub fn finish_replay(&mut self) {
         self.state.loaded();
         self.state.tables().set_ready();
     }
@@ -152,14 +151,14 @@ impl ConfigFixture {
     }
 }
 
-fn value(body: &Body) -> Value {
+fn body_json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
 /// The only reply among the effects.
 pub fn one_reply(effects: &[Effect]) -> Value {
     let mut replies = effects.iter().filter_map(|effect| match effect {
-        Effect::Reply { body, .. } => Some(value(body)),
+        Effect::Reply { body, .. } => Some(body_json(body)),
         _ => None,
     });
     let reply = replies.next().unwrap_or_else(|| panic!("no answer in {effects:?}"));
@@ -170,12 +169,12 @@ pub fn one_reply(effects: &[Effect]) -> Value {
 /// The pushes among the effects: connection, type, JSON.
 pub fn pushes(effects: &[Effect]) -> Vec<(ConnKey, &'static str, Value)> {
     let push = |effect: &Effect| match effect {
-        Effect::Push { conn, body } => Some((*conn, body.kind, value(body))),
+        Effect::Push { conn, body } => Some((*conn, body.kind, body_json(body))),
         _ => None,
     };
     effects.iter().filter_map(push).collect()
 }
 
-pub fn id(push: &(ConnKey, &'static str, Value)) -> u64 {
+pub fn request_id(push: &(ConnKey, &'static str, Value)) -> u64 {
     push.2["requestId"].as_str().unwrap().parse().unwrap()
 }

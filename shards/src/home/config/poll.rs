@@ -32,13 +32,12 @@ struct HeldPoll {
     client_ip: Box<str>,
     tag: Option<Box<str>>,
     ticket: u32,
-    /// Head of the poll's list of [`PollLink`]s.
-    first: u32,
+    first_link: u32,
     /// End of the hold time, in ms. Wraps around.
     deadline: u32,
     /// Tick of the poll's current entry in the timer wheel.
     timer: Tick,
-    /// True if the poll is held only until a verification round ends.
+    /// True if the poll must complete as soon as its verification round ends.
     is_urgent: bool,
 }
 
@@ -73,10 +72,10 @@ const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a 
 struct PolledConfig {
     key: ConfigKey,
     links: Vec<u32>,
-    /// True while the config is queued in [`Polls::fanning`] to have its polls checked.
-    fanning: bool,
-    /// True if the config changed during the current fan-out round, so another round follows.
-    again: bool,
+    /// True while the config is in [`Polls::check_queue`].
+    is_queued: bool,
+    /// True if the config changed again while its polls were being checked.
+    needs_recheck: bool,
     /// Links below this index have not been checked in this round.
     cursor: u32,
 }
@@ -92,7 +91,7 @@ pub struct Polls {
     /// Index into `held`.
     by_ticket: Index,
     /// Configs whose polls are being checked, round-robin. May contain indexes of removed configs.
-    fanning: VecDeque<u32>,
+    check_queue: VecDeque<u32>,
     pub(crate) receipts: Receipts,
     pub(crate) ledger: Ledger,
 }
@@ -106,7 +105,7 @@ impl Polls {
             by_key: Index::new(hasher.clone()),
             by_ticket: Index::new(hasher.clone()),
             receipts: Receipts::new(hasher),
-            fanning: VecDeque::new(),
+            check_queue: VecDeque::new(),
             ledger: Ledger::default(),
         }
     }
@@ -120,7 +119,7 @@ impl Polls {
     }
 
     pub fn has_work(&self) -> bool {
-        !self.fanning.is_empty()
+        !self.check_queue.is_empty()
     }
 
     fn has_capacity(&self, keys: usize) -> bool {
@@ -134,7 +133,7 @@ impl Polls {
             client_ip,
             tag,
             ticket,
-            first: END,
+            first_link: END,
             deadline: deadline as u32,
             timer: NO_TICK,
             is_urgent: false,
@@ -146,7 +145,7 @@ impl Polls {
             let config = self.config_or_insert(key);
             let links = &mut self.configs[config].links;
             let position = links.len() as u32;
-            let next = self.held[poll].first;
+            let next = self.held[poll].first_link;
             let md5 = Md5::parse(&md5);
             let (is_unverified, was_current) = (false, true);
             let link = PollLink {
@@ -161,31 +160,37 @@ impl Polls {
             };
             let link_index = self.links.insert(link);
             links.push(link_index);
-            self.held[poll].first = link_index;
+            self.held[poll].first_link = link_index;
         }
         poll
     }
 
-    /// The index of a config, if any poll waits for it.
-    fn config(&self, key: &ConfigKey) -> Option<u32> {
+    /// The index of a config in `configs`, if any poll waits for it.
+    fn find_config(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.configs[at].key == *key)
     }
 
     fn config_or_insert(&mut self, key: ConfigKey) -> u32 {
-        if let Some(config) = self.config(&key) {
+        if let Some(config) = self.find_config(&key) {
             return config;
         }
         let (links, fanning, again, cursor) = (Vec::new(), false, false, 0);
-        let config = self.configs.insert(PolledConfig { key, links, fanning, again, cursor });
+        let config = self.configs.insert(PolledConfig {
+            key,
+            links,
+            is_queued: fanning,
+            needs_recheck: again,
+            cursor,
+        });
         self.by_key.insert(&self.configs[config].key, config);
         config
     }
 
     /// Removes a poll. Returns the ticket of its HTTP call.
-    fn end(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
+    fn remove_poll(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
-        let mut next = held.first;
+        let mut next = held.first_link;
         while let Some(link) = self.links.remove(next) {
             next = link.next;
             let polled = &mut self.configs[link.config];
@@ -211,26 +216,26 @@ impl Polls {
     pub(crate) fn cancel(&mut self, ticket: u32, tables: &Tables) {
         let is_match = |at| self.held[at].ticket == ticket;
         if let Some(poll) = self.by_ticket.find(&ticket, is_match) {
-            self.end(poll, false, tables);
+            self.remove_poll(poll, false, tables);
         }
     }
 
     /// Schedules a check of the polls of a changed config. The tables already have the new state.
     pub(crate) fn config_changed(&mut self, key: &ConfigKey) {
-        let Some(config) = self.config(key) else { return };
+        let Some(config) = self.find_config(key) else { return };
         let polled = &mut self.configs[config];
         // Links that this round has already checked must be checked again.
-        if std::mem::replace(&mut polled.fanning, true) {
-            polled.again = true;
+        if std::mem::replace(&mut polled.is_queued, true) {
+            polled.needs_recheck = true;
         } else {
             polled.cursor = polled.links.len() as u32;
-            self.fanning.push_back(config);
+            self.check_queue.push_back(config);
         }
     }
 
     /// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
-        self.config(key).map_or(0, |config| self.configs[config].links.len())
+        self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }
 
     /// The poll counts since each recent change of a config.
@@ -240,15 +245,16 @@ impl Polls {
         tables: &Tables,
         run_time_ms: u64,
     ) -> Vec<PollReceipt> {
-        let indexes = self.config(key).into_iter().flat_map(|config| &self.configs[config].links);
+        let indexes =
+            self.find_config(key).into_iter().flat_map(|config| &self.configs[config].links);
         let links = indexes.map(|index| &self.links[*index]);
         let held = links.map(|link| (self.held[link.poll].labels(), link.md5));
         self.receipts.read(tables, key, run_time_ms, held)
     }
 
     /// Calls `visit` with the client address and MD5 of each poll that waits for the config.
-    pub(crate) fn waiting_for(&self, key: &ConfigKey, mut visit: impl FnMut(&str, String)) {
-        let Some(config) = self.config(key) else { return };
+    pub(crate) fn for_each_poller(&self, key: &ConfigKey, mut visit: impl FnMut(&str, String)) {
+        let Some(config) = self.find_config(key) else { return };
         for link in &self.configs[config].links {
             let link = &self.links[*link];
             visit(&self.held[link.poll].client_ip, md5_string(link.md5));
@@ -256,9 +262,13 @@ impl Polls {
     }
 
     /// Calls `visit` with each config that `client_ip` is polling, and the client's MD5.
-    pub(crate) fn polled_by(&self, client_ip: &str, mut visit: impl FnMut(&ConfigKey, String)) {
+    pub(crate) fn for_each_polled_config(
+        &self,
+        client_ip: &str,
+        mut visit: impl FnMut(&ConfigKey, String),
+    ) {
         for (_, held) in self.held.iter().filter(|(_, held)| *held.client_ip == *client_ip) {
-            let mut next = held.first;
+            let mut next = held.first_link;
             while let Some(link) = self.links.get(next) {
                 next = link.next;
                 visit(&self.configs[link.config].key, md5_string(link.md5));
@@ -269,13 +279,13 @@ impl Polls {
     /// The config's next link to check in this round; `None` when the round has ended.
     fn next_link(&mut self, config: u32) -> Option<u32> {
         let polled = self.configs.get_mut(config)?;
-        if !polled.fanning {
+        if !polled.is_queued {
             return None;
         }
         polled.cursor = polled.cursor.min(polled.links.len() as u32);
         if polled.cursor == 0 {
-            polled.fanning = std::mem::take(&mut polled.again);
-            if !polled.fanning {
+            polled.is_queued = std::mem::take(&mut polled.needs_recheck);
+            if !polled.is_queued {
                 return None;
             }
             polled.cursor = polled.links.len() as u32;

@@ -1,9 +1,8 @@
 //! Prevents a lagging node from rolling clients back to older content.
 //!
-//! A client whose copy differs from the tables is either behind this node or ahead of it, and an
-//! MD5 does not say which. Its copy is *unverified*, and it is not notified, until a round that
-//! began after its request has confirmed that the tables are current. A client without a copy
-//! cannot move back and needs no round.
+//! A client whose copy of a config differs from this node's may be behind or ahead; an MD5 does not
+//! tell which. Its copy is *unverified*, and it is not notified, until a verification round that
+//! began after its request confirms that this node is current. A client without a copy needs none.
 //!
 //! Each core has at most one round in flight. A round normally takes a few milliseconds, so
 //! responses wait for it. If it fails or is late, they are sent without the unverified configs, and
@@ -26,10 +25,10 @@ pub(crate) enum Unverified {
     Watches(u32),
 }
 
-/// A context of a listen request that differs from the tables, with its key if it is unverified.
+/// An entry of a listen request whose MD5 differs from this node's, with its key if unverified.
 pub(crate) type Difference<'r> = (&'r ListenContext<'r>, Option<ConfigKey>);
 
-/// A response to a listen request that waits for a round.
+/// A response to a listen request that waits for a verification round.
 #[derive(Debug)]
 struct DeferredResponse {
     waiter: Waiter,
@@ -42,21 +41,20 @@ struct DeferredResponse {
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
     /// Records queued after the latest round began.
-    next: BTreeSet<Unverified>,
+    next_round: BTreeSet<Unverified>,
     /// Records that the latest round covers.
     covered: BTreeSet<Unverified>,
     /// Records that a confirmed round covered, and that have not been released yet.
     verified: BTreeSet<Unverified>,
-    /// The configs of the records in `next`, and of those in `covered`. A set that exceeds
+    /// The configs of the records in `next_round` and in `covered`. A set that exceeds
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.
     next_keys: BTreeSet<ConfigKey>,
     covered_keys: BTreeSet<ConfigKey>,
     responses: VecDeque<DeferredResponse>,
-    /// The number of contexts in `responses`.
-    contexts: usize,
-    /// The numbers of the latest round, and of the latest confirmed one.
-    started: u64,
-    confirmed: u64,
+    /// The total number of listen entries in `responses`.
+    deferred_contexts: usize,
+    started_round: u64,
+    confirmed_round: u64,
     is_in_flight: bool,
     /// The latest round began more than [`crate::limits::VERIFY_WAIT_MS`] ago.
     is_overdue: bool,
@@ -74,11 +72,12 @@ impl Verifier {
     }
 
     fn is_round_due(&self) -> bool {
-        !self.is_in_flight && if self.is_stalled { self.is_overdue } else { !self.next.is_empty() }
+        !self.is_in_flight
+            && if self.is_stalled { self.is_overdue } else { !self.next_round.is_empty() }
     }
 
     fn is_response_due(&self) -> bool {
-        self.responses.front().is_some_and(|it| self.is_stalled || it.round <= self.confirmed)
+        self.responses.front().is_some_and(|it| self.is_stalled || it.round <= self.confirmed_round)
     }
 }
 

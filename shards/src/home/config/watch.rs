@@ -1,9 +1,8 @@
-//! Fuzzy watches of configs (`config.md` 7). Matching names are found by scanning the tables that
-//! every core reads, in bounded slices, one a turn.
+//! Fuzzy (pattern) watches of configs. Matching names are found by scanning the shared config
+//! tables, one bounded slice per event loop iteration.
 //!
-//! Configs that appear during a scan are added to its matches, and all matches are looked up again
-//! at the end. Then the response is sent and the pattern is activated, in one turn, so that no
-//! change is missed.
+//! Configs created during a scan are added to its matches, and all matches are rechecked at the
+//! end. The response is sent and the pattern activated in one step, so that no change is missed.
 
 pub mod scan;
 

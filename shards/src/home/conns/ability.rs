@@ -1,8 +1,7 @@
 //! The abilities that this server announces in `SetupAckRequest` (`grpc-protocol.md` 7.2).
 //!
-//! A module that is not implemented is announced as `false`. Then the SDK itself rejects its use,
-//! and sends no request that would fail. A missing entry means unknown, and the Java SDK keeps
-//! retrying.
+//! An unimplemented module is announced as `false`, so that the SDK rejects its use locally. A
+//! missing entry means unknown, and the Java SDK keeps retrying.
 
 pub const SERVER_ABILITIES: &[(&str, bool)] = &[
     ("supportPersistentInstanceByGrpc", true),

@@ -15,13 +15,11 @@ use std::num::NonZeroU64;
 pub enum Stage {
     /// The transport is connected. Only ServerCheck is served.
     Accepted,
-    /// The client has used a service that needs no setup, such as gRPC's health service. The
-    /// connection may stay open without one.
+    /// The connection may stay open without a setup: it uses a service such as gRPC health.
     WithoutSetup,
     /// ConnectionSetup was accepted.
     Registered,
-    /// The server has closed the connection, but the transport has not reported its end yet. Calls
-    /// are rejected.
+    /// Closed by the server, but the transport has not reported its end yet. Calls are rejected.
     Closing,
 }
 
@@ -52,12 +50,11 @@ pub struct Connection {
     pub links: Option<Box<Links>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
-    /// Deadline of the response in [`Connection::waiting`]. Wraps around.
+    /// Deadline of the response in [`Connection::waiting`], in milliseconds. Wraps around.
     pub waiting_until: u32,
     /// Low bits of the number of the request whose response is expected.
     pub waiting_number: u32,
-    /// The time at which the client stopped reading. Wraps around. Only valid while
-    /// [`Connection::congested`].
+    /// When the client stopped reading, if [`Connection::congested`]. Wraps around.
     pub congested_since: u32,
     pub generation: u32,
     /// Index of the interned setup; [`END`] before the setup.
@@ -74,7 +71,7 @@ pub struct Connection {
     /// The client's unread output exceeds the limit, so nothing is pushed.
     pub congested: bool,
     /// True if the `module` label identifies a naming client.
-    pub naming: bool,
+    pub is_naming: bool,
     /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
     pub is_rejected: bool,
     /// Workarounds for the client's SDK.
@@ -84,7 +81,7 @@ pub struct Connection {
 const _: () =
     assert!(size_of::<Connection>() <= 120, "the memory budget of a client is 1 KiB in total");
 
-/// The data of connections that publish, listen or watch.
+/// The publications, listeners, watches and lock state of a connection that has any.
 #[derive(Debug, Default)]
 pub struct Links {
     /// The published services, as of the last request sent to their owners.
@@ -131,7 +128,7 @@ impl Connection {
             stage: Stage::Accepted,
             waiting: ExpectedResponse::Nothing,
             congested: false,
-            naming: false,
+            is_naming: false,
             is_rejected: false,
             quirks: Quirks::default(),
         }

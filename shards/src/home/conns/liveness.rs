@@ -1,8 +1,7 @@
-//! Detection of dead clients (`grpc-protocol.md` 8), and their redirect when the server stops.
+//! Detects dead clients, and redirects clients to other servers when this one stops.
 //!
-//! All times are running time of the process, so a process stall extends every deadline
-//! (`architecture.md`, "The contract between home and owner"). Activity only stores a timestamp,
-//! which is checked when the timer fires.
+//! All times are running time of the process, so a process stall extends every deadline. Activity
+//! only stores a timestamp, which is checked when the timer fires.
 
 use crate::home::conns::connection::{Connection, ExpectedResponse, Stage};
 use crate::home::conns::table::ConnectionTable;
@@ -21,14 +20,13 @@ use crate::settings::{PlantedBug, Settings};
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick, Timer};
 
-/// Deadlines of connections are rounded up to a multiple of this, so that an idle core wakes at
-/// most four times a second.
-const ROUND_MS: u64 = 256;
+/// Deadlines are rounded up to a multiple of this, so an idle core wakes at most 4 times a second.
+const DEADLINE_STEP_MS: u64 = 256;
 
 impl Connection {
     /// Returns true if closing the connection would cost the client its instances or locks.
     fn loses_state_on_close(&self) -> bool {
-        self.naming || self.links.as_ref().is_some_and(|links| links.first_lock_token.is_some())
+        self.is_naming || self.links.as_ref().is_some_and(|links| links.first_lock_token.is_some())
     }
 
     /// The next deadline of a connection, computed from its record.
@@ -89,7 +87,7 @@ impl Connections {
     pub(crate) fn arm_connection(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
         let Some(deadline) = connection.deadline(&env.settings, now_ms) else { return };
-        let deadline = deadline.next_multiple_of(ROUND_MS);
+        let deadline = deadline.next_multiple_of(DEADLINE_STEP_MS);
         if !env.wheel.covers(connection.timer, deadline) {
             let tick = env.wheel.insert(deadline, Timer::Connection(slot));
             self.table.at_mut(slot).expect("looked at above").timer = tick;
@@ -97,7 +95,7 @@ impl Connections {
     }
 
     /// Handles a connection's timer: acts on a passed deadline, or rearms the timer.
-    pub(crate) fn connection_due(
+    pub(crate) fn on_timer(
         &mut self,
         env: &mut Env,
         slot: u32,
@@ -115,12 +113,12 @@ impl Connections {
         match connection.deadline(&env.settings, now_ms) {
             None => {}
             Some(deadline) if deadline > now_ms => self.arm_connection(env, slot, now_ms),
-            Some(_) => self.deadline_passed(env, conn, turn)?,
+            Some(_) => self.on_deadline(env, conn, turn)?,
         }
         Ok(())
     }
 
-    fn deadline_passed(
+    fn on_deadline(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -172,9 +170,8 @@ impl Connections {
         self.arm_connection(env, conn.slot, now_ms);
     }
 
-    /// Handles the response to a request about the connection itself. Returns false if it belongs
-    /// to another request.
-    pub(crate) fn connection_acknowledged(
+    /// Handles a client's ack of a detection or reset request; false if it acks something else.
+    pub(crate) fn on_ack(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -189,9 +186,8 @@ impl Connections {
         match connection.waiting {
             ExpectedResponse::Nothing => return Ok(false),
             ExpectedResponse::OptionalReset => {}
-            // The Java SDK acknowledges before it reconnects, and treats a close in between as a
-            // failure. It then reconnects twice, and loses what it registered after the first
-            // reconnect.
+            // The Java SDK acks before it reconnects, and treats a close in between as a failure.
+            // It then reconnects twice, and loses what it registered after the first reconnect.
             ExpectedResponse::Reset
                 if env.settings.has_peers
                     && connection.loses_state_on_close()
@@ -235,9 +231,9 @@ impl Connections {
         left: &mut usize,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        while *left > 0 && self.reset_from < self.table.slots() {
-            let slot = self.reset_from;
-            self.reset_from += 1;
+        while *left > 0 && self.reset_cursor < self.table.slots() {
+            let slot = self.reset_cursor;
+            self.reset_cursor += 1;
             if let Some(conn) = self.table.key_at(slot) {
                 *left -= 1;
                 self.send_reset(env, conn, turn)?;
@@ -255,7 +251,7 @@ impl Connections {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
                 && (reset.clients != ResetScope::Subscribers || it.subscriptions.count > 0)
         };
-        let mut next = |count| self.table.next_clients(&mut self.reset_from, count, is_eligible);
+        let mut next = |count| self.table.next_clients(&mut self.reset_cursor, count, is_eligible);
         let conns = match &reset.clients {
             ResetScope::Listed(conns) => conns.clone(),
             ResetScope::Any(count) => next(*count),

@@ -1,8 +1,7 @@
 //! The services that one connection publishes.
 //!
 //! The set is updated when a request is sent, not when its reply arrives. Requests to one owner
-//! core keep their order, so it always contains exactly what must be withdrawn when the connection
-//! ends.
+//! core stay in order, so the set is always exactly what must be withdrawn on disconnect.
 
 use crate::key::ServiceKey;
 use ahash::RandomState;
@@ -24,7 +23,7 @@ struct IndexEntry {
     position: u32,
     /// The [`request_id`] of the latest request. Storing the request's key instead would free a
     /// cache-cold allocation on each of a gateway's registrations.
-    latest: usize,
+    latest_request: usize,
 }
 
 /// Each request allocates its own key, whose address identifies it while it is in flight.
@@ -48,11 +47,14 @@ impl PublishedServices {
     /// Adds a service, and records its request as the latest.
     pub fn insert(&mut self, service: &ServiceKey, hasher: &RandomState) {
         let entry = |position: usize, service: &ServiceKey| {
-            (service.clone(), IndexEntry { position: position as u32, latest: request_id(service) })
+            (
+                service.clone(),
+                IndexEntry { position: position as u32, latest_request: request_id(service) },
+            )
         };
         if let Some(index) = &mut self.index {
             if let Some(indexed) = index.get_mut(service) {
-                indexed.latest = request_id(service);
+                indexed.latest_request = request_id(service);
             } else {
                 index.extend([entry(self.list.len(), service)]);
                 self.list.push(service.clone());
@@ -80,11 +82,10 @@ impl PublishedServices {
         }
     }
 
-    /// Undoes the insertion of a rejected request, unless a later request for the same service is
-    /// in flight.
+    /// Undoes the insertion of a rejected request, unless a later one for the service is in flight.
     pub fn retract(&mut self, service: &ServiceKey) {
         let latest = match &self.index {
-            Some(index) => index.get(service).map(|indexed| indexed.latest),
+            Some(index) => index.get(service).map(|indexed| indexed.latest_request),
             None => self.position(service).map(|at| request_id(&self.list[at])),
         };
         if latest == Some(request_id(service)) {

@@ -30,7 +30,7 @@ impl Connection {
 }
 
 impl Connections {
-    pub(crate) fn connected(
+    pub(crate) fn on_connected(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -43,15 +43,14 @@ impl Connections {
     }
 
     /// Lets the connection stay open without a setup, because it uses a service that needs none.
-    pub(crate) fn without_setup(&mut self, conn: ConnKey) {
+    pub(crate) fn allow_without_setup(&mut self, conn: ConnKey) {
         let accepted = |connection: &&mut Connection| connection.stage == Stage::Accepted;
         if let Some(connection) = self.table.get_mut(conn).filter(accepted) {
             connection.stage = Stage::WithoutSetup;
         }
     }
 
-    /// Handles the first message on the stream. A second setup changes nothing, but is
-    /// acknowledged, too.
+    /// Handles the stream's first message. A repeated setup is acknowledged but changes nothing.
     pub(crate) fn set_up(
         &mut self,
         env: &mut Env,
@@ -65,13 +64,13 @@ impl Connections {
             Stage::Closing => return Ok(()),
             Stage::Registered => {}
             Stage::Accepted | Stage::WithoutSetup => {
-                let profile = Profile::read(setup);
+                let profile = Profile::from_setup(setup);
                 if profile.source == Source::Sdk && env.phase == Phase::Starting {
                     return Err(Close(conn, CloseReason::Starting));
                 }
                 connection.stage = Stage::Registered;
                 connection.last_active_ms = turn.run_time_ms;
-                connection.naming = profile.module.is_naming();
+                connection.is_naming = profile.module.is_naming();
                 connection.quirks = Quirks::new(&profile.client_version);
                 let is_redundant = client_ip.is_empty()
                     || client_ip.len() > CLIENT_IP_BYTES_MAX
@@ -83,7 +82,7 @@ impl Connections {
                 }
                 env.counters.modules[module_index(profile.module)] += 1;
                 connection.profile = self.profiles.intern(profile);
-                self.storm.record_setup(turn.run_time_ms);
+                self.setup_rate.record_setup(turn.run_time_ms);
             }
         }
         if setup.ability_table.is_some() {
@@ -127,7 +126,12 @@ impl Connections {
     }
 
     /// Ends the lock session of a connection that its transport reported closed.
-    pub(crate) fn transport_closed(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
+    pub(crate) fn on_transport_closed(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        turn: &mut Turn<'_>,
+    ) {
         // A client that leaves because of this server keeps its locks, and uses them elsewhere.
         let is_undisturbed =
             env.phase == Phase::Serving && turn.run_time_ms >= self.stall_window_until_ms;
@@ -164,7 +168,7 @@ impl Connections {
         true
     }
 
-    /// Marks a connection as `Closing`. Returns its links, and whether it counts as redirected.
+    /// Marks a connection as `Closing`. Returns its [`Links`], and whether it counts as redirected.
     pub(crate) fn detach(
         &mut self,
         env: &mut Env,

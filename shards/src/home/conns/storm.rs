@@ -1,5 +1,4 @@
-//! Detects a reconnect storm: many clients that reconnect, for several seconds, after this node was
-//! restarted.
+//! Detects a reconnect storm: many clients reconnecting for several seconds after a restart.
 //!
 //! The clients of a service reconnect one by one, and Java clients register again with the next run
 //! of a redo task (every 3 s). Each registration changes the list, and normally all clients that
@@ -14,23 +13,29 @@ use crate::limits::{STORM_AFTER_START_MS, STORM_WINDOW_MS, STORM_WINDOWS};
 #[derive(Debug)]
 pub(crate) struct SetupRate {
     /// Minimum setups for a window to count as busy. Tests use 0 for a permanent storm.
-    arrivals_min: u64,
+    setups_min: u64,
     /// Time after which new connections are no longer counted as reconnects.
-    ends_ms: u64,
+    detect_until_ms: u64,
     window_start_ms: u64,
     setups: u64,
     /// Number of consecutive busy windows.
-    windows: u64,
+    busy_windows: u64,
 }
 
 impl SetupRate {
     pub fn new(arrivals_min: u64) -> Self {
-        Self { arrivals_min, ends_ms: 0, window_start_ms: 0, setups: 0, windows: 0 }
+        Self {
+            setups_min: arrivals_min,
+            detect_until_ms: 0,
+            window_start_ms: 0,
+            setups: 0,
+            busy_windows: 0,
+        }
     }
 
     /// Starts the period after startup in which a storm can be detected.
-    pub fn node_started(&mut self, now_ms: u64) {
-        self.ends_ms = now_ms + STORM_AFTER_START_MS;
+    pub fn on_node_started(&mut self, now_ms: u64) {
+        self.detect_until_ms = now_ms + STORM_AFTER_START_MS;
     }
 
     pub fn record_setup(&mut self, now_ms: u64) {
@@ -39,10 +44,10 @@ impl SetupRate {
     }
 
     /// Returns true if a storm is in progress, so that changes are delayed.
-    pub fn is_exceeded(&mut self, now_ms: u64) -> bool {
+    pub fn is_storm(&mut self, now_ms: u64) -> bool {
         self.close_window(now_ms);
-        let is_storm = now_ms < self.ends_ms && self.windows >= STORM_WINDOWS;
-        is_storm || self.arrivals_min == 0
+        let is_storm = now_ms < self.detect_until_ms && self.busy_windows >= STORM_WINDOWS;
+        is_storm || self.setups_min == 0
     }
 
     /// Ends the current window if it has expired. Every setup calls this, so a window that stayed
@@ -52,8 +57,8 @@ impl SetupRate {
         if elapsed_ms < STORM_WINDOW_MS {
             return;
         }
-        let is_busy = elapsed_ms < 2 * STORM_WINDOW_MS && self.setups >= self.arrivals_min;
-        self.windows = if is_busy { self.windows + 1 } else { 0 };
+        let is_busy = elapsed_ms < 2 * STORM_WINDOW_MS && self.setups >= self.setups_min;
+        self.busy_windows = if is_busy { self.busy_windows + 1 } else { 0 };
         self.window_start_ms = now_ms;
         self.setups = 0;
     }
@@ -66,19 +71,18 @@ mod tests {
     const THRESHOLD: u64 = 125;
     const START_MS: u64 = 1_000_000;
 
-    fn after_start() -> SetupRate {
+    fn started_detector() -> SetupRate {
         let mut storm = SetupRate::new(THRESHOLD);
-        storm.node_started(START_MS);
+        storm.on_node_started(START_MS);
         storm
     }
 
-    /// Simulates windows with this many setups each. Returns in how many of them a storm was in
-    /// progress.
-    fn windows(storm: &mut SetupRate, from_ms: u64, windows: u64, arrivals: u64) -> u64 {
+    /// Simulates `windows` windows with `arrivals` setups each. Returns how many were in a storm.
+    fn run_windows(storm: &mut SetupRate, from_ms: u64, windows: u64, arrivals: u64) -> u64 {
         let mut storm_windows = 0;
         for window in 0..windows {
             let now_ms = from_ms + window * STORM_WINDOW_MS;
-            storm_windows += u64::from(storm.is_exceeded(now_ms));
+            storm_windows += u64::from(storm.is_storm(now_ms));
             for _ in 0..arrivals {
                 storm.record_setup(now_ms);
             }
@@ -88,31 +92,31 @@ mod tests {
 
     #[test]
     fn storm_needs_sustained_arrivals_and_ends_immediately() {
-        let mut storm = after_start();
+        let mut storm = started_detector();
         let start = START_MS;
-        assert_eq!(windows(&mut storm, start, 1_000, THRESHOLD - 1), 0, "too few");
+        assert_eq!(run_windows(&mut storm, start, 1_000, THRESHOLD - 1), 0, "too few");
         let start = start + 1_000 * STORM_WINDOW_MS;
-        assert_eq!(windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0, "not for long yet");
+        assert_eq!(run_windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0, "not for long yet");
         let start = start + STORM_WINDOWS * STORM_WINDOW_MS;
-        assert_eq!(windows(&mut storm, start, 100, THRESHOLD), 100);
+        assert_eq!(run_windows(&mut storm, start, 100, THRESHOLD), 100);
         let start = start + 100 * STORM_WINDOW_MS;
-        assert!(storm.is_exceeded(start));
+        assert!(storm.is_storm(start));
         let start = start + STORM_WINDOW_MS;
-        assert!(!storm.is_exceeded(start), "nobody came any more");
-        assert_eq!(windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0);
+        assert!(!storm.is_storm(start), "nobody came any more");
+        assert_eq!(run_windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0);
     }
 
     #[test]
     fn short_burst_is_not_a_storm() {
-        let mut storm = after_start();
-        assert_eq!(windows(&mut storm, START_MS, 2, 100_000), 0);
-        assert!(!storm.is_exceeded(START_MS + 60_000));
+        let mut storm = started_detector();
+        assert_eq!(run_windows(&mut storm, START_MS, 2, 100_000), 0);
+        assert!(!storm.is_storm(START_MS + 60_000));
     }
 
     #[test]
     fn storm_detection_ends_long_after_startup() {
-        let mut storm = after_start();
+        let mut storm = started_detector();
         let late_ms = START_MS + STORM_AFTER_START_MS - 50 * STORM_WINDOW_MS;
-        assert_eq!(windows(&mut storm, late_ms, 100, THRESHOLD), 50 - STORM_WINDOWS);
+        assert_eq!(run_windows(&mut storm, late_ms, 100, THRESHOLD), 50 - STORM_WINDOWS);
     }
 }

@@ -44,7 +44,7 @@ impl ConnectionTable {
 
     /// Stores a connection in its slot, which must be free.
     pub fn insert(&mut self, key: ConnKey, connection: Connection) {
-        let (page, offset) = split(key.slot);
+        let (page, offset) = page_and_offset(key.slot);
         if self.pages.len() <= page {
             self.pages.resize_with(page + 1, || None);
         }
@@ -58,7 +58,7 @@ impl ConnectionTable {
 
     pub fn remove(&mut self, key: ConnKey) -> Option<Connection> {
         self.get(key)?;
-        let (page, offset) = split(key.slot);
+        let (page, offset) = page_and_offset(key.slot);
         let (records, used) = self.pages[page].as_mut()?;
         let connection = records[offset].take();
         *used -= 1;
@@ -74,18 +74,18 @@ impl ConnectionTable {
         self.at(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
-    /// The connection, unless its slot has been reused.
+    /// Like [`Self::get`], but mutable.
     pub fn get_mut(&mut self, key: ConnKey) -> Option<&mut Connection> {
         self.at_mut(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
     pub fn at(&self, slot: u32) -> Option<&Connection> {
-        let (page, offset) = split(slot);
+        let (page, offset) = page_and_offset(slot);
         self.pages.get(page)?.as_ref()?.0[offset].as_ref()
     }
 
     pub fn at_mut(&mut self, slot: u32) -> Option<&mut Connection> {
-        let (page, offset) = split(slot);
+        let (page, offset) = page_and_offset(slot);
         self.pages.get_mut(page)?.as_mut()?.0[offset].as_mut()
     }
 
@@ -98,7 +98,7 @@ impl ConnectionTable {
     }
 }
 
-fn split(slot: u32) -> (usize, usize) {
+fn page_and_offset(slot: u32) -> (usize, usize) {
     (slot as usize / PAGE_SLOTS, slot as usize % PAGE_SLOTS)
 }
 

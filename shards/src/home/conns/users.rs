@@ -2,7 +2,7 @@
 //!
 //! Subscriptions, listeners and fuzzy watches outlive the request that created them. So each
 //! connection stores the user of these requests, and the current permissions are checked before
-//! each push. After the response to a change of permissions, nothing is pushed that it forbids.
+//! each push. Once a permission change is acknowledged, no push that it forbids is sent.
 //!
 //! A push without permission is withheld and checked again when permissions change. So replacing a
 //! role in two calls costs no client its subscription. Fuzzy watches are ended instead, because

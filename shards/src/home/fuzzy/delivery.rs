@@ -1,9 +1,7 @@
-//! The unacknowledged fuzzy watch messages of one connection, with the time of their next
-//! transmission.
+//! The unacknowledged fuzzy watch messages of one connection, and when to send each next.
 //!
-//! There is one message for each name and for each batch of a pattern. A newer change replaces an
-//! older one, also within unacknowledged batches, so a retry never sends an old state after a newer
-//! one.
+//! There is one message per name and per batch of a pattern. A newer change replaces an older one,
+//! also within unacknowledged batches, so a retry never sends an old state after a newer one.
 
 use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
 use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
@@ -16,21 +14,20 @@ use std::num::NonZeroU64;
 #[derive(Debug, Clone, Copy)]
 pub struct FuzzyTiming {
     /// Names in one batch of a synchronisation.
-    pub batch: usize,
+    pub batch_size: usize,
     /// Delay between the watch request and the first batch.
-    pub first_ms: u64,
+    pub first_delay_ms: u64,
     /// Delay between the ack of the last batch and the final message.
-    pub finish_ms: u64,
+    pub finish_delay_ms: u64,
     /// `totalBatch` and `currentBatch` of the final message.
     pub finish_batches: usize,
-    /// Ack timeout.
-    pub timeout_ms: u64,
+    pub ack_timeout_ms: u64,
     /// Delay between a negative ack and the retry.
-    pub repeat_ms: u64,
+    pub retry_delay_ms: u64,
     /// Linear backoff: the n-th retry is delayed by n times this value; 0 for no delay.
-    pub step_ms: u64,
+    pub backoff_step_ms: u64,
     /// Number of retries of one message before the connection is closed; `None`: unlimited.
-    pub tries_max: Option<u8>,
+    pub retries_max: Option<u8>,
 }
 
 /// The fuzzy watches of one connection. Allocated only for connections that have some.
@@ -71,8 +68,7 @@ pub(super) struct Delivery<N> {
     pub due_ms: u64,
     /// The request number of the message in flight; `None` if it is not in flight.
     pub number: Option<NonZeroU64>,
-    /// Number of failures.
-    pub tries: u8,
+    pub failures: u8,
 }
 
 #[derive(Debug)]
@@ -93,7 +89,7 @@ pub(super) struct SyncBatch<N> {
 
 impl<N> Delivery<N> {
     fn new(payload: Payload<N>, due_ms: u64) -> Self {
-        Self { payload, due_ms, number: None, tries: 0 }
+        Self { payload, due_ms, number: None, failures: 0 }
     }
 
     fn is_batch(&self, kind: SyncKind, pattern: &str) -> bool {
@@ -101,14 +97,14 @@ impl<N> Delivery<N> {
     }
 
     /// Records a negative ack or a timeout, and schedules the retry.
-    pub fn failed(&mut self, timing: &FuzzyTiming, now: u64) {
-        self.tries = self.tries.saturating_add(1);
+    pub fn record_failure(&mut self, timing: &FuzzyTiming, now: u64) {
+        self.failures = self.failures.saturating_add(1);
         self.number = None;
-        self.due_ms = now + timing.step_ms * u64::from(self.tries);
+        self.due_ms = now + timing.backoff_step_ms * u64::from(self.failures);
     }
 
-    pub fn has_no_retries(&self, timing: &FuzzyTiming) -> bool {
-        timing.tries_max.is_some_and(|max| self.tries > max)
+    pub fn is_out_of_retries(&self, timing: &FuzzyTiming) -> bool {
+        timing.retries_max.is_some_and(|max| self.failures > max)
     }
 }
 
@@ -138,9 +134,8 @@ impl<N: Name> ConnWatches<N> {
         removed.active
     }
 
-    /// Splits a synchronisation into batches. They replace pending ones of the same kind and
-    /// pattern.
-    pub(super) fn synchronise(
+    /// Queues a sync in batches, which replace pending ones of the same kind and pattern.
+    pub(super) fn queue_sync(
         &mut self,
         watch: &Watch,
         differences: Vec<(N, NameChange)>,
@@ -153,17 +148,23 @@ impl<N: Name> ConnWatches<N> {
                 || watch.initializing && delivery.is_batch(SyncKind::Finish, &watch.pattern)
         };
         self.deliveries.retain(|delivery| !outdated(delivery));
-        let total = differences.len().div_ceil(timing.batch);
-        for (at, contexts) in differences.chunks(timing.batch).enumerate() {
+        let total = differences.len().div_ceil(timing.batch_size);
+        for (at, contexts) in differences.chunks(timing.batch_size).enumerate() {
             let contexts = contexts.to_vec();
-            self.sync(kind, &watch.pattern, contexts, (total, at + 1), now + timing.first_ms);
+            self.queue_batch(
+                kind,
+                &watch.pattern,
+                contexts,
+                (total, at + 1),
+                now + timing.first_delay_ms,
+            );
         }
         if total == 0 && watch.initializing {
-            self.finish(&watch.pattern, timing, now + timing.first_ms);
+            self.queue_finish(&watch.pattern, timing, now + timing.first_delay_ms);
         }
     }
 
-    fn sync(
+    fn queue_batch(
         &mut self,
         kind: SyncKind,
         pattern: &str,
@@ -176,13 +177,13 @@ impl<N: Name> ConnWatches<N> {
     }
 
     /// Queues the final message of an initial synchronisation.
-    fn finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
+    fn queue_finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
         let batches = (timing.finish_batches, timing.finish_batches);
-        self.sync(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);
+        self.queue_batch(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);
     }
 
     /// Adds or replaces the message about a name, and updates the name in pending batches.
-    pub(super) fn change(&mut self, name: &N, change: NameChange, now: u64) {
+    pub(super) fn queue_change(&mut self, name: &N, change: NameChange, now: u64) {
         let mut is_queued = false;
         for delivery in &mut self.deliveries {
             match &mut delivery.payload {
@@ -196,7 +197,7 @@ impl<N: Name> ConnWatches<N> {
                     if *old != change {
                         *old = change;
                         delivery.number = None;
-                        delivery.tries = 0;
+                        delivery.failures = 0;
                         delivery.due_ms = now;
                     }
                 }
@@ -223,7 +224,7 @@ impl<N: Name> ConnWatches<N> {
         let patterns: Vec<_> = self.patterns().filter_map(Pattern::parse).collect();
         for name in std::mem::take(&mut self.unverified) {
             if !exists(&name) && patterns.iter().any(|pattern| pattern.matches(&name)) {
-                self.change(&name, NameChange::Deleted, now);
+                self.queue_change(&name, NameChange::Deleted, now);
             }
         }
     }
@@ -236,37 +237,30 @@ impl<N: Name> ConnWatches<N> {
                 && let Some(current) = current(name)
             {
                 *change = current;
-                (delivery.number, delivery.tries, delivery.due_ms) = (None, 0, now);
+                (delivery.number, delivery.failures, delivery.due_ms) = (None, 0, now);
             }
         }
     }
 
-    /// Handles an ack. After the last batch of an initial synchronisation the final message
-    /// follows.
-    pub(super) fn acknowledged(
-        &mut self,
-        number: u64,
-        accepted: bool,
-        timing: &FuzzyTiming,
-        now: u64,
-    ) {
+    /// Handles an ack. Queues the final message after the last batch of an initial sync.
+    pub(super) fn on_ack(&mut self, number: u64, accepted: bool, timing: &FuzzyTiming, now: u64) {
         let is_acknowledged = |it: &Delivery<N>| it.number.is_some_and(|sent| sent.get() == number);
         let Some(at) = self.deliveries.iter().position(is_acknowledged) else { return };
         if !accepted {
             let delivery = &mut self.deliveries[at];
-            delivery.failed(timing, now);
-            delivery.due_ms = delivery.due_ms.max(now + timing.repeat_ms);
+            delivery.record_failure(timing, now);
+            delivery.due_ms = delivery.due_ms.max(now + timing.retry_delay_ms);
             return;
         }
         let Payload::Sync(sync) = self.deliveries.swap_remove(at).payload else { return };
         if sync.kind == SyncKind::Init
             && !self.deliveries.iter().any(|other| other.is_batch(SyncKind::Init, &sync.pattern))
         {
-            self.finish(&sync.pattern, timing, now + timing.finish_ms);
+            self.queue_finish(&sync.pattern, timing, now + timing.finish_delay_ms);
         }
     }
 
-    pub(super) fn next_ms(&self) -> Option<u64> {
+    pub(super) fn next_due_ms(&self) -> Option<u64> {
         self.deliveries.iter().map(|delivery| delivery.due_ms).min()
     }
 }

@@ -1,9 +1,7 @@
-//! The patterns that clients of this home core watch, and the fan-out of added and removed names to
-//! them.
+//! The patterns that this home core's clients watch, and the fan-out of name changes to them.
 //!
-//! The directory core reports which names were added or removed. They are matched with the patterns
-//! again here, because every client that watches *any* matching pattern gets a message (`naming.md`
-//! 8.4). The fan-out is a cursor, as for services.
+//! The directory core reports added and removed names. They are matched again here, because every
+//! client that watches *any* matching pattern gets a message. The fan-out proceeds in steps.
 
 use crate::containers::slab::Slab;
 use crate::naming::fuzzy::{Name, NameChange, Pattern};
@@ -17,7 +15,7 @@ pub struct Patterns<N> {
     by_text: HashMap<Box<str>, u32, RandomState>,
     /// Added and removed names whose watchers were not all notified yet.
     fan_outs: HashMap<N, NameFanOut, RandomState>,
-    fanning: VecDeque<N>,
+    fan_out_queue: VecDeque<N>,
     /// Slots of connections with messages to send.
     ready: VecDeque<u32>,
 }
@@ -35,9 +33,9 @@ struct NameFanOut {
     change: NameChange,
     /// The remaining patterns, as (pattern index, number of watchers still to notify). A pattern
     /// index may have been reused, so the pattern is matched again.
-    left: Vec<(u32, u32)>,
+    remaining: Vec<(u32, u32)>,
     /// The name changed again after some watchers were notified, so another round follows.
-    again: bool,
+    needs_rerun: bool,
 }
 
 impl<N: Name> Patterns<N> {
@@ -46,19 +44,19 @@ impl<N: Name> Patterns<N> {
             records: Slab::default(),
             by_text: HashMap::with_hasher(hasher.clone()),
             fan_outs: HashMap::with_hasher(hasher),
-            fanning: VecDeque::new(),
+            fan_out_queue: VecDeque::new(),
             ready: VecDeque::new(),
         }
     }
 
     pub fn has_work(&self) -> bool {
-        !self.ready.is_empty() || !self.fanning.is_empty()
+        !self.ready.is_empty() || !self.fan_out_queue.is_empty()
     }
 
     /// Drops all pending notifications.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
-        self.fanning = VecDeque::new();
+        self.fan_out_queue = VecDeque::new();
         self.fan_outs.clear();
     }
 
@@ -78,7 +76,7 @@ impl<N: Name> Patterns<N> {
         self.by_text.contains_key(text)
     }
 
-    pub fn join(&mut self, text: &str, slot: u32) {
+    pub fn add_watcher(&mut self, text: &str, slot: u32) {
         let index = match self.by_text.get(text) {
             Some(index) => *index,
             None => {
@@ -92,7 +90,7 @@ impl<N: Name> Patterns<N> {
         self.records[index].watchers.push(slot);
     }
 
-    pub fn leave(&mut self, text: &str, slot: u32) {
+    pub fn remove_watcher(&mut self, text: &str, slot: u32) {
         let Some(index) = self.by_text.get(text).copied() else { return };
         let watchers = &mut self.records[index].watchers;
         if let Some(position) = watchers.iter().position(|watcher| *watcher == slot) {
@@ -109,49 +107,49 @@ impl<N: Name> Patterns<N> {
         matching.map(|(index, record)| (index, record.watchers.len() as u32)).collect()
     }
 
-    /// Starts the fan-out of an added or removed name. A fan-out of the same name that is already
-    /// running continues with the new state.
-    pub fn announce(&mut self, name: N, change: NameChange) {
+    /// Starts to notify watchers of a name change, or updates a running fan-out of that name.
+    pub fn start_fan_out(&mut self, name: N, change: NameChange) {
         if let Some(fan) = self.fan_outs.get_mut(&name) {
             fan.change = change;
-            fan.again = true;
+            fan.needs_rerun = true;
             return;
         }
         let left = self.matching(&name);
         if !left.is_empty() {
-            self.fan_outs.insert(name.clone(), NameFanOut { change, left, again: false });
-            self.fanning.push_back(name);
+            self.fan_outs
+                .insert(name.clone(), NameFanOut { change, remaining: left, needs_rerun: false });
+            self.fan_out_queue.push_back(name);
         }
     }
 
     /// The next connection slot to notify, with the name and its change.
     pub fn next_change(&mut self) -> Option<(u32, N, NameChange)> {
-        while let Some(name) = self.fanning.front().cloned() {
+        while let Some(name) = self.fan_out_queue.front().cloned() {
             if let Some((slot, change)) = self.next_watcher(&name) {
                 return Some((slot, name, change));
             }
             let fan = self.fan_outs.get_mut(&name).expect("one for each name in the list");
-            if fan.again {
-                fan.again = false;
+            if fan.needs_rerun {
+                fan.needs_rerun = false;
                 let left = self.matching(&name);
-                self.fan_outs.get_mut(&name).expect("looked at above").left = left;
+                self.fan_outs.get_mut(&name).expect("looked at above").remaining = left;
                 continue;
             }
             self.fan_outs.remove(&name);
-            self.fanning.pop_front();
+            self.fan_out_queue.pop_front();
         }
         None
     }
 
-    /// The next watcher in this round.
+    /// The next watcher to notify in the current pass of a name's fan-out.
     fn next_watcher(&mut self, name: &N) -> Option<(u32, NameChange)> {
         let fan = self.fan_outs.get_mut(name)?;
-        while let Some((index, below)) = fan.left.last_mut() {
+        while let Some((index, below)) = fan.remaining.last_mut() {
             let record = self.records.get(*index).filter(|record| record.pattern.matches(name));
             let watchers = record.map_or(&[][..], |record| &record.watchers);
             *below = (*below).min(watchers.len() as u32);
             if *below == 0 {
-                fan.left.pop();
+                fan.remaining.pop();
                 continue;
             }
             *below -= 1;

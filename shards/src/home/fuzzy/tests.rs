@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, pushes, reply, requests, text};
+use crate::home::fixture::{Fixture, only_reply, pushes, requests, text};
 use crate::key::{ConnKey, Owner, ServiceKey};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
@@ -47,7 +47,7 @@ fn directory_reply(
     bench.owner_reply(CoreReply::Watched {
         waiter,
         watch,
-        body: response::naming::fuzzy(),
+        body: response::naming::fuzzy_watch_ok(),
         differences,
     })
 }
@@ -59,13 +59,13 @@ fn watcher(bench: &mut Fixture, slot: u32) -> ConnKey {
         [CoreRequest::Watch { .. }]
     ));
     directory_reply(bench, conn, true, Vec::new());
-    let finish = pushes(&bench.pass(1_100));
+    let finish = pushes(&bench.advance(1_100));
     assert_eq!(finish.len(), 1);
     bench.ack(conn, finish[0].0, true);
     conn
 }
 
-fn texts(effects: &[Effect]) -> Vec<String> {
+fn push_bodies(effects: &[Effect]) -> Vec<String> {
     let body = |effect: &Effect| match effect {
         Effect::Push { body, .. } => text(body),
         other => panic!("{other:?}"),
@@ -79,11 +79,11 @@ fn initial_sync_sends_batches_and_a_finish_message() {
     let conn = bench.client(1);
     request(&mut bench, conn, "WATCH", true);
     let all = (0..23).map(|n| (name(n), NameChange::Added)).collect();
-    reply(&directory_reply(&mut bench, conn, true, all));
-    assert_eq!(bench.pass(980), []);
-    let batches = bench.pass(40);
+    only_reply(&directory_reply(&mut bench, conn, true, all));
+    assert_eq!(bench.advance(980), []);
+    let batches = bench.advance(40);
     assert_eq!(batches.len(), 3);
-    for (n, text) in texts(&batches).iter().enumerate() {
+    for (n, text) in push_bodies(&batches).iter().enumerate() {
         assert!(text.contains("FUZZY_WATCH_INIT_NOTIFY"), "{text}");
         assert!(text.contains(&format!("\"totalBatch\":3,\"currentBatch\":{}", n + 1)), "{text}");
         assert_eq!(text.matches("serviceKey").count(), [10, 10, 3][n]);
@@ -91,15 +91,15 @@ fn initial_sync_sends_batches_and_a_finish_message() {
     let ids: Vec<_> = pushes(&batches).iter().map(|push| push.0).collect();
     bench.ack(conn, ids[2], true);
     bench.ack(conn, ids[0], true);
-    assert_eq!(bench.pass(1_000), []);
+    assert_eq!(bench.advance(1_000), []);
     bench.ack(conn, ids[1], true);
-    assert_eq!(bench.pass(480), []);
-    let finish = bench.pass(40);
-    let [text] = &texts(&finish)[..] else { panic!("{finish:?}") };
+    assert_eq!(bench.advance(480), []);
+    let finish = bench.advance(40);
+    let [text] = &push_bodies(&finish)[..] else { panic!("{finish:?}") };
     assert!(text.contains("FINISH_FUZZY_WATCH_INIT_NOTIFY"), "{text}");
     assert!(text.contains("\"contexts\":[]"), "{text}");
     bench.ack(conn, pushes(&finish)[0].0, true);
-    assert_eq!(bench.pass(10_000), []);
+    assert_eq!(bench.advance(10_000), []);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn empty_sync_is_sent_only_for_initial_watch() {
         let conn = bench.client(1);
         request(&mut bench, conn, "WATCH", initializing);
         directory_reply(&mut bench, conn, initializing, Vec::new());
-        assert_eq!(bench.pass(1_100).len(), expected);
+        assert_eq!(bench.advance(1_100).len(), expected);
     }
 }
 
@@ -119,17 +119,17 @@ fn a_batch_is_repeated_until_it_is_acknowledged() {
     let conn = bench.client(1);
     request(&mut bench, conn, "WATCH", false);
     directory_reply(&mut bench, conn, false, vec![(name(0), NameChange::Added)]);
-    let first = bench.pass(1_050);
-    assert!(texts(&first)[0].contains("FUZZY_WATCH_DIFF_SYNC_NOTIFY"));
-    assert_eq!(bench.pass(4_900), []);
-    let second = bench.pass(200);
+    let first = bench.advance(1_050);
+    assert!(push_bodies(&first)[0].contains("FUZZY_WATCH_DIFF_SYNC_NOTIFY"));
+    assert_eq!(bench.advance(4_900), []);
+    let second = bench.advance(200);
     assert_eq!(second.len(), 1);
     bench.ack(conn, pushes(&first)[0].0, true);
     bench.ack(conn, pushes(&second)[0].0, false);
-    let third = bench.pass(150);
+    let third = bench.advance(150);
     assert_eq!(third.len(), 1, "a negative ack is answered soon");
     bench.ack(conn, pushes(&third)[0].0, true);
-    assert_eq!(bench.pass(9_000), []);
+    assert_eq!(bench.advance(9_000), []);
 }
 
 #[test]
@@ -141,17 +141,17 @@ fn added_and_deleted_names_are_pushed_once() {
     let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
     bench.owner_reply(CoreReply::NameChanged { service: other, change });
     let pushed = bench.drain();
-    let [text] = &texts(&pushed)[..] else { panic!("{pushed:?}") };
+    let [text] = &push_bodies(&pushed)[..] else { panic!("{pushed:?}") };
     assert!(text.contains("FUZZY_WATCH_RESOURCE_CHANGED"), "{text}");
     assert!(text.contains("order-3") && text.contains("ADD_SERVICE"), "{text}");
 
     let change = NameChange::Deleted;
     bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
     let newer = bench.drain();
-    assert!(texts(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
+    assert!(push_bodies(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
     bench.ack(conn, pushes(&pushed)[0].0, true);
-    assert_eq!(bench.pass(4_900), []);
-    assert_eq!(bench.pass(200).len(), 1, "the ack was for the former one");
+    assert_eq!(bench.advance(4_900), []);
+    assert_eq!(bench.advance(200).len(), 1, "the ack was for the former one");
 }
 
 #[test]
@@ -161,9 +161,9 @@ fn pending_batch_reflects_later_changes() {
     request(&mut bench, conn, "WATCH", true);
     directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]);
     bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Deleted });
-    assert!(texts(&bench.drain())[0].contains("DELETE_SERVICE"));
-    let batch = bench.pass(1_050);
-    assert!(texts(&batch)[0].contains("DELETE_SERVICE"), "{batch:?}");
+    assert!(push_bodies(&bench.drain())[0].contains("DELETE_SERVICE"));
+    let batch = bench.advance(1_050);
+    assert!(push_bodies(&batch)[0].contains("DELETE_SERVICE"), "{batch:?}");
     let _ = conn;
 }
 
@@ -193,8 +193,8 @@ fn cancel_before_the_reply_takes_effect() {
     let conn = bench.client(1);
     request(&mut bench, conn, "WATCH", true);
     request(&mut bench, conn, "CANCEL_WATCH", true);
-    reply(&directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]));
-    assert_eq!(bench.pass(3_000), []);
+    only_reply(&directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]));
+    assert_eq!(bench.advance(3_000), []);
     assert!(bench.home.service_watches.patterns().is_empty());
 }
 

@@ -36,19 +36,18 @@ impl<M: PushModule> Subscriptions<M> {
             self.confirm(cx, index, u64::MAX, turn.run_time_ms);
         }
         if !accepted {
-            return self.failed(cx, index, TraceEvent::Rejected, turn);
+            return self.on_push_failed(cx, index, TraceEvent::Rejected, turn);
         }
         M::deliveries(&mut cx.env.counters).acknowledged += 1;
         self.records[index].stage = Stage::Idle;
         M::acknowledged(self, cx, index, turn.run_time_ms);
         let subscription = &mut self.records[index];
-        let held = std::mem::replace(&mut subscription.held, false);
+        let held = std::mem::replace(&mut subscription.held_back, false);
         self.trace_event(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
         if held && cx.env.settings.has_bug(PlantedBug::AckForgetsHeld) {
             return Ok(());
         }
-        // With a push delay no state is held back for an ack; a newer one is sent when its own
-        // delay ends.
+        // With a push delay, the end of the delay triggers the next push, not the ack.
         if self.topic_of(index).fan == FanOut::Delayed {
             return Ok(());
         }
@@ -62,17 +61,16 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    /// Restarts the ack timeout of a push in flight once a congested connection's output has been
-    /// written. This happens once per push, so that repeated congestion cannot postpone a retry
-    /// forever.
+    /// Restarts the ack timeout once a congested connection's output has been written. Only once
+    /// per push, so that repeated congestion cannot postpone a retry forever.
     pub(crate) fn on_output_written(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let (ack_ms, held_ms) =
             (M::ack_timeout_ms(&cx.env.settings), cx.env.settings.push_coalesce_ms);
         let subscription = &mut self.records[index];
         if subscription.stage == Stage::InFlight && subscription.flags & WRITTEN == 0 {
             subscription.flags |= WRITTEN;
-            let timeout_ms = if subscription.held { held_ms } else { ack_ms };
-            self.arm_subscription(cx, index, now_ms + u64::from(timeout_ms));
+            let timeout_ms = if subscription.held_back { held_ms } else { ack_ms };
+            self.arm_timer(cx, index, now_ms + u64::from(timeout_ms));
         }
     }
 
@@ -91,7 +89,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Schedules a retry with the latest state after a negative ack or an ack timeout.
-    fn failed(
+    fn on_push_failed(
         &mut self,
         cx: &mut Context,
         index: u32,
@@ -100,9 +98,9 @@ impl<M: PushModule> Subscriptions<M> {
     ) -> Result<(), Close> {
         M::deliveries(&mut cx.env.counters).failed += 1;
         self.trace_event(cx, index, event, turn.now.unix_ms);
-        self.records[index].owed = true;
+        self.records[index].must_push = true;
         if let Some(retry_ms) = M::retry_ms(self, cx, index) {
-            self.delay(cx, index, retry_ms, turn.run_time_ms);
+            self.delay_push(cx, index, retry_ms, turn.run_time_ms);
             return Ok(());
         }
         let slot = self.records[index].conn;
@@ -112,15 +110,14 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    pub(crate) fn delay(&mut self, cx: &mut Context, index: u32, delay_ms: u32, now_ms: u64) {
+    pub(crate) fn delay_push(&mut self, cx: &mut Context, index: u32, delay_ms: u32, now_ms: u64) {
         let subscription = &mut self.records[index];
         subscription.stage = Stage::Delayed;
-        subscription.held = false;
-        self.arm_subscription(cx, index, now_ms + u64::from(delay_ms));
+        subscription.held_back = false;
+        self.arm_timer(cx, index, now_ms + u64::from(delay_ms));
     }
 
-    /// Sets the timeout of a subscription's stage.
-    pub(crate) fn arm_subscription(&mut self, cx: &mut Context, index: u32, deadline: u64) {
+    pub(crate) fn arm_timer(&mut self, cx: &mut Context, index: u32, deadline: u64) {
         let subscription = &mut self.records[index];
         subscription.deadline = deadline as u32;
         let timer = subscription.timer;
@@ -131,7 +128,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Handles a subscription's timer: an ack timeout, a coalescing timeout or the end of a delay.
-    pub(crate) fn subscription_due(
+    pub(crate) fn on_subscription_timer(
         &mut self,
         cx: &mut Context,
         index: u32,
@@ -151,10 +148,10 @@ impl<M: PushModule> Subscriptions<M> {
         }
         let deadline = expand_deadline(subscription.deadline, now_ms);
         if deadline > now_ms {
-            self.arm_subscription(cx, index, deadline);
+            self.arm_timer(cx, index, deadline);
             return Ok(());
         }
-        let (stage, held) = (subscription.stage, subscription.held);
+        let (stage, held) = (subscription.stage, subscription.held_back);
         let overdue_ms = deadline + self.ack_grace_ms(index, now_ms);
         match stage {
             // `on_output_written` restarts the timeout.
@@ -164,7 +161,7 @@ impl<M: PushModule> Subscriptions<M> {
                 let tick = cx.env.wheel.insert(overdue_ms, M::subscription_timer(index));
                 self.records[index].timer = tick;
             }
-            Stage::InFlight => self.failed(cx, index, TraceEvent::TimedOut, turn)?,
+            Stage::InFlight => self.on_push_failed(cx, index, TraceEvent::TimedOut, turn)?,
             _ => {
                 self.records[index].stage = Stage::Idle;
                 self.schedule(index);
@@ -173,18 +170,17 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    /// Handles the coalescing timeout: stops waiting for the previous push's ack, and sends the
-    /// newer state.
+    /// Handles the coalescing timeout: sends the newer state without the previous push's ack.
     fn on_hold_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let behind = self.is_behind(index);
         let subscription = &mut self.records[index];
-        subscription.held = false;
+        subscription.held_back = false;
         if behind {
             subscription.stage = Stage::Idle;
             self.schedule(index);
         } else {
             let timeout_ms = u64::from(M::ack_timeout_ms(&cx.env.settings));
-            self.arm_subscription(cx, index, now_ms + timeout_ms);
+            self.arm_timer(cx, index, now_ms + timeout_ms);
         }
     }
 

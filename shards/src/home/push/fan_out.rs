@@ -1,4 +1,4 @@
-//! Fan-out of changes: when each subscriber is pushed to, and how many in one turn.
+//! Fan-out of changes: when each subscriber gets a push, and how many per event-loop iteration.
 //!
 //! The first change is sent at once. Until its push is acknowledged, later changes are held back,
 //! but not longer than the coalescing timeout, and then the latest state is sent. Nothing is sent
@@ -16,14 +16,13 @@ use crate::home::push::window::Paced;
 use crate::home::push::{PushBudget, Subscriptions};
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
-use crate::limits::{FAN_SLICE, VISITS_PER_TURN_MAX};
+use crate::limits::{FAN_OUT_SLICE, VISITS_PER_TURN_MAX};
 use crate::message::effect::Effect;
 use crate::response;
 use crate::settings::PlantedBug;
 
 impl<M: PushModule> Subscriptions<M> {
-    /// Returns true if the subscriber may read the topic. Otherwise marks the subscription as
-    /// withheld.
+    /// Returns whether the subscriber may read the topic; if not, marks the subscription withheld.
     pub(crate) fn may_be_pushed(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
         let connection = cx.conns.at(self.records[index].conn);
@@ -32,12 +31,12 @@ impl<M: PushModule> Subscriptions<M> {
         }
         let subscription = &mut self.records[index];
         subscription.stage = Stage::Withheld;
-        subscription.held = false;
+        subscription.held_back = false;
         cx.env.counters.withheld += 1;
         let records = &self.records;
         let is_withheld =
             |index: &u32| records.get(*index).is_some_and(|record| record.stage == Stage::Withheld);
-        push_withheld(&mut self.withheld, index, records.len(), is_withheld);
+        add_withheld(&mut self.withheld, index, records.len(), is_withheld);
         false
     }
 
@@ -52,8 +51,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Starts a round that pushes a topic's latest state to all its subscribers. If one is in
-    /// progress, another follows.
+    /// Starts pushing a topic's latest state to all subscribers, after any round in progress.
     pub(crate) fn start_fan_out(&mut self, cx: &mut Context, topic: u32) {
         self.update_pacing(cx, topic);
         let record = &mut self.topics[topic];
@@ -97,8 +95,7 @@ impl<M: PushModule> Subscriptions<M> {
         budget - left
     }
 
-    /// Sends pushes of small topics: single subscriptions first (at most half of the budget while
-    /// topics wait).
+    /// Serves the `ready` queue. Uses at most half of the budget while other work is waiting.
     fn push_unpaced(
         &mut self,
         cx: &mut Context,
@@ -108,7 +105,7 @@ impl<M: PushModule> Subscriptions<M> {
     ) -> PushBudget {
         let mut left = budget;
         let mut visits = VISITS_PER_TURN_MAX;
-        let others = !self.fanning.is_empty() || others_wait;
+        let others = !self.fan_out_queue.is_empty() || others_wait;
         let mut single = if others { budget.div_ceil(2) } else { budget };
         while single > 0
             && visits > 0
@@ -137,7 +134,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     pub(crate) fn module_backlog(&self, limit: usize) -> usize {
         let mut waiting = self.ready.len() + self.window.queued();
-        for topic in self.fanning.iter().chain(self.window.topics()) {
+        for topic in self.fan_out_queue.iter().chain(self.window.topics()) {
             if waiting > limit {
                 break;
             }
@@ -152,10 +149,9 @@ impl<M: PushModule> Subscriptions<M> {
     /// other topics wait, at most half of the remaining budget is used, so that topics with few
     /// subscribers do not wait for one with many.
     ///
-    /// The cursor moves down. A subscriber that leaves is replaced by the last one of the list,
-    /// which was already visited or moves to an index still to come. So none is missed, and some
-    /// are visited twice. New subscribers are appended; their response has just carried the latest
-    /// state.
+    /// The cursor counts down. A removed subscriber is replaced by the last one in the list, so
+    /// none is missed, though some are visited twice. New subscribers are appended and need no
+    /// visit: their response carried the latest state.
     fn fan_out_slice(
         &mut self,
         cx: &mut Context,
@@ -164,8 +160,8 @@ impl<M: PushModule> Subscriptions<M> {
         visits: &mut usize,
         turn: &mut Turn<'_>,
     ) -> bool {
-        let others = !self.fanning.is_empty();
-        let mut slice = if others { FAN_SLICE.min(left.div_ceil(2)) } else { FAN_SLICE };
+        let others = !self.fan_out_queue.is_empty();
+        let mut slice = if others { FAN_OUT_SLICE.min(left.div_ceil(2)) } else { FAN_OUT_SLICE };
         let limits = cx.env.settings.push_window;
         loop {
             let Some(topic) = self.topics.get_mut(index) else { return false };
@@ -196,28 +192,27 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Ends this turn's pushes once too many bytes were copied for single subscribers, so that
-    /// these are sent before more are built.
+    /// Ends the drain once per-subscriber copies exceed their limit, so that they are sent first.
     fn pause_after_copies(&self, visits: &mut usize) {
         if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
             *visits = 0;
         }
     }
 
-    /// Pushes the latest state to a subscription if this is necessary and possible now. Returns
-    /// true if it was pushed.
+    /// Pushes the latest state to a subscription if needed and possible now. Returns whether it
+    /// did.
     pub(crate) fn offer(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         if !self.is_behind(index) {
             return false;
         }
         if self.records[index].stage == Stage::InFlight {
-            // A second large push would only queue behind the first. The ack or its timeout offers
-            // the latest state again.
+            // A second large push would only queue behind the first, so wait for the ack or
+            // timeout.
             let is_large = M::IS_IN_PUSH && self.is_paced(index);
             if is_large || M::waits_for_acks(&cx.env.settings) {
                 M::deliveries(&mut cx.env.counters).coalesced += 1;
                 if !is_large {
-                    self.hold(cx, index, turn.run_time_ms);
+                    self.hold_back(cx, index, turn.run_time_ms);
                 }
                 return false;
             }
@@ -225,31 +220,29 @@ impl<M: PushModule> Subscriptions<M> {
         self.push(cx, index, turn)
     }
 
-    /// Holds back the latest state until the push in flight is acknowledged or the coalescing
-    /// timeout expires.
-    fn hold(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
+    /// Holds back the latest state until the previous push's ack or the coalescing timeout.
+    fn hold_back(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let latest = self.topic_of(index).revision;
         let covers = cx.env.settings.has_bug(PlantedBug::PushInFlightCovers);
         let subscription = &mut self.records[index];
         if covers {
             subscription.revision = latest;
-        } else if !std::mem::replace(&mut subscription.held, true) {
+        } else if !std::mem::replace(&mut subscription.held_back, true) {
             let deadline = now_ms + u64::from(cx.env.settings.push_coalesce_ms);
-            self.arm_subscription(cx, index, deadline);
+            self.arm_timer(cx, index, deadline);
         }
     }
 
     /// Returns true if the client lacks the latest state, or a mandatory push is due.
     pub(crate) fn is_behind(&self, index: u32) -> bool {
         let subscription = &self.records[index];
-        let is_owed = subscription.owed && subscription.stage != Stage::Delayed;
+        let is_owed = subscription.must_push && subscription.stage != Stage::Delayed;
         !matches!(subscription.stage, Stage::Requested | Stage::Withheld)
             && subscription.flags & UNVERIFIED == 0
             && (is_owed || subscription.revision < self.topics[subscription.topic].revision)
     }
 
-    /// Pushes the latest state, unless the connection is congested or the user lacks the
-    /// permission.
+    /// Pushes the latest state, unless the connection is congested or the user lacks permission.
     fn push(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         if !self.may_be_pushed(cx, index) {
             return false;
@@ -259,7 +252,7 @@ impl<M: PushModule> Subscriptions<M> {
         let connection = cx.conns.at_mut(slot).expect("a subscriber is connected");
         if connection.congested || connection.stage != ConnectionStage::Registered {
             let subscription = &mut self.records[index];
-            (subscription.stage, subscription.held) = (Stage::Idle, false);
+            (subscription.stage, subscription.held_back) = (Stage::Idle, false);
             return false;
         }
         let conn = ConnKey { home, slot, generation: connection.generation };
@@ -269,8 +262,8 @@ impl<M: PushModule> Subscriptions<M> {
         let subscription = &mut self.records[index];
         subscription.number = number as u32;
         subscription.stage = Stage::InFlight;
-        subscription.owed = must_repeat;
-        subscription.held = false;
+        subscription.must_push = must_repeat;
+        subscription.held_back = false;
         subscription.flags &= !WRITTEN;
         let topic = &self.topics[subscription.topic];
         subscription.advance_to(topic.revision);
@@ -283,7 +276,7 @@ impl<M: PushModule> Subscriptions<M> {
         let body = response::naming::adapt(M::message(self, cx, index, number), quirks);
         turn.effects.push(Effect::Push { conn, body });
         let timeout = u64::from(M::ack_timeout_ms(&cx.env.settings));
-        self.arm_subscription(cx, index, turn.run_time_ms + timeout);
+        self.arm_timer(cx, index, turn.run_time_ms + timeout);
         true
     }
 
@@ -294,8 +287,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.expire_charges(cx, now_ms);
     }
 
-    /// Releases expired charges. Every subscription timer calls this, so the window needs no timer
-    /// type of its own.
+    /// Releases expired window charges. Runs on every subscription timer, so it needs no own timer.
     pub(crate) fn expire_charges(&mut self, cx: &mut Context, now_ms: u64) {
         let limits = cx.env.settings.push_window;
         if let Some((due_ms, index)) = self.window.expire(now_ms, &limits) {
@@ -303,8 +295,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Records that a subscription's client has received its payload. `late_ms` is the latency to
-    /// record if its charge has expired.
+    /// Records that a client received its payload. `late_ms` is the latency if the charge expired.
     pub(crate) fn confirm(&mut self, cx: &mut Context, index: u32, late_ms: u64, now_ms: u64) {
         if self.is_paced(index) {
             let limits = cx.env.settings.push_window;
@@ -343,7 +334,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.push_unpaced(cx, budget - paced, others_wait, turn)
     }
 
-    /// The last part of a drain: a slice of each small topic in turn. Returns the unused budget.
+    /// The last part of a drain: serves the small topics round-robin. Returns the unused budget.
     pub(crate) fn push_topics(
         &mut self,
         cx: &mut Context,
@@ -353,7 +344,7 @@ impl<M: PushModule> Subscriptions<M> {
         let PushBudget { mut left, mut visits } = budget;
         while left > 0
             && visits > 0
-            && let Some(topic) = self.fanning.pop_front()
+            && let Some(topic) = self.fan_out_queue.pop_front()
         {
             if self.fan_out_slice(cx, topic, &mut left, &mut visits, turn) {
                 self.queue_topic(topic);
@@ -363,9 +354,8 @@ impl<M: PushModule> Subscriptions<M> {
     }
 }
 
-/// Adds an entry to a list of withheld ones. Removes outdated entries before the list is much
-/// longer than the number of records.
-pub(crate) fn push_withheld(
+/// Appends to a list of withheld subscriptions, and compacts it once it far exceeds `records`.
+pub(crate) fn add_withheld(
     list: &mut Vec<u32>,
     index: u32,
     records: usize,
@@ -379,8 +369,7 @@ pub(crate) fn push_withheld(
     }
 }
 
-/// The lists of withheld entries may contain duplicates and removed entries, up to this multiple of
-/// the number of records.
+/// A withheld list is compacted once it is longer than this multiple of the number of records.
 const WITHHELD_LIST_FACTOR_MAX: usize = 2;
 /// Withheld lists up to this length are never compacted.
 pub(crate) const WITHHELD_LIST_MIN: usize = 64;

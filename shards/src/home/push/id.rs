@@ -1,5 +1,4 @@
-//! Request ids of pushes. They are unique and increasing per connection, and encode the target of
-//! the ack.
+//! Request IDs of pushes: unique and increasing per connection, and encoding the ack's target.
 //!
 //! The high bits count the connection's requests. The low bits are the number of the subscription
 //! or listener, so that an ack finds it without a table of unacknowledged pushes. Clients return
@@ -9,11 +8,11 @@ use crate::limits::{LISTENERS_PER_CORE_MAX, PUSH_INDEX_BITS, SUBSCRIPTIONS_PER_C
 
 const INDEX_MASK: u64 = (1 << PUSH_INDEX_BITS) - 1;
 
-/// Bit that is set for listeners.
-const LISTENER: u64 = 1 << (PUSH_INDEX_BITS - 1);
+/// Distinguishes config listeners from service subscriptions.
+const LISTENER_BIT: u64 = 1 << (PUSH_INDEX_BITS - 1);
 
-const _: () = assert!((SUBSCRIPTIONS_PER_CORE_MAX as u64) < LISTENER, "half is for listeners");
-const _: () = assert!((LISTENERS_PER_CORE_MAX as u64) < LISTENER - 1, "the last is for others");
+const _: () = assert!((SUBSCRIPTIONS_PER_CORE_MAX as u64) < LISTENER_BIT, "half is for listeners");
+const _: () = assert!((LISTENERS_PER_CORE_MAX as u64) < LISTENER_BIT - 1, "the last is for others");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
@@ -30,7 +29,7 @@ pub fn for_subscription(number: u64, index: u32) -> u64 {
 
 /// The id of a connection's request `number`, sent for a listener.
 pub fn for_listener(number: u64, index: u32) -> u64 {
-    number << PUSH_INDEX_BITS | LISTENER | u64::from(index)
+    number << PUSH_INDEX_BITS | LISTENER_BIT | u64::from(index)
 }
 
 /// The id of a connection's request `number`, sent for the connection itself.
@@ -43,7 +42,7 @@ pub fn parse(id: u64) -> (u64, Target) {
     let index = id & INDEX_MASK;
     let target = match index {
         INDEX_MASK => Target::Connection,
-        index if index & LISTENER != 0 => Target::Listener((index ^ LISTENER) as u32),
+        index if index & LISTENER_BIT != 0 => Target::Listener((index ^ LISTENER_BIT) as u32),
         index => Target::Subscription(index as u32),
     };
     (id >> PUSH_INDEX_BITS, target)

@@ -17,8 +17,8 @@ use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
 use crate::response::naming::{GrpcRejection, over_limit};
 
 impl Subscriptions<Configs> {
-    /// Checks the limits before listeners are added. The count limits include configs that the
-    /// connection already listens to, so a client may be rejected early, but never late.
+    /// Checks the limits before listeners are added. Configs that the connection already listens to
+    /// count again towards the listener limits, so the check errs on the side of rejecting.
     pub(crate) fn check_limits(
         &mut self,
         cx: &mut Context,
@@ -59,8 +59,7 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Marks a listener as verified after a round, and sends its withheld notification if still
-    /// needed.
+    /// Ends a listener's verification, and sends its withheld notification if still needed.
     pub(crate) fn release_listener(&mut self, cx: &mut Context, index: u32) {
         if self.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
@@ -70,7 +69,7 @@ impl Subscriptions<Configs> {
         // As for any change, the client's own request decides which gray variant it gets.
         let formal = entry.filter(|entry| entry.grays.is_empty());
         let md5 = formal.and_then(|entry| entry.formal.as_ref().map(|formal| formal.md5));
-        listener.owed |= md5 != listener.client.md5;
+        listener.must_push |= md5 != listener.client.md5;
         self.mark_verified(index);
     }
 
@@ -82,8 +81,7 @@ impl Subscriptions<Configs> {
     /// Records that a connection received this content, so that operators see it immediately: some
     /// SDKs report their MD5 only when they listen again, minutes later.
     pub(crate) fn record_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
-        // Keep the MD5 that an unverified listener reported: the client may not adopt the query
-        // result.
+        // Keep an unverified listener's reported MD5: the client may not adopt the query result.
         if let Some(index) = self.find(conn.slot, key)
             && self.records[index].flags & UNVERIFIED == 0
         {
@@ -129,7 +127,7 @@ impl Subscriptions<Configs> {
     ) -> (u32, bool) {
         let index = if let Some(index) = self.find(conn.slot, key) {
             let listener = &mut self.records[index];
-            // SDKs listen again after each notification, with the copy that this node has replaced.
+            // After a notification, SDKs listen again with the MD5 that this node already verified.
             is_verified |= listener.flags & UNVERIFIED == 0 && listener.client.md5 == client.md5;
             listener.client.blank_tenant = client.blank_tenant;
             listener.confirm(client.md5);

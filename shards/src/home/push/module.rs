@@ -16,8 +16,8 @@ use nacre_proto::quirks::Quirks;
 
 /// The data that a client receives because of a push.
 pub trait Payload: Sized {
-    /// True if the push contains the payload, so that its ack confirms it. Otherwise the client
-    /// queries, and the payload is confirmed when the response has been written.
+    /// True if the push itself contains the payload, so its ack confirms receipt. Otherwise the
+    /// client queries, and receipt is confirmed when the response has been written.
     const IS_IN_PUSH: bool;
 
     /// Returns an upper bound on the size of a topic's payload.
@@ -62,7 +62,6 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     fn namespace(key: &Self::Name) -> &str;
     fn subscription_timer(index: u32) -> Timer;
 
-    /// Ack timeout of a push, ms.
     fn ack_timeout_ms(settings: &Settings) -> u32;
     /// Returns true if a newer state waits for the ack of the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
@@ -72,8 +71,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
         true
     }
 
-    /// Called before a push is sent and the subscription is updated. Returns whether another push
-    /// must follow.
+    /// Called before a push updates the subscription. Returns whether another push must follow.
     fn before_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,

@@ -30,7 +30,7 @@ use nacre_proto::quirks::Quirks;
 /// Linear backoff: the n-th retry is delayed by n times this value.
 const RETRY_STEP_MS: u32 = 2_000;
 
-/// The state of the client's copy, and of its notifications.
+/// A client's state for one config that it listens to.
 #[derive(Debug, Clone, Copy)]
 pub struct Listener {
     /// MD5 of the client's copy, as last reported by the client or served to it.
@@ -57,7 +57,7 @@ impl Subscription<Configs> {
         self.client.md5 = md5;
         self.client.unconfirmed = 0;
         if self.client.tries == 0 {
-            self.owed = false;
+            self.must_push = false;
             if self.stage == Stage::Delayed {
                 self.stage = Stage::Idle;
             }
@@ -133,15 +133,15 @@ impl PushModule for Configs {
 
     fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
         if let Some((topic, revision)) = all.take_change(index) {
-            cx.latency.acknowledged(Module::Config, topic, revision);
+            cx.latency.record_ack(Module::Config, topic, revision);
         }
         let is_behind = all.is_behind(index);
         let listener = &mut all.records[index];
         listener.client.tries = 0;
         match listener.client.unconfirmed.checked_sub(1) {
             Some(repeats) if !is_behind && repeats < NOTIFICATION_REPEATS_MAX => {
-                listener.owed = true;
-                all.delay(cx, index, NOTIFICATION_REPEAT_MS << repeats, now_ms);
+                listener.must_push = true;
+                all.delay_push(cx, index, NOTIFICATION_REPEAT_MS << repeats, now_ms);
             }
             Some(_) if !is_behind => cx.env.counters.configs.repeats_exhausted += 1,
             _ => {}
@@ -165,7 +165,7 @@ impl Subscriptions<Configs> {
         let Some(config) = self.topic(key) else { return };
         let topic = &mut self.topics[config];
         topic.revision += 1;
-        cx.latency.changed(topic.hash, topic.revision);
+        cx.latency.record_change(topic.hash, topic.revision);
         self.start_fan_out(cx, config);
     }
 }

@@ -5,8 +5,7 @@
 //! leaves. Both travel in one ordered queue. Invariant: a service has subscribers here exactly
 //! while its owner has this core on its list, once all requests sent so far were processed.
 //!
-//! With a configured push delay each change waits for that delay, as in Nacos, and is then sent
-//! regardless of acks.
+//! With a configured push delay, each change is sent after the delay, ignoring acks, as in Nacos.
 
 use crate::auth::resource::{Resource, for_service};
 use crate::config::function_mode::Module;
@@ -41,7 +40,7 @@ pub struct ServiceState {
     pub bodies: BodyCache,
     /// Tick of the timer entry that ends its push delay.
     timer: Tick,
-    /// Arrival time of the service's first state. Wraps around.
+    /// When this core received the service's first state. Wraps around.
     since_ms: u32,
 }
 
@@ -112,19 +111,19 @@ impl PushModule for Services {
 
     fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
         if let Some((topic, revision)) = all.take_change(index) {
-            cx.latency.acknowledged(Module::Naming, topic, revision);
+            cx.latency.record_ack(Module::Naming, topic, revision);
         }
         let subscription = &all.records[index];
         // While a newer state is held back, the deadline is not that of the push.
-        if !subscription.held {
+        if !subscription.held_back {
             let sent = expand_deadline(subscription.deadline, now_ms)
                 .saturating_sub(u64::from(cx.env.settings.push_timeout_ms));
             let latency_ms = now_ms.saturating_sub(sent);
             cx.env.counters.push_ack_ms_sum += latency_ms;
             cx.env.counters.push_ack_ms_max = cx.env.counters.push_ack_ms_max.max(latency_ms);
         }
-        if subscription.owed {
-            all.delay(cx, index, FIRST_PUSH_DELAY_MS, now_ms);
+        if subscription.must_push {
+            all.delay_push(cx, index, FIRST_PUSH_DELAY_MS, now_ms);
         }
     }
 
@@ -135,7 +134,7 @@ impl PushModule for Services {
 
 impl Subscriptions<Services> {
     /// Handles a new state of a service from its owner core.
-    pub(crate) fn changed(
+    pub(crate) fn on_changed(
         &mut self,
         cx: &mut Context,
         key: &ServiceKey,
@@ -167,7 +166,7 @@ impl Subscriptions<Services> {
         }
         service.state.view = Some(view.clone());
         service.revision = view.revision;
-        cx.latency.changed(service.hash, service.revision);
+        cx.latency.record_change(service.hash, service.revision);
         self.update_pacing(cx, index);
         match self.topics[index].fan {
             FanOut::Delayed => {}
@@ -203,7 +202,7 @@ impl Subscriptions<Services> {
     }
 
     /// Starts a service's fan-out when its push delay ends.
-    pub(crate) fn service_due(&mut self, cx: &mut Context, index: u32, tick: Tick) {
+    pub(crate) fn on_push_delay_end(&mut self, cx: &mut Context, index: u32, tick: Tick) {
         if let Some(service) = self.topics.get_mut(index)
             && service.state.timer == tick
             && service.fan == FanOut::Delayed

@@ -105,9 +105,8 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Handles the owner's reply to a subscribe request. The client's response is written before
-    /// anything is pushed.
-    pub(crate) fn subscribed(
+    /// Handles the owner core's reply to a subscribe request. Responds before pushing anything.
+    pub(crate) fn on_subscribed(
         &mut self,
         cx: &mut Context,
         waiter: Waiter,
@@ -128,8 +127,7 @@ impl Subscriptions<Services> {
         let Some(index) = self.find(waiter.conn.slot, key) else { return };
         let subscription = &mut self.records[index];
         if subscription.stage == Stage::Requested && subscription.deadline != waiter.stream {
-            // The client has unsubscribed and subscribed again since; the reply to that request
-            // follows.
+            // The client has since unsubscribed and resubscribed; that request gets its own reply.
             return;
         }
         let filter = self.filters.intern(filter);
@@ -139,7 +137,7 @@ impl Subscriptions<Services> {
         let subscription = &mut self.records[index];
         if subscription.number == 0 {
             // The first push must be sent, even if a query response was sent in between.
-            subscription.owed = true;
+            subscription.must_push = true;
             if subscription.stage != Stage::Delayed {
                 self.schedule_first_push(cx, index, service, turn);
             }
@@ -151,24 +149,24 @@ impl Subscriptions<Services> {
             // The response contains what the retry would have sent.
             Stage::Delayed | Stage::Idle => {
                 subscription.stage = Stage::Idle;
-                subscription.owed = false;
+                subscription.must_push = false;
             }
             // The request was authorized, so the user has the permission again.
             Stage::Withheld => {
                 subscription.stage = Stage::Idle;
-                subscription.owed = false;
+                subscription.must_push = false;
                 self.schedule(index);
             }
             Stage::Requested | Stage::InFlight => {}
         }
     }
 
-    /// Schedules the first push of a new subscription. It repeats the response, so it is delayed. A
-    /// change is sent earlier.
+    /// Schedules a subscription's first push, which is delayed because it only repeats the
+    /// response. A change is pushed without waiting for it.
     fn schedule_first_push(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
         let delay_ms =
             self.push_delay_ms(cx, service, turn.run_time_ms).unwrap_or(FIRST_PUSH_DELAY_MS);
-        self.delay(cx, index, delay_ms, turn.run_time_ms);
+        self.delay_push(cx, index, delay_ms, turn.run_time_ms);
     }
 
     /// Records that a subscribed connection received this revision in a query response. Older
@@ -190,7 +188,7 @@ impl Subscriptions<Services> {
         let subscription = &mut self.records[index];
         if latest < revision {
             subscription.revision = subscription.revision.max(revision - 1);
-            subscription.owed = false;
+            subscription.must_push = false;
         }
     }
 

@@ -1,5 +1,4 @@
-//! Subscriptions of this home core's connections, grouped by topic: clients subscribe to services
-//! and listen to configs.
+//! The subscriptions of this core's connections, grouped by topic (a service or a config).
 
 use crate::budget::usage::{Amount, Ledger};
 use crate::containers::index::Index;
@@ -44,15 +43,14 @@ pub struct Subscription<M: PushModule> {
     pub number: u32,
     /// Tick of the subscription's current entry in the timer wheel.
     pub timer: Tick,
-    /// The deadline of `stage`; wraps around. In [`Stage::Requested`], holds the request's stream
-    /// id instead.
+    /// Deadline of `stage`; wraps around. Holds the request's stream ID in [`Stage::Requested`].
     pub deadline: u32,
     pub client: M::Client,
     pub stage: Stage,
     /// A push must be sent even if the state is not newer: the first one, or a failed one.
-    pub owed: bool,
+    pub must_push: bool,
     /// A newer state is held back until the ack.
-    pub held: bool,
+    pub held_back: bool,
     /// [`QUEUED`], [`WRITTEN`], [`UNVERIFIED`] and [`CARRIES_CHANGE`].
     pub flags: u8,
 }
@@ -80,7 +78,7 @@ impl<M: PushModule> Subscription<M> {
         self.revision = revision;
     }
 
-    /// Connection slot and topic number: the key in `pairs`.
+    /// The key in `by_pair`: connection slot and topic index.
     fn pair(&self) -> (u32, u32) {
         (self.conn, self.topic)
     }
@@ -108,8 +106,7 @@ pub enum FanOut {
     Idle,
     /// Waits for the configured push delay, or for that of a reconnect storm.
     Delayed,
-    /// Subscribers are being notified: the topic is in [`Subscriptions::fanning`], or waits for
-    /// the window.
+    /// Subscribers are being notified. The topic is queued for fan-out or waits for the window.
     Running,
     /// As `Running`, but the state changed during the round, so another round follows.
     Again,
@@ -120,10 +117,10 @@ impl<M: PushModule> Subscriptions<M> {
         Self {
             records: Slab::default(),
             topics: Slab::default(),
-            pairs: Index::new(hasher.clone()),
+            by_pair: Index::new(hasher.clone()),
             by_key: Index::new(hasher),
             ready: VecDeque::new(),
-            fanning: VecDeque::new(),
+            fan_out_queue: VecDeque::new(),
             window: Window::default(),
             ledger: Ledger::default(),
             filters,
@@ -154,7 +151,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// The number of queued individual subscriptions and small topics.
     pub fn queued(&self) -> usize {
-        self.ready.len() + self.fanning.len()
+        self.ready.len() + self.fan_out_queue.len()
     }
 
     #[cfg(test)]
@@ -163,13 +160,13 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     pub fn has_work(&self) -> bool {
-        !self.ready.is_empty() || !self.fanning.is_empty() || self.window.has_work()
+        !self.ready.is_empty() || !self.fan_out_queue.is_empty() || self.window.has_work()
     }
 
     /// Drops all queued pushes.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
-        self.fanning = VecDeque::new();
+        self.fan_out_queue = VecDeque::new();
         self.window = Window::default();
     }
 
@@ -192,7 +189,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     pub fn find(&self, slot: u32, key: &M::Name) -> Option<u32> {
         let pair = (slot, self.topic(key)?);
-        self.pairs.find(&pair, |at| self.records[at].pair() == pair)
+        self.by_pair.find(&pair, |at| self.records[at].pair() == pair)
     }
 
     fn topic_or_insert(&mut self, key: &M::Name) -> u32 {
@@ -213,8 +210,7 @@ impl<M: PushModule> Subscriptions<M> {
         topic
     }
 
-    /// Adds a subscription whose request has no response yet, at the head of its connection's list.
-    /// Returns its number.
+    /// Adds a subscription in [`Stage::Requested`] to its connection's list, and returns its index.
     pub fn add(
         &mut self,
         slot: u32,
@@ -237,12 +233,12 @@ impl<M: PushModule> Subscriptions<M> {
             deadline: 0,
             client,
             stage: Stage::Requested,
-            owed: false,
-            held: false,
+            must_push: false,
+            held_back: false,
             flags: 0,
         });
         subscribers.push(index);
-        self.pairs.insert(&(slot, topic), index);
+        self.by_pair.insert(&(slot, topic), index);
         if let Some(next) = self.records.get_mut(list.first) {
             next.previous = index;
         }
@@ -259,7 +255,7 @@ impl<M: PushModule> Subscriptions<M> {
         list: &mut SubscriptionList,
     ) -> (M::Client, Option<M::Name>) {
         let removed = self.records.remove(index).expect("its holder knows it exists");
-        self.pairs.remove(&removed.pair(), index);
+        self.by_pair.remove(&removed.pair(), index);
         if let Some(previous) = self.records.get_mut(removed.previous) {
             previous.next = removed.next;
         }
@@ -300,7 +296,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// Queues the next slice of a topic's fan-out.
     pub fn queue_topic(&mut self, topic: u32) {
         match self.topics[topic].paced_bytes {
-            0 => self.fanning.push_back(topic),
+            0 => self.fan_out_queue.push_back(topic),
             _ => self.window.enqueue(Paced::Topic(topic)),
         }
     }

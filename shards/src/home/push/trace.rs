@@ -1,4 +1,4 @@
-//! Trace of the pushes of this home core, for operators: the last events, each with its result.
+//! A trace of this core's recent pushes and their outcomes, for operators.
 //!
 //! An event is a few words written into a ring buffer: no lookups, and no allocation once a ring is
 //! full. An acknowledgement is an event of its own; it is matched with its push only when the trace
@@ -96,12 +96,12 @@ impl Default for Trace {
 }
 
 impl Trace {
-    /// Records an event: writes some forty bytes, in about 5 ns.
+    /// Records an event; takes about 5 ns.
     pub fn record(&mut self, topic: u64, data: EventData) {
         let number = data.number << KIND_BITS | data.kind as u32;
         let EventData { revision, unix_ms, conn_id_ms, slot, .. } = data;
         let event = Event { topic, revision, unix_ms, conn_id_ms, slot, number };
-        let ring = &mut self.rings[ring_of(topic)];
+        let ring = &mut self.rings[ring_index(topic)];
         if ring.events.len() < TRACE_RING_EVENTS {
             ring.events.push(event);
         } else {
@@ -113,7 +113,7 @@ impl Trace {
 
     /// The remaining events of a topic, oldest first.
     pub fn events(&self, topic: u64) -> impl Iterator<Item = &Event> {
-        let ring = &self.rings[ring_of(topic)];
+        let ring = &self.rings[ring_index(topic)];
         let oldest = (ring.written % TRACE_RING_EVENTS as u64) as usize;
         let (new, old) = ring.events.split_at(oldest.min(ring.events.len()));
         old.iter().chain(new).filter(move |event| event.topic == topic)
@@ -121,7 +121,7 @@ impl Trace {
 
     /// Number of events overwritten since the start in the ring of this topic.
     pub fn overwritten(&self, topic: u64) -> u64 {
-        let ring = &self.rings[ring_of(topic)];
+        let ring = &self.rings[ring_index(topic)];
         ring.written - ring.events.len() as u64
     }
 
@@ -131,7 +131,7 @@ impl Trace {
     }
 }
 
-fn ring_of(topic: u64) -> usize {
+fn ring_index(topic: u64) -> usize {
     (topic % TRACE_RINGS as u64) as usize
 }
 
@@ -139,7 +139,7 @@ fn ring_of(topic: u64) -> usize {
 mod tests {
     use super::*;
 
-    fn note(kind: TraceEvent, number: u32) -> EventData {
+    fn event_data(kind: TraceEvent, number: u32) -> EventData {
         let unix_ms = 1_700_000_000_000 + u64::from(number);
         EventData { kind, revision: 7, unix_ms, conn_id_ms: 42, slot: 3, number }
     }
@@ -155,7 +155,7 @@ mod tests {
             TraceEvent::TimedOut,
         ];
         for (number, kind) in (0..).zip(all) {
-            trace.record(9, note(kind, number));
+            trace.record(9, event_data(kind, number));
         }
         let found: Vec<_> = trace.events(9).map(|e| (e.number(), e.kind())).collect();
         assert_eq!(found, (0..).zip(all).collect::<Vec<_>>());
@@ -168,10 +168,10 @@ mod tests {
     fn busy_topic_overwrites_only_its_ring_and_memory_is_bounded() {
         let mut trace = Trace::default();
         assert_eq!(trace.bytes(), 0, "a core nobody subscribes at pays nothing");
-        trace.record(1, note(TraceEvent::Sent, 1));
+        trace.record(1, event_data(TraceEvent::Sent, 1));
         let count = TRACE_RING_EVENTS as u32 * 3 + 5;
         for number in 0..count {
-            trace.record(2, note(TraceEvent::Sent, number));
+            trace.record(2, event_data(TraceEvent::Sent, number));
         }
         assert_eq!(trace.events(1).count(), 1);
         let left: Vec<u32> = trace.events(2).map(Event::number).collect();
@@ -180,7 +180,7 @@ mod tests {
         assert_eq!((trace.overwritten(1), trace.lost), (0, trace.overwritten(2)));
         for topic in 0..4 * TRACE_RINGS as u64 {
             for number in 0..TRACE_RING_EVENTS as u32 {
-                trace.record(topic, note(TraceEvent::Sent, number));
+                trace.record(topic, event_data(TraceEvent::Sent, number));
             }
         }
         assert_eq!(trace.bytes(), TRACE_BYTES_MAX);

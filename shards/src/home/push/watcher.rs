@@ -1,10 +1,9 @@
-//! Calls that wait for the next state of a service, for subscribers that are tasks of this core
-//! instead of connections, such as typed gRPC streams.
+//! Calls that wait for a service's next state, made by tasks such as typed gRPC streams.
 //!
-//! A call carries the caller's last revision, and completes when there is a newer one. So a slow
-//! caller gets the latest state and no queue grows. The interest is registered with the owner core
-//! as for subscriptions ([`crate::home::push::services`]); both share it. Between two calls of the
-//! same caller a service is kept for `IDLE_MS`.
+//! A call carries the caller's last revision and completes when a newer one exists, so a slow
+//! caller gets the latest state and no queue grows. Watchers and subscriptions share one
+//! registration with the owner core ([`crate::home::push::services`]). A service stays watched for
+//! `IDLE_MS` between calls.
 
 pub mod watch;
 

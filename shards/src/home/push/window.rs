@@ -1,5 +1,4 @@
-//! The push window: paces the fan-out of large lists and configs by the rate at which clients
-//! receive them.
+//! The push window: paces the fan-out of large payloads by the rate at which clients receive them.
 //!
 //! Without it, one change would put subscribers × size bytes into socket buffers, where they become
 //! stale and delay every client's requests. A push is charged to the window until its client
@@ -60,8 +59,7 @@ impl Window {
         }
     }
 
-    /// Pops the next queued item. Topics and single subscriptions alternate, so that neither
-    /// starves.
+    /// Pops the next item, alternating between topics and subscriptions so that neither starves.
     pub fn dequeue(&mut self) -> Option<Paced> {
         self.prefers_topic = !self.prefers_topic;
         if self.subscriptions.is_empty() || (self.prefers_topic && !self.topics.is_empty()) {
@@ -106,8 +104,7 @@ impl Window {
         self.is_full
     }
 
-    /// Releases the charge of a subscription and records its latency. `late_ms` is the latency if
-    /// the charge has expired.
+    /// Releases a subscription's charge and samples its latency (`late_ms` if the charge expired).
     pub fn confirm(
         &mut self,
         subscription: u32,

@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, OWNER, key, requests};
+use crate::home::fixture::{Fixture, OWNER, conn_key, requests};
 use crate::key::Owner;
 use crate::limits::QueueLimits;
 use crate::message::checked_call::CheckedCall;
@@ -35,7 +35,7 @@ fn mandatory_requests_are_queued_in_order() {
     bench.owner_reply(CoreReply::Confirmed);
     let effects = bench.turn(|home, turn| {
         assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn));
-        home.cx.env.queues.send(Owner(OWNER), names("late"), turn);
+        home.cx.env.queues.send(Owner(OWNER), names_request("late"), turn);
     });
     let [CoreRequest::Uninterested { service: next }] = requests(&effects)[..] else { panic!() };
     assert_eq!(
@@ -61,7 +61,7 @@ fn optional_requests_wait_behind_mass_disconnect() {
         }
         for _ in 0..share {
             assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn));
-            home.cx.env.queues.send(Owner(OWNER), names("patient"), turn);
+            home.cx.env.queues.send(Owner(OWNER), names_request("patient"), turn);
         }
         assert!(!home.cx.env.queues.has_capacity(Owner(OWNER), turn), "the queue is full");
     });
@@ -75,8 +75,8 @@ fn optional_requests_wait_behind_mass_disconnect() {
     bench.turn(|home, turn| assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn)));
 }
 
-fn names(group: &str) -> CoreRequest {
-    let waiter = Waiter { conn: key(1), stream: 1 };
+fn names_request(group: &str) -> CoreRequest {
+    let waiter = Waiter { conn: conn_key(1), stream: 1 };
     let (namespace, group) = ("n".into(), group.into());
     let call =
         Box::new(CheckedCall::Names { namespace, group, page_no: 1, page_size: 1, hidden: None });

@@ -37,7 +37,7 @@ fn ids() -> IdGenerator {
     IdGenerator::new(Core(0))
 }
 
-fn address() -> Instance<'static> {
+fn base_instance() -> Instance<'static> {
     Instance { ip: Some("10.0.0.7".into()), port: 8080, ..Instance::default() }
 }
 
@@ -52,10 +52,10 @@ fn register(instance: Instance<'static>) -> InstanceRequest<'static> {
 }
 
 fn metadata(pairs: &[(&'static str, &'static str)]) -> Instance<'static> {
-    Instance { metadata: pairs.iter().copied().collect(), ..address() }
+    Instance { metadata: pairs.iter().copied().collect(), ..base_instance() }
 }
 
-fn rejected(request: &InstanceRequest<'_>, rules: &NamingSettings) -> GrpcRejection {
+fn expect_rejection(request: &InstanceRequest<'_>, rules: &NamingSettings) -> GrpcRejection {
     instance(request, rules, NOW, &mut ids()).unwrap_err()
 }
 
@@ -65,7 +65,7 @@ fn json(body: &Body) -> Value {
 
 #[test]
 fn a_registration_becomes_a_publication() {
-    let op = instance(&register(address()), &checked_rules(), NOW, &mut ids()).unwrap();
+    let op = instance(&register(base_instance()), &checked_rules(), NOW, &mut ids()).unwrap();
     let InstanceOp::Register { service, publication } = op else { panic!("{op:?}") };
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     let [host] = publication.hosts() else { panic!("expected one") };
@@ -79,7 +79,7 @@ fn missing_names_have_defaults() {
         let request = InstanceRequest {
             namespace: blank.map(Into::into),
             group_name: blank.map(Into::into),
-            ..register(address())
+            ..register(base_instance())
         };
         let op = instance(&request, &checked_rules(), NOW, &mut ids()).unwrap();
         let InstanceOp::Register { service, .. } = op else { panic!("{op:?}") };
@@ -90,8 +90,9 @@ fn missing_names_have_defaults() {
 /// Texts and response type are those in java-nacos-client-3.1.1.jsonl.
 #[test]
 fn parameter_errors_are_typed_and_match_nacos_exactly() {
-    let request = InstanceRequest { service_name: Some("bad name".into()), ..register(address()) };
-    let body = rejected(&request, &checked_rules()).body(Kind::Instance);
+    let request =
+        InstanceRequest { service_name: Some("bad name".into()), ..register(base_instance()) };
+    let body = expect_rejection(&request, &checked_rules()).body(Kind::Instance);
     assert_eq!(body.kind, "InstanceResponse");
     let expected = concat!(
         r#"{"resultCode":500,"errorCode":400,"message":"Param check invalid:Param 'serviceName' "#,
@@ -107,20 +108,20 @@ fn parameter_errors_are_typed_and_match_nacos_exactly() {
             "Param 'Metadata' is illegal, the param length should not exceed 1024.",
         ),
         (
-            Instance { port: 65_536, ..address() },
+            Instance { port: 65_536, ..base_instance() },
             "Param 'port' is illegal, the value should be between 0 and 65535.",
         ),
         (
-            Instance { ip: Some("1 2".into()), ..address() },
+            Instance { ip: Some("1 2".into()), ..base_instance() },
             "Param 'ip' is illegal, illegal characters should not appear in the param.",
         ),
         (
-            Instance { cluster_name: Some("a.b".into()), ..address() },
+            Instance { cluster_name: Some("a.b".into()), ..base_instance() },
             "Param 'cluster' is illegal, illegal characters should not appear in the param.",
         ),
     ];
     for (instance, reason) in table {
-        let rejection = rejected(&register(instance.clone()), &checked_rules());
+        let rejection = expect_rejection(&register(instance.clone()), &checked_rules());
         assert_eq!(rejection.message, format!("Param check invalid:{reason}"));
         assert!(rejection.typed);
     }
@@ -140,8 +141,8 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
         (metadata(&[("preserved.heart.beat.timeout", "4999")]), Some(heartbeats)),
         (metadata(&[("preserved.ip.delete.timeout", "4999")]), Some(heartbeats)),
         (metadata(&[("preserved.ip.delete.timeout", "4.9")]), None),
-        (Instance { cluster_name: Some("a_b".into()), ..address() }, Some(cluster)),
-        (Instance { cluster_name: Some("a-b".into()), ..address() }, None),
+        (Instance { cluster_name: Some("a_b".into()), ..base_instance() }, Some(cluster)),
+        (Instance { cluster_name: Some("a-b".into()), ..base_instance() }, None),
     ];
     for (instance, message) in table {
         for rules in [checked_rules(), unchecked_rules()] {
@@ -171,8 +172,8 @@ fn unknown_operation_types_are_rejected() {
         (Some("batchRegisterInstance"), "batchRegisterInstance"),
     ] {
         let request =
-            InstanceRequest { operation: operation.map(Into::into), ..register(address()) };
-        let body = rejected(&request, &checked_rules()).body(Kind::Instance);
+            InstanceRequest { operation: operation.map(Into::into), ..register(base_instance()) };
+        let body = expect_rejection(&request, &checked_rules()).body(Kind::Instance);
         assert_eq!(body.kind, "ErrorResponse");
         let json = json(&body);
         assert_eq!(json["message"], format!("Unsupported request type {text}"));
@@ -190,11 +191,11 @@ fn unknown_operation_types_are_rejected() {
 #[test]
 fn missing_required_fields_are_rejected() {
     let blank = "Param 'serviceName' is illegal, serviceName is blank";
-    let request = InstanceRequest { service_name: Some(" ".into()), ..register(address()) };
-    assert_eq!(rejected(&request, &checked_rules()).message, blank);
-    let request = InstanceRequest { instance: None, ..register(address()) };
+    let request = InstanceRequest { service_name: Some(" ".into()), ..register(base_instance()) };
+    assert_eq!(expect_rejection(&request, &checked_rules()).message, blank);
+    let request = InstanceRequest { instance: None, ..register(base_instance()) };
     assert_eq!(
-        rejected(&request, &checked_rules()).message,
+        expect_rejection(&request, &checked_rules()).message,
         "Param 'instance' is illegal, instance is null"
     );
     // A deregistration needs no instance, and ignores one.
@@ -204,7 +205,7 @@ fn missing_required_fields_are_rejected() {
         instance(&request, &checked_rules(), NOW, &mut ids()),
         Ok(InstanceOp::Deregister { service }) if service.service() == "orders"
     ));
-    let bad = Instance { cluster_name: Some("a_b".into()), ..address() };
+    let bad = Instance { cluster_name: Some("a_b".into()), ..base_instance() };
     let request = InstanceRequest { instance: Some(bad), ..request };
     assert!(instance(&request, &checked_rules(), NOW, &mut ids()).is_ok());
 
@@ -228,13 +229,15 @@ fn batch_validates_each_instance_and_may_be_empty() {
         ..BatchInstanceRequest::default()
     };
     let (service, publication) =
-        batch(&request(vec![address(), address()]), &checked_rules(), NOW, &mut ids()).unwrap();
+        batch(&request(vec![base_instance(), base_instance()]), &checked_rules(), NOW, &mut ids())
+            .unwrap();
     assert_eq!((service.service(), publication.hosts().len()), ("orders", 2));
     let (_, publication) = batch(&request(vec![]), &checked_rules(), NOW, &mut ids()).unwrap();
     assert!(publication.hosts().is_empty());
-    let grouped = Instance { service_name: Some("g@@orders".into()), ..address() };
+    let grouped = Instance { service_name: Some("g@@orders".into()), ..base_instance() };
     let rejection =
-        batch(&request(vec![address(), grouped]), &checked_rules(), NOW, &mut ids()).unwrap_err();
+        batch(&request(vec![base_instance(), grouped]), &checked_rules(), NOW, &mut ids())
+            .unwrap_err();
     assert!(rejection.message.contains("'serviceName'"));
 }
 
@@ -323,11 +326,11 @@ fn lengths_are_bounded_without_param_check() {
     for (text, legal) in [(fits, true), (long, false)] {
         let part = || Some(Text::from(text));
         let requests = [
-            InstanceRequest { namespace: part(), ..register(address()) },
-            InstanceRequest { group_name: part(), ..register(address()) },
-            InstanceRequest { service_name: part(), ..register(address()) },
-            register(Instance { ip: part(), ..address() }),
-            register(Instance { cluster_name: part(), ..address() }),
+            InstanceRequest { namespace: part(), ..register(base_instance()) },
+            InstanceRequest { group_name: part(), ..register(base_instance()) },
+            InstanceRequest { service_name: part(), ..register(base_instance()) },
+            register(Instance { ip: part(), ..base_instance() }),
+            register(Instance { cluster_name: part(), ..base_instance() }),
         ];
         for request in requests {
             let done = instance(&request, &unchecked_rules(), NOW, &mut ids());
@@ -342,7 +345,7 @@ fn lengths_are_bounded_without_param_check() {
         ..SubscribeServiceRequest::default()
     };
     assert!(subscribe(&request, &checked_rules()).is_err());
-    let request = register(Instance { port: i64::MAX, ..address() });
+    let request = register(Instance { port: i64::MAX, ..base_instance() });
     assert!(instance(&request, &unchecked_rules(), NOW, &mut ids()).is_err());
 }
 
@@ -357,7 +360,7 @@ mod properties {
         of(prop_oneof!["[a-z@.,# -]{0,12}", "\\PC{0,20}", "[\\x00-\\x7f]{0,8}"])
     }
 
-    fn shared(text: &Option<String>) -> Option<Text<'_>> {
+    fn as_text(text: &Option<String>) -> Option<Text<'_>> {
         text.as_deref().map(Into::into)
     }
 
@@ -395,9 +398,9 @@ mod properties {
             check in any::<bool>(),
         ) {
             let request = BatchInstanceRequest {
-                namespace: shared(&names.0),
-                group_name: shared(&names.1),
-                service_name: shared(&names.2),
+                namespace: as_text(&names.0),
+                group_name: as_text(&names.1),
+                service_name: as_text(&names.2),
                 operation: Some("batchRegisterInstance".into()),
                 instances: Some(vec![instance.clone()]),
             };
@@ -441,19 +444,19 @@ mod properties {
             for param_check in [true, false] {
                 let rules = NamingSettings { param_check, ..NamingSettings::default() };
                 let _ = query(&ServiceQueryRequest {
-                    namespace: shared(&names.0),
-                    group_name: shared(&names.1),
-                    service_name: shared(&names.2),
-                    cluster: shared(&clusters),
+                    namespace: as_text(&names.0),
+                    group_name: as_text(&names.1),
+                    service_name: as_text(&names.2),
+                    cluster: as_text(&clusters),
                     ..ServiceQueryRequest::default()
                 }, &rules);
                 let _ = list(&ServiceListRequest {
-                    namespace: shared(&names.0),
-                    group_name: shared(&names.1),
+                    namespace: as_text(&names.0),
+                    group_name: as_text(&names.1),
                     ..ServiceListRequest::default()
                 }, &rules, None);
                 let _ = fuzzy(&FuzzyWatchRequest {
-                    group_key_pattern: shared(&pattern),
+                    group_key_pattern: as_text(&pattern),
                     watch_type: Some("WATCH".into()),
                     ..FuzzyWatchRequest::default()
                 }, &rules);

@@ -1,5 +1,4 @@
-//! `ConfigBatchListenRequest`: compares the client's copies and registers the listeners, in one
-//! turn.
+//! `ConfigBatchListenRequest`: atomically compares the client's MD5s and registers its listeners.
 
 use super::{Outcome, UnaryCall, UnaryRequest, permission};
 use crate::auth::request::config_resource;
@@ -29,7 +28,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         let contexts = self.contexts.as_deref().unwrap_or_default();
         let mut names = Vec::with_capacity(contexts.len());
         for context in contexts {
-            names.push(validate::config::context(context, &home.cx.env.settings.config)?);
+            names.push(validate::config::listen_name(context, &home.cx.env.settings.config)?);
         }
         home.cx.env.counters.configs.listens += 1;
         if !self.listen {
@@ -40,7 +39,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
                     &ConfigKey::from_valid(name),
                 );
             }
-            return Ok(Some(response::config::changed([].iter())));
+            return Ok(Some(response::config::changed_configs([].iter())));
         }
         home.listeners.notifications_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
@@ -75,7 +74,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             return Ok(None);
         }
         let verified = differences.iter().filter(|(_, unverified)| unverified.is_none());
-        Ok(Some(response::config::changed(verified.map(|(context, _)| *context))))
+        Ok(Some(response::config::changed_configs(verified.map(|(context, _)| *context))))
     }
 }
 

@@ -1,7 +1,7 @@
 //! `ConfigFuzzyWatchRequest`: starts or cancels a watch of the config names that match a pattern.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::request::{text, watched};
+use crate::auth::request::{for_watch_pattern, text};
 use crate::auth::resource::{Action, Resource, ResourceKind};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -10,7 +10,7 @@ use nacre_proto::config::ConfigFuzzyWatchRequest;
 
 impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        Some((Action::Read, watched(text(&self.group_key_pattern), ResourceKind::Config)))
+        Some((Action::Read, for_watch_pattern(text(&self.group_key_pattern), ResourceKind::Config)))
     }
 
     fn creates_subscription(&self) -> bool {
@@ -18,7 +18,7 @@ impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let op = validate::config::fuzzy(self, &home.cx.env.settings.config)?;
+        let op = validate::config::fuzzy_watch(self, &home.cx.env.settings.config)?;
         home.scans.handle_fuzzy_op(&mut home.cx, call.waiter, op, &mut home.config_watches, turn)
     }
 }

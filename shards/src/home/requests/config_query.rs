@@ -1,5 +1,4 @@
-//! `ConfigQueryRequest`: served from the tables, without a message to another core and without a
-//! copy of the content.
+//! `ConfigQueryRequest`: served from the shared tables, with no cross-core message or content copy.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config;

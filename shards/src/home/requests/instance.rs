@@ -1,5 +1,4 @@
-//! Requests that register and deregister instances: `InstanceRequest`, `PersistentInstanceRequest`
-//! and `BatchInstanceRequest`.
+//! `InstanceRequest`, `PersistentInstanceRequest`, `BatchInstanceRequest`: (de)register instances.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::naming;
@@ -17,7 +16,7 @@ use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
 use crate::response::naming::{GrpcRejection, over_limit};
 use crate::time::Now;
-use crate::validate::naming::{Name, check_fields, check_params, missing};
+use crate::validate::naming::{Name, check_fields, check_params, missing_param};
 use crate::validate::replicated;
 use nacre_proto::naming::{BatchInstanceRequest, Instance, InstanceRequest};
 use nacre_proto::request::Kind;
@@ -34,7 +33,7 @@ impl UnaryRequest for InstanceRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
         if call.kind == Kind::PersistentInstance {
-            return persist(self, home, waiter, turn);
+            return handle_persistent(self, home, waiter, turn);
         }
         match check_ephemeral(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)? {
             InstanceOp::Register { service, publication } => {
@@ -83,7 +82,7 @@ fn address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32)>> {
 /// Handles a `PersistentInstanceRequest` (`naming.md` 3.3). The owner core checks for conflicts
 /// with ephemeral instances, and the replicated state checks the rest. Clients of any module may
 /// send it, because the instance outlives the connection.
-fn persist(
+fn handle_persistent(
     request: &InstanceRequest<'_>,
     home: &mut HomeState,
     waiter: Waiter,
@@ -138,19 +137,18 @@ pub fn check_ephemeral(
 ) -> Result<InstanceOp, GrpcRejection> {
     let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
-    check_params(&name.with(instance), rules)?;
+    check_params(&name.params_with(instance), rules)?;
     let service = name.required_key()?;
     match request.operation.as_deref() {
         Some("registerInstance") => {
-            let instance = instance.ok_or_else(|| missing("instance"))?;
+            let instance = instance.ok_or_else(|| missing_param("instance"))?;
             check_fields(instance)?;
             check_registration(instance)?;
             let host = Host::new(instance, &service, ids, now);
             let publication = Box::new(Publication::One(host));
             Ok(InstanceOp::Register { service, publication })
         }
-        // The instance is ignored: all that the connection publishes for the service is removed
-        // (`naming.md` 3.1).
+        // Removes all instances that the connection has in the service (`naming.md` 3.1).
         Some("deregisterInstance") => Ok(InstanceOp::Deregister { service }),
         other => Err(GrpcRejection::unsupported(other)),
     }
@@ -166,7 +164,7 @@ pub fn check_persistent(
 ) -> Result<CheckedCall, GrpcRejection> {
     let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
-    check_params(&name.with(instance), rules)?;
+    check_params(&name.params_with(instance), rules)?;
     let service = name.required_key()?;
     let operation = request.operation.as_deref();
     let purpose = match operation {
@@ -174,7 +172,7 @@ pub fn check_persistent(
         Some("deregisterInstance") => Purpose::Deregister,
         other => return Err(GrpcRejection::unsupported(other)),
     };
-    let instance = instance.ok_or_else(|| missing("instance"))?;
+    let instance = instance.ok_or_else(|| missing_param("instance"))?;
     check_fields(instance)?;
     Ok(match purpose {
         Purpose::Register => {
@@ -189,8 +187,7 @@ pub fn check_persistent(
     })
 }
 
-/// Validates a batch. Returns the service, and the instances that replace the connection's
-/// publication.
+/// Validates a batch, whose instances replace those that the connection has in the service.
 pub fn check_batch(
     request: &BatchInstanceRequest<'_>,
     rules: &NamingSettings,
@@ -215,7 +212,7 @@ pub fn check_batch(
     if request.operation.as_deref() != Some("batchRegisterInstance") {
         return Err(GrpcRejection::unsupported(request.operation.as_deref()));
     }
-    let instances = instances.ok_or_else(|| missing("instances"))?;
+    let instances = instances.ok_or_else(|| missing_param("instances"))?;
     instances.iter().try_for_each(check_fields)?;
     let hosts = instances.iter().map(|instance| Host::new(instance, &service, ids, now)).collect();
     Ok((service, Box::new(Publication::Batch(hosts))))
@@ -224,6 +221,6 @@ pub fn check_batch(
 /// Checks of a single registration. Nacos does not apply them to batches.
 fn check_registration(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let cluster = instance.cluster_name.as_deref().unwrap_or("");
-    check::registration(HeartbeatTimes::from_metadata(&instance.metadata), cluster)
+    check::validate_registration(HeartbeatTimes::from_metadata(&instance.metadata), cluster)
         .map_err(|error| GrpcRejection::typed(error.to_string()))
 }

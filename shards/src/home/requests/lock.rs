@@ -34,7 +34,7 @@ impl UnaryRequest for LockOperationRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let instance = self.instance.as_ref();
         let instance = instance.ok_or_else(|| GrpcRejection::typed("lockInstance is required"))?;
-        let action = action(self.operation.as_deref(), instance)?;
+        let action = parse_action(self.operation.as_deref(), instance)?;
         let is_named = |it: &LockType| instance.lock_type.as_deref() == Some(it.name());
         let lock_type = LockType::ALL.into_iter().find(is_named).ok_or_else(|| {
             GrpcRejection::typed(
@@ -58,7 +58,7 @@ impl UnaryRequest for LockOperationRequest<'_> {
     }
 }
 
-fn action(
+fn parse_action(
     operation: Option<&str>,
     instance: &LockInstance<'_>,
 ) -> Result<LockAction, GrpcRejection> {
@@ -91,8 +91,7 @@ impl HomeState {
     ) -> Result<(), CallError> {
         let to = self.cx.env.map.raft_core();
         if let LockCall::Cancelled { release } = &mut *call {
-            // During shutdown the client keeps its position in the wait queue, and retries on
-            // another node.
+            // On shutdown the client stays in the wait queue, to retry on another node.
             *release &= self.cx.env.phase != Phase::Stopping;
             self.cx.env.queues.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
         } else if self.cx.env.queues.has_capacity(to, turn) {
@@ -105,8 +104,8 @@ impl HomeState {
 }
 
 impl Connections {
-    /// Notifies the lock service, once, that a connection has ended. Without `release` its locks
-    /// stay until their leases end.
+    /// Tells the lock service, once, that a connection has ended. If `release` is false, the
+    /// connection's locks are held until their leases expire.
     pub(crate) fn end_lock_session(
         &mut self,
         env: &mut Env,

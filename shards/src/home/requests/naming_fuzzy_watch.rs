@@ -1,7 +1,7 @@
 //! `NamingFuzzyWatchRequest`: starts or cancels a watch of the service names that match a pattern.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::request::{text, watched};
+use crate::auth::request::{for_watch_pattern, text};
 use crate::auth::resource::{Action, Resource, ResourceKind};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -24,7 +24,7 @@ pub(super) enum FuzzyOp {
 
 impl UnaryRequest for FuzzyWatchRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        Some((Action::Read, watched(text(&self.group_key_pattern), ResourceKind::Naming)))
+        Some((Action::Read, for_watch_pattern(text(&self.group_key_pattern), ResourceKind::Naming)))
     }
 
     fn creates_subscription(&self) -> bool {
@@ -49,7 +49,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
     }
 }
 
-/// Nacos does not validate this request; the limits here bound what is stored.
+/// Validates the request. Nacos does not, but these limits bound the stored state.
 pub(super) fn check(
     request: &FuzzyWatchRequest<'_>,
     rules: &NamingSettings,

@@ -2,7 +2,7 @@
 
 use super::config_batch_listen::retain;
 use super::permission;
-use crate::auth::request::watched;
+use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::{Action, Resource, ResourceKind};
 use nacre_proto::request::Kind as Type;
 use nacre_proto::request::Request;
@@ -63,7 +63,11 @@ fn watch_permission_covers_everything_the_pattern_matches() {
         ("n", "n::Naming/"),
         ("", "::Naming/"),
     ] {
-        assert_eq!(describe(watched(pattern, ResourceKind::Naming)), expected, "{pattern}");
+        assert_eq!(
+            describe(for_watch_pattern(pattern, ResourceKind::Naming)),
+            expected,
+            "{pattern}"
+        );
     }
 }
 

@@ -1,5 +1,4 @@
-//! `SubscribeServiceRequest`: subscribes to or unsubscribes from a service, and returns its
-//! instances.
+//! `SubscribeServiceRequest`: (un)subscribes to a service and returns its instances.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::naming;
@@ -40,8 +39,8 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
             );
             return Ok(None);
         }
-        // Capacity for the query was checked before anything changes. If this ends the interest of
-        // the whole core, the second request uses the reserved part of the queue.
+        // Queue capacity for the query was checked above. If this was the core's last subscriber,
+        // the extra `Uninterested` request uses the reserved part of the queue.
         home.subscriptions.unsubscribe(&mut home.cx, waiter.conn, &service, &home.watchers, turn);
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Unsubscribe);
         home.cx.env.queues.send(
@@ -53,8 +52,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
     }
 }
 
-/// Validates the request. Returns the service, the filter, and true to subscribe or false to
-/// unsubscribe.
+/// Validates the request. Returns the service, the filter, and `false` for an unsubscribe.
 pub fn check(
     request: &SubscribeServiceRequest<'_>,
     rules: &NamingSettings,

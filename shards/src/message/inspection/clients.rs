@@ -3,8 +3,7 @@
 use crate::key::{ConnKey, ServiceKey};
 use crate::message::profile::{Abilities, Source};
 
-/// The position at which the next query continues. Only meaningful to the core that returned it.
-/// The default is the beginning.
+/// Where the next query continues; valid only on the core that returned it. Default: the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cursor {
     pub(crate) part: u8,
@@ -16,12 +15,11 @@ pub struct Cursor {
 
 impl Cursor {
     /// Starts after the first `rows` rows of this core.
-    pub fn past(rows: u32) -> Self {
+    pub fn skipping(rows: u32) -> Self {
         Self { skip: rows, ..Self::default() }
     }
 
-    /// The subscription index at which [`crate::message::inspection::Inspection::Subscribed`]
-    /// continues.
+    /// Where a [`crate::message::inspection::Inspection::Subscribed`] query continues.
     pub fn slot(self) -> u32 {
         self.slot
     }
@@ -31,7 +29,7 @@ impl Cursor {
     }
 }
 
-/// The address of a client without a connection.
+/// The address of an HTTP client, which has no connection to identify it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     pub ip: Box<str>,
@@ -42,7 +40,7 @@ pub struct Address {
 #[derive(Debug, Clone, PartialEq)]
 pub enum ServiceFilter {
     One(ServiceKey),
-    /// Services of a namespace whose group and name contain these texts.
+    /// Services of a namespace whose group and name contain these substrings.
     Like {
         namespace: Box<str>,
         group: Box<str>,
@@ -63,7 +61,7 @@ impl ServiceFilter {
     }
 }
 
-/// A connection with a setup, on its home core.
+/// Describes one connection that has completed its setup.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConnectionRow {
     pub conn: ConnKey,
@@ -76,8 +74,7 @@ pub struct ConnectionRow {
     pub app: Box<str>,
     pub tenant: Box<str>,
     pub source: Source,
-    /// True for a naming client.
-    pub naming: bool,
+    pub is_naming: bool,
     pub labels: Box<[(Box<str>, Box<str>)]>,
     pub abilities: Option<Abilities>,
     /// `created_ms` and `active_ms` are Unix times.
@@ -128,7 +125,7 @@ pub struct SubscriberRow {
     pub service: ServiceKey,
     pub id: String,
     pub ip: String,
-    /// The port for datagrams; 0 for a connection.
+    /// The UDP port for pushes; 0 for a gRPC connection.
     pub port: u16,
     pub agent: Box<str>,
     pub app: Box<str>,

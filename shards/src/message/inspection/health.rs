@@ -3,8 +3,7 @@
 use crate::health::check::{ProbeOutcome, SkipReason};
 use crate::key::ConnKey;
 
-/// The mechanism that determines an instance's health, as far as this node knows. Times are Unix
-/// milliseconds.
+/// What determines an instance's health, as far as this node knows. Times are Unix milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthSource {
     /// The instance lives as long as this connection.
@@ -15,8 +14,8 @@ pub enum HealthSource {
     Checked {
         unchecked: Option<SkipReason>,
         last: Option<(ProbeOutcome, u64)>,
-        /// The time at which the instance became unhealthy. `None` if it is healthy, or was already
-        /// unhealthy when this node started.
+        /// When the instance became unhealthy; `None` if it is healthy, or was unhealthy at
+        /// startup.
         unhealthy_ms: Option<u64>,
     },
     /// A persistent instance without a health check.

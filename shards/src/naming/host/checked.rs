@@ -1,22 +1,19 @@
-//! Health checks that an instance requests in its metadata, and their results
-//! (`health-checks.md`, "gRPC health checks").
+//! The gRPC health checks that an instance requests in its metadata, and their results.
 
 use super::{Host, Publication};
 use nacre_proto::text::Pairs;
 use std::sync::Arc;
 
-const CHECK: &str = "preserved.health.check";
+const CHECK_KEY: &str = "preserved.health.check";
 const GRPC: &str = "grpc";
-const PORT: &str = "preserved.health.grpc.port";
-const SERVICE: &str = "preserved.health.grpc.service";
-const TLS: &str = "preserved.health.grpc.tls";
+const PORT_KEY: &str = "preserved.health.grpc.port";
+const SERVICE_KEY: &str = "preserved.health.grpc.service";
+const TLS_KEY: &str = "preserved.health.grpc.tls";
 
-/// The metadata keys that mark instances imported from Kubernetes: by the settings, and by a
-/// `ServiceDiscovery`.
+/// Metadata keys of instances imported from Kubernetes, by settings and by a `ServiceDiscovery`.
 pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// An instance's opt-in to gRPC checks. Stored apart from the metadata, since every registration
-/// reads it.
+/// An instance's opt-in to gRPC checks. Not read from the metadata: every registration needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,
@@ -28,7 +25,8 @@ pub(super) enum CheckOptIn {
 impl CheckOptIn {
     pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
         // Checks over TLS are not implemented, and a plaintext check would only fail.
-        let is_requested = metadata.get(CHECK) == Some(GRPC) && metadata.get(TLS) != Some("true");
+        let is_requested =
+            metadata.get(CHECK_KEY) == Some(GRPC) && metadata.get(TLS_KEY) != Some("true");
         if is_requested { CheckOptIn::Yes } else { CheckOptIn::No }
     }
 }
@@ -45,7 +43,7 @@ impl Host {
     /// Returns true if the instance was imported from Kubernetes, which then decides its readiness.
     pub fn is_from_kubernetes(&self) -> bool {
         !self.ephemeral() && {
-            let metadata = self.pairs();
+            let metadata = self.metadata_pairs();
             KUBERNETES_MARKS.iter().any(|key| metadata.get(key).is_some())
         }
     }
@@ -64,9 +62,9 @@ impl Host {
         if !self.opts_in_to_checks() {
             return None;
         }
-        let metadata = self.pairs();
-        let port = metadata.get(PORT).and_then(|port| port.trim().parse().ok());
-        let service = metadata.get(SERVICE).unwrap_or_default();
+        let metadata = self.metadata_pairs();
+        let port = metadata.get(PORT_KEY).and_then(|port| port.trim().parse().ok());
+        let service = metadata.get(SERVICE_KEY).unwrap_or_default();
         Some((port.unwrap_or(self.port()), service.into()))
     }
 
@@ -84,8 +82,7 @@ impl Publication {
         self.hosts().iter().filter(|host| !host.is_hidden())
     }
 
-    /// Sets the check status of the instance at this address, if it has opted in. True if that
-    /// changed it.
+    /// Sets the check status of the opted-in instance at this address. Returns true if it changed.
     pub fn set_status(&mut self, ip: &str, port: i32, status: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();
         let checked = hosts.filter(|host| host.opts_in_to_checks() && host.is_at(ip, port));
@@ -111,15 +108,18 @@ mod tests {
 
     #[test]
     fn grpc_check_requires_opt_in() {
-        let grpc = (CHECK, GRPC);
+        let grpc = (CHECK_KEY, GRPC);
         for (metadata, expected) in [
             (&[][..], None),
-            (&[(CHECK, "http")], None),
-            (&[(PORT, "90"), (SERVICE, "s")], None),
-            (&[grpc, (TLS, "true")], None),
+            (&[(CHECK_KEY, "http")], None),
+            (&[(PORT_KEY, "90"), (SERVICE_KEY, "s")], None),
+            (&[grpc, (TLS_KEY, "true")], None),
             (&[grpc], Some((80, ""))),
-            (&[grpc, (TLS, "false"), (PORT, " 90 "), (SERVICE, "a.B")], Some((90, "a.B"))),
-            (&[grpc, (PORT, "x")], Some((80, ""))),
+            (
+                &[grpc, (TLS_KEY, "false"), (PORT_KEY, " 90 "), (SERVICE_KEY, "a.B")],
+                Some((90, "a.B")),
+            ),
+            (&[grpc, (PORT_KEY, "x")], Some((80, ""))),
         ] {
             let check = host(metadata).grpc_check();
             let check = check.as_ref().map(|(port, service)| (*port, &**service));
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn hidden_instance_is_restored_unchanged() {
-        let opted_in = host(&[(CHECK, GRPC)]);
+        let opted_in = host(&[(CHECK_KEY, GRPC)]);
         let mut all = Publication::Batch([opted_in.clone(), host(&[])].into());
         let before = all.clone();
         assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));

@@ -1,9 +1,8 @@
-//! Edits of a published instance: health changes by heartbeats, and other changes by
-//! administrators.
+//! Edits of a published instance: health changes, and changes by administrators.
 
 use super::{
-    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_metadata_json,
-    write_special_tail,
+    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_custom_tail,
+    write_metadata_json,
 };
 use crate::naming::digits::Digits;
 use nacre_proto::json;
@@ -37,11 +36,11 @@ impl Host {
     /// Returns true if the health changed.
     pub fn set_healthy(&mut self, healthy: bool) -> bool {
         let before = std::mem::replace(&mut self.healthy, healthy);
-        self.usual = self.is_usual();
+        self.is_common = self.has_common_values();
         before != healthy
     }
 
-    fn is_usual(&self) -> bool {
+    fn has_common_values(&self) -> bool {
         self.weight() == 1.0
             && self.healthy
             && self.enabled
@@ -50,32 +49,33 @@ impl Host {
             && self.has_ip
     }
 
-    pub fn persistent(mut self) -> Self {
+    pub fn into_persistent(mut self) -> Self {
         self.ephemeral = false;
-        self.usual = false;
+        self.is_common = false;
         self
     }
 
     /// Parses the metadata. This module wrote the stored JSON, so it always parses.
-    pub fn pairs(&self) -> Pairs<'_> {
+    pub fn metadata_pairs(&self) -> Pairs<'_> {
         json_object(self.metadata()).unwrap_or_default()
     }
 
     /// Whether the metadata has [`MIRROR_MARK`]. Parses it only if it contains that text.
     pub fn is_mirror(&self) -> bool {
-        self.text.contains(MIRROR_MARK) && self.pairs().0.iter().any(|(key, _)| key == MIRROR_MARK)
+        self.text.contains(MIRROR_MARK)
+            && self.metadata_pairs().0.iter().any(|(key, _)| key == MIRROR_MARK)
     }
 
     pub fn heartbeat_times(&self) -> HeartbeatTimes {
-        if self.special_tail().is_empty() {
+        if self.custom_tail().is_empty() {
             HeartbeatTimes::DEFAULT
         } else {
-            HeartbeatTimes::from_metadata(&self.pairs())
+            HeartbeatTimes::from_metadata(&self.metadata_pairs())
         }
     }
 
     /// The instance with an administrator's changes; metadata is replaced.
-    pub fn edited(&self, edit: &Edit) -> Self {
+    pub fn with_edit(&self, edit: &Edit) -> Self {
         let mut host = self.clone();
         if let Some(weight) = edit.weight {
             host.weight_bits = weight.to_bits();
@@ -85,11 +85,11 @@ impl Host {
             let mut text = self.text.as_bytes()[..self.id_end()].to_vec();
             write_metadata_json(&mut text, metadata);
             host.metadata_bytes = (text.len() - self.id_end()) as u32;
-            write_special_tail(&mut text, metadata);
+            write_custom_tail(&mut text, metadata);
             let text = String::from_utf8(text).expect("joined from text");
             host.text = text.into_boxed_str();
         }
-        host.usual = host.is_usual();
+        host.is_common = host.has_common_values();
         host
     }
 
@@ -149,7 +149,7 @@ mod tests {
         serde_json::from_slice(&out).unwrap()
     }
 
-    fn plain() -> Instance<'static> {
+    fn base_instance() -> Instance<'static> {
         Instance {
             ip: Some("10.0.0.1".into()),
             port: 80,
@@ -178,9 +178,9 @@ mod tests {
         let custom = Instance {
             metadata: pairs(&[("old", "1"), ("preserved.ip.delete.timeout", "9")]),
             weight: 3.0,
-            ..plain()
+            ..base_instance()
         };
-        for before in [plain(), custom] {
+        for before in [base_instance(), custom] {
             for edit in &table {
                 let mut after = before.clone();
                 after.weight = edit.weight.unwrap_or(after.weight);
@@ -188,24 +188,24 @@ mod tests {
                 if let Some(metadata) = &edit.metadata {
                     after.metadata = metadata.clone();
                 }
-                assert_eq!(host(&before).edited(edit), host(&after), "{edit:?}");
+                assert_eq!(host(&before).with_edit(edit), host(&after), "{edit:?}");
             }
         }
     }
 
     #[test]
     fn health_change_is_reflected_in_json() {
-        let mut one = Publication::One(host(&plain()));
+        let mut one = Publication::One(host(&base_instance()));
         assert!(!one.set_healthy(true));
         assert!(one.set_healthy(false) && !one.set_healthy(false));
         assert_eq!(json(&one.hosts()[0])["healthy"], false);
         assert!(one.set_healthy(true));
-        assert_eq!(one, Publication::One(host(&plain())));
+        assert_eq!(one, Publication::One(host(&base_instance())));
     }
 
     #[test]
     fn instance_detail_json_matches_nacos() {
-        let instance = Instance { metadata: [("a", "b")].into_iter().collect(), ..plain() };
+        let instance = Instance { metadata: [("a", "b")].into_iter().collect(), ..base_instance() };
         let mut out = Vec::new();
         host(&instance).write_detail("service", &GroupedName::new(&key()), &mut out);
         let expected = r#"{"service":"g@@s","ip":"10.0.0.1","port":80,"clusterName":"DEFAULT",

@@ -1,7 +1,7 @@
-//! The encoding of an instance in commands and records. Reading never panics, and gives the same
-//! host as registering the instance.
+//! The binary encoding of an instance in commands and records. Decoding never panics, and gives
+//! the same host as registering the instance.
 
-use super::{CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, write_metadata_json, write_special_tail};
+use super::{CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, write_custom_tail, write_metadata_json};
 use crate::codec::{DecodeError, Reader, Writer};
 use nacre_proto::open_api::json_object;
 use nacre_proto::text::Pairs;
@@ -51,7 +51,7 @@ impl Host {
     /// Turns a decoded instance into an ephemeral one.
     pub fn into_ephemeral(mut self) -> Self {
         self.ephemeral = true;
-        self.usual = self.weight() == 1.0
+        self.is_common = self.weight() == 1.0
             && self.healthy
             && self.enabled
             && self.cluster_bytes == 0
@@ -83,7 +83,7 @@ impl Host {
         let before_metadata = text.len();
         write_metadata_json(&mut text, &metadata);
         let metadata_bytes = text.len() - before_metadata;
-        write_special_tail(&mut text, &metadata);
+        write_custom_tail(&mut text, &metadata);
         let text = String::from_utf8(text).map_err(|_| "invalid UTF-8")?;
         let to_u32 = |bytes: usize| u32::try_from(bytes).map_err(|_| "a string exceeds 4 GiB");
         Ok(Self {
@@ -97,8 +97,8 @@ impl Host {
             healthy: flags & HEALTHY != 0,
             enabled: flags & ENABLED != 0,
             has_ip: flags & HAS_IP != 0,
-            plain,
-            usual: false,
+            is_json_safe: plain,
+            is_common: false,
             ephemeral: false,
             opt_in: CheckOptIn::from_metadata(&metadata),
             id,
@@ -117,7 +117,7 @@ mod tests {
 
     fn host(instance: &Instance<'_>) -> Host {
         let (key, now) = (ServiceKey::from_valid("n", "g", "s"), Now { tick_ms: 0, unix_ms: 0 });
-        Host::new(instance, &key, &mut IdGenerator::new(Core(0)), now).persistent()
+        Host::new(instance, &key, &mut IdGenerator::new(Core(0)), now).into_persistent()
     }
 
     fn encoded(host: &Host) -> Vec<u8> {

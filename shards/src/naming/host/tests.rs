@@ -11,7 +11,7 @@ fn host(instance: &Instance<'_>) -> Host {
     Host::new(instance, &service(), &mut IdGenerator::new(Core(0)), NOW)
 }
 
-fn text(host: &Host) -> String {
+fn json_text(host: &Host) -> String {
     let mut out = Vec::new();
     let at = host.write(&GroupedName::new(&service()), &mut out);
     let flag = if host.healthy() { "true," } else { "false," };
@@ -20,10 +20,10 @@ fn text(host: &Host) -> String {
 }
 
 fn json_of(instance: &Instance<'_>) -> Value {
-    serde_json::from_str(&text(&host(instance))).unwrap()
+    serde_json::from_str(&json_text(&host(instance))).unwrap()
 }
 
-fn plain() -> Instance<'static> {
+fn base_instance() -> Instance<'static> {
     Instance { ip: Some("192.0.2.11".into()), port: 8080, ..Instance::default() }
 }
 
@@ -31,7 +31,7 @@ fn plain() -> Instance<'static> {
 #[test]
 fn java_instance_json_matches_reference() {
     let metadata = [("zone", "a"), ("version", "1")].into_iter().collect();
-    let instance = Instance { metadata, ..plain() };
+    let instance = Instance { metadata, ..base_instance() };
     let expected = concat!(
         r#"{"instanceId":"192.0.2.11#8080#null#DEFAULT_GROUP@@j31-svc","ip":"192.0.2.11","#,
         r#""port":8080,"weight":1.0,"healthy":true,"enabled":true,"ephemeral":true,"#,
@@ -39,12 +39,12 @@ fn java_instance_json_matches_reference() {
         r#""metadata":{"zone":"a","version":"1"},"instanceHeartBeatInterval":5000,"#,
         r#""instanceHeartBeatTimeOut":15000,"ipDeleteTimeout":30000}"#
     );
-    assert_eq!(text(&host(&instance)), expected);
+    assert_eq!(json_text(&host(&instance)), expected);
 }
 
 #[test]
 fn id_generator_is_simple_without_metadata() {
-    let json = json_of(&plain());
+    let json = json_of(&base_instance());
     assert_eq!(json["metadata"], json!({}));
     assert_eq!(json["instanceIdGenerator"], "simple");
 }
@@ -59,7 +59,7 @@ fn instance_id_contains_the_cluster_as_sent() {
         (Some("c-1"), "192.0.2.11#8080#c-1#DEFAULT_GROUP@@j31-svc", "c-1"),
     ];
     for (cluster, id, expected_cluster) in table {
-        let json = json_of(&Instance { cluster_name: cluster.map(Into::into), ..plain() });
+        let json = json_of(&Instance { cluster_name: cluster.map(Into::into), ..base_instance() });
         assert_eq!(json["instanceId"], id);
         assert_eq!(json["clusterName"], expected_cluster);
     }
@@ -67,12 +67,12 @@ fn instance_id_contains_the_cluster_as_sent() {
 
 #[test]
 fn id_uses_client_supplied_id_or_service_name() {
-    let json = json_of(&Instance { instance_id: Some("mine \"1\"".into()), ..plain() });
+    let json = json_of(&Instance { instance_id: Some("mine \"1\"".into()), ..base_instance() });
     assert_eq!(json["instanceId"], "mine \"1\"");
-    let json = json_of(&Instance { service_name: Some("other".into()), ..plain() });
+    let json = json_of(&Instance { service_name: Some("other".into()), ..base_instance() });
     assert_eq!(json["instanceId"], "192.0.2.11#8080#null#other");
     assert_eq!(json["serviceName"], "DEFAULT_GROUP@@j31-svc");
-    let json = json_of(&Instance { ip: None, ..plain() });
+    let json = json_of(&Instance { ip: None, ..base_instance() });
     assert_eq!(json["instanceId"], "null#8080#null#DEFAULT_GROUP@@j31-svc");
     assert!(json.get("ip").is_none());
 }
@@ -87,22 +87,22 @@ fn only_numeric_reserved_metadata_sets_heartbeat_times() {
         ("customInstanceId", "gone"),
         ("publishInstanceWeight", "gone"),
     ];
-    let json = json_of(&Instance { metadata: metadata.into_iter().collect(), ..plain() });
+    let json = json_of(&Instance { metadata: metadata.into_iter().collect(), ..base_instance() });
     assert_eq!(json["instanceHeartBeatInterval"], 1000);
     assert_eq!(json["instanceHeartBeatTimeOut"], 15000);
     assert_eq!(json["ipDeleteTimeout"], 30000);
     assert_eq!(json["instanceIdGenerator"], "si\"mple");
     assert_eq!(json["metadata"].as_object().unwrap().len(), 4);
-    // Metadata with reserved keys only counts as none.
+    // Metadata that has only reserved keys counts as empty.
     let metadata = [("customInstanceId", "x")].into_iter().collect();
-    let json = json_of(&Instance { metadata, ..plain() });
+    let json = json_of(&Instance { metadata, ..base_instance() });
     assert_eq!((&json["metadata"], &json["instanceIdGenerator"]), (&json!({}), &json!("simple")));
 }
 
 #[test]
 fn snowflake_ids_are_unique_and_repeatable() {
     let metadata: Pairs = [("preserved.instance.id.generator", "snowflake")].into_iter().collect();
-    let instance = Instance { metadata, ..plain() };
+    let instance = Instance { metadata, ..base_instance() };
     let json = json_of(&instance);
     let id = json["instanceId"].as_str().unwrap();
     let (number, rest) = id.split_once('#').unwrap();
@@ -142,36 +142,36 @@ fn unusual_values_produce_valid_json() {
 }
 
 #[test]
-fn json_bytes_is_exact_for_usual_hosts() {
+fn json_bytes_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
     let metadata: Pairs = [("zone", "a"), ("version", "1")].into_iter().collect();
     let reserved = [("preserved.heart.beat.interval", "100")].into_iter().collect();
     let usual = [
-        plain(),
-        Instance { metadata, ..plain() },
-        Instance { metadata: reserved, ..plain() },
-        Instance { cluster_name: Some("".into()), ..plain() },
-        Instance { cluster_name: Some("DEFAULT".into()), ..plain() },
-        Instance { instance_id: Some("own".into()), ..plain() },
-        Instance { port: 0, ..plain() },
+        base_instance(),
+        Instance { metadata, ..base_instance() },
+        Instance { metadata: reserved, ..base_instance() },
+        Instance { cluster_name: Some("".into()), ..base_instance() },
+        Instance { cluster_name: Some("DEFAULT".into()), ..base_instance() },
+        Instance { instance_id: Some("own".into()), ..base_instance() },
+        Instance { port: 0, ..base_instance() },
     ];
     for instance in usual {
         let host = host(&instance);
         assert_eq!(
             host.json_bytes(&GroupedName::new(&service())),
-            text(&host).len(),
+            json_text(&host).len(),
             "{instance:?}"
         );
     }
     let unusual = [
-        Instance { weight: -1.0 / 3.0, ..plain() },
-        Instance { healthy: false, enabled: false, ..plain() },
-        Instance { cluster_name: Some("c".into()), ..plain() },
-        Instance { ip: None, port: -1, ..plain() },
+        Instance { weight: -1.0 / 3.0, ..base_instance() },
+        Instance { healthy: false, enabled: false, ..base_instance() },
+        Instance { cluster_name: Some("c".into()), ..base_instance() },
+        Instance { ip: None, port: -1, ..base_instance() },
     ];
     for instance in unusual {
         let host = host(&instance);
         assert!(
-            host.json_bytes(&GroupedName::new(&service())) >= text(&host).len(),
+            host.json_bytes(&GroupedName::new(&service())) >= json_text(&host).len(),
             "{instance:?}"
         );
     }
@@ -179,9 +179,9 @@ fn json_bytes_is_exact_for_usual_hosts() {
 
 #[test]
 fn equal_instances_are_equal_hosts() {
-    assert_eq!(host(&plain()), host(&plain()));
-    assert_ne!(host(&plain()), host(&Instance { weight: 2.0, ..plain() }));
-    assert_ne!(host(&plain()), host(&Instance { enabled: false, ..plain() }));
+    assert_eq!(host(&base_instance()), host(&base_instance()));
+    assert_ne!(host(&base_instance()), host(&Instance { weight: 2.0, ..base_instance() }));
+    assert_ne!(host(&base_instance()), host(&Instance { enabled: false, ..base_instance() }));
 }
 
 /// Client-chosen hash collisions would make building a view take quadratic time.
@@ -191,13 +191,13 @@ fn hash_covers_all_client_controlled_fields() {
     let split = |ip: &'static str, cluster: &'static str| Instance {
         ip: Some(ip.into()),
         cluster_name: Some(cluster.into()),
-        ..plain()
+        ..base_instance()
     };
     let all = [
-        plain(),
-        Instance { port: 8081, ..plain() },
-        Instance { weight: 2.0, ..plain() },
-        Instance { weight: 3.0, ..plain() },
+        base_instance(),
+        Instance { port: 8081, ..base_instance() },
+        Instance { weight: 2.0, ..base_instance() },
+        Instance { weight: 3.0, ..base_instance() },
         split("ab", "cd"),
         split("abc", "d"),
     ];

@@ -1,5 +1,4 @@
-//! A view in the formats of the HTTP API: with the grouped name of the service (`naming.md` 4.4),
-//! or the hosts alone.
+//! Renders a view for the HTTP API: with the grouped service name (`naming.md` 4.4), or hosts only.
 
 use super::{Filter, HostSpan, View, legacy_tail};
 use bytes::Bytes;
@@ -10,7 +9,7 @@ use nacre_proto::quirks::Quirks;
 const BEFORE_NAME: &str = "{\"name\":";
 
 impl View {
-    /// [`View::body`] with the grouped name: for lists over HTTP, and for datagrams.
+    /// [`View::body`] with the name `group@@service`, for HTTP responses and UDP pushes.
     pub fn grouped_body(&self, filter: &Filter) -> Bytes {
         self.grouped_body_for(filter, Quirks::default())
     }
@@ -38,14 +37,14 @@ impl View {
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
         let protected = self.is_protected(&selected, filter.healthy_only);
-        self.list(&selected, protected)
+        self.json_array(&selected, protected)
     }
 
     /// The number of instances, disabled ones included, and one page of them as a JSON array.
     pub fn hosts_page(&self, filter: &Filter, start: usize, items: usize) -> (usize, Bytes) {
         let selected = self.select(filter, false);
         let end = start.saturating_add(items).min(selected.len());
-        (selected.len(), self.list(&selected[start.min(end)..end], false))
+        (selected.len(), self.json_array(&selected[start.min(end)..end], false))
     }
 
     /// The JSON object of each enabled instance, with its actual health.
@@ -56,12 +55,12 @@ impl View {
 
     /// Returns true if any instance is in the filter's clusters.
     pub fn has_clusters(&self, filter: &Filter) -> bool {
-        let mut selected = filter.selected().into_iter().flatten().peekable();
+        let mut selected = filter.selected_clusters().into_iter().flatten().peekable();
         let exists = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);
         selected.peek().is_none() || selected.any(exists)
     }
 
-    pub(super) fn list(&self, spans: &[HostSpan], protected: bool) -> Bytes {
+    pub(super) fn json_array(&self, spans: &[HostSpan], protected: bool) -> Bytes {
         let bytes = spans.iter().map(|spans| spans.bytes as usize + 1).sum::<usize>();
         let mut out = Vec::with_capacity(bytes + 2);
         out.push(b'[');
@@ -69,7 +68,7 @@ impl View {
             if at > 0 {
                 out.push(b',');
             }
-            self.copy(&mut out, *spans, protected);
+            self.write_host(&mut out, *spans, protected);
         }
         out.push(b']');
         Bytes::from(out)

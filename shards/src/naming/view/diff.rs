@@ -1,4 +1,4 @@
-//! The difference between two views of a service, as a filter shows them.
+//! The difference between two views of a service under a filter.
 //!
 //! Its unit is the address (ip, port, cluster), because several clients may publish different
 //! instances at one address. The texts of the instances are compared without parsing them.
@@ -46,8 +46,7 @@ impl View {
         let end = ends.take_while(is_same).count();
         let (old_rest, new_rest) = (&old[start..old.len() - end], &new[start..new.len() - end]);
 
-        // Count occurrences instead of using a set, because protection can make two instances
-        // equal.
+        // Use counts instead of a set: the protect threshold can make two instances look equal.
         let mut balances = HashMap::with_hasher(hasher.clone());
         for host in old_rest {
             balances.entry(old_content(host)).or_insert((0, base, *host)).0 -= 1;
@@ -68,8 +67,8 @@ impl View {
         let removed: Vec<_> = old_rest.iter().copied().filter(is_removed).collect();
         let bytes: usize = updated.iter().chain(&removed).map(|host| host.bytes as usize).sum();
         (bytes <= bytes_max).then(|| Diff {
-            updated: self.list(&updated, is_protected),
-            removed: base.list(&removed, was_protected),
+            updated: self.json_array(&updated, is_protected),
+            removed: base.json_array(&removed, was_protected),
         })
     }
 
@@ -80,8 +79,7 @@ impl View {
         (before, host.healthy() || is_protected, &rest[stored.len()..])
     }
 
-    /// Extracts an instance's address from its JSON. An absent ip counts as empty, and a negative
-    /// port as 0.
+    /// Extracts an instance's address from its JSON. A missing IP is empty; a negative port is 0.
     fn address(&self, host: HostSpan) -> Address<'_> {
         const IP: &[u8] = b",\"ip\":\"";
         // `{"instanceId":"…","ip":"…","port":80,"weight":1.0,"healthy":`

@@ -30,7 +30,7 @@ fn host((ip, cluster, healthy, enabled): HostSpec) -> Host {
     Host::new(&instance, &service(), &mut IdGenerator::new(Core(0)), now)
 }
 
-fn view_of(specs: &[HostSpec], metadata: Option<ServiceMetadata>) -> View {
+fn build_view(specs: &[HostSpec], metadata: Option<ServiceMetadata>) -> View {
     let hosts: Vec<Host> = specs.iter().copied().map(host).collect();
     let hasher = hasher();
     let service = service();
@@ -48,13 +48,13 @@ fn filter(clusters: Option<&str>, healthy_only: bool) -> Filter {
     Filter { clusters: clusters.map(Into::into), healthy_only }
 }
 
-fn parsed(body: &[u8]) -> Value {
+fn parse_json(body: &[u8]) -> Value {
     serde_json::from_slice(body).unwrap()
 }
 
-/// The ips shown, and whether protection is on; a `!` marks one shown unhealthy.
-fn listed(body: &[u8]) -> (Vec<String>, bool) {
-    let json = parsed(body);
+/// The listed IPs (unhealthy ones prefixed with `!`), and whether protection is on.
+fn listed_ips(body: &[u8]) -> (Vec<String>, bool) {
+    let json = parse_json(body);
     let mark = |host: &Value| if host["healthy"] == true { "" } else { "!" };
     let hosts = json["hosts"].as_array().unwrap();
     let ips = hosts.iter().map(|host| format!("{}{}", mark(host), host["ip"].as_str().unwrap()));
@@ -69,26 +69,26 @@ fn empty_service_json_matches_reference() {
         r#""hosts":[],"lastRefTime":1795264929711,"checksum":"","allIps":false,"#,
         r#""reachProtectionThreshold":false,"valid":true}"#
     );
-    let view = view_of(&[], None);
+    let view = build_view(&[], None);
     assert_eq!(view.body(&Filter::all()), expected);
     assert!(view.is_empty());
 }
 
 #[test]
 fn default_body_is_shared() {
-    let view = view_of(&[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)], None);
+    let view = build_view(&[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)], None);
     let one = view.body(&Filter::all());
     assert_eq!(one.as_ptr(), view.body(&filter(Some(""), true)).as_ptr());
-    assert_eq!(listed(&one), (vec!["1".into(), "2".into()], false));
+    assert_eq!(listed_ips(&one), (vec!["1".into(), "2".into()], false));
     assert_ne!(one.as_ptr(), view.body(&filter(Some("DEFAULT"), false)).as_ptr());
 }
 
 #[test]
 fn clusters_are_echoed_as_they_were_sent() {
-    let view = view_of(&[("1", "DEFAULT", true, true)], None);
-    assert!(parsed(&view.body(&filter(None, false))).get("clusters").is_none());
+    let view = build_view(&[("1", "DEFAULT", true, true)], None);
+    assert!(parse_json(&view.body(&filter(None, false))).get("clusters").is_none());
     for clusters in ["", " ", ",", "DEFAULT", "a,\"b\""] {
-        assert_eq!(parsed(&view.body(&filter(Some(clusters), false)))["clusters"], clusters);
+        assert_eq!(parse_json(&view.body(&filter(Some(clusters), false)))["clusters"], clusters);
     }
 }
 
@@ -98,7 +98,7 @@ fn reserved_capacity_is_exact() {
     let specs =
         [("1", "DEFAULT", true, true), ("22", "", true, true), ("3", "DEFAULT", true, true)];
     for count in 0..=3 {
-        let view = view_of(&specs[..count], None);
+        let view = build_view(&specs[..count], None);
         let grouped = GroupedName::new(&service());
         let hosts = specs[..count].iter().copied().map(host);
         let hosts: usize = hosts.map(|host| host.json_bytes(&grouped) + 1).sum();
@@ -107,7 +107,7 @@ fn reserved_capacity_is_exact() {
     }
 }
 
-const MIXED: [HostSpec; 5] = [
+const MIXED_HOSTS: [HostSpec; 5] = [
     ("1", "DEFAULT", true, true),
     ("2", "a", false, true),
     ("3", "a", true, true),
@@ -117,7 +117,7 @@ const MIXED: [HostSpec; 5] = [
 
 #[test]
 fn filter_selects_by_cluster_and_health_and_omits_disabled() {
-    let view = view_of(&MIXED, None);
+    let view = build_view(&MIXED_HOSTS, None);
     let table: &[(Option<&str>, bool, &[&str])] = &[
         (None, false, &["1", "!2", "3", "!4"]),
         (Some(""), false, &["1", "!2", "3", "!4"]),
@@ -135,10 +135,10 @@ fn filter_selects_by_cluster_and_health_and_omits_disabled() {
     ];
     for (clusters, healthy_only, expected) in table {
         let body = view.body(&filter(*clusters, *healthy_only));
-        assert_eq!(listed(&body).0, *expected, "{clusters:?} {healthy_only}");
+        assert_eq!(listed_ips(&body).0, *expected, "{clusters:?} {healthy_only}");
     }
     let everything = view.build_body(&Filter::all(), false);
-    assert_eq!(listed(&everything).0, ["1", "!2", "3", "!4", "5"]);
+    assert_eq!(listed_ips(&everything).0, ["1", "!2", "3", "!4", "5"]);
 }
 
 /// `naming.md` 5.2 and 17: thresholds 0, 0.5, 1 with and without `healthyOnly`.
@@ -167,9 +167,9 @@ fn protection_applies_only_at_or_below_an_explicit_threshold() {
     ];
     for (specs, threshold, healthy_only, expected, reached) in table {
         let metadata = threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
-        let view = view_of(specs, metadata);
+        let view = build_view(specs, metadata);
         for clusters in [Some(""), None] {
-            let (ips, protected) = listed(&view.body(&filter(clusters, *healthy_only)));
+            let (ips, protected) = listed_ips(&view.body(&filter(clusters, *healthy_only)));
             assert_eq!(
                 (ips.as_slice(), protected),
                 (expected.iter().map(|ip| ip.to_string()).collect::<Vec<_>>().as_slice(), *reached),
@@ -182,35 +182,38 @@ fn protection_applies_only_at_or_below_an_explicit_threshold() {
 #[test]
 fn protection_counts_the_selected_clusters_only() {
     let metadata = Some(ServiceMetadata { protect_threshold: 0.5 });
-    let view = view_of(&MIXED, metadata);
-    assert_eq!(listed(&view.body(&filter(Some("a"), false))), (vec!["2".into(), "3".into()], true));
-    assert_eq!(listed(&view.body(&filter(Some("DEFAULT"), false))), (vec!["1".into()], false));
+    let view = build_view(&MIXED_HOSTS, metadata);
+    assert_eq!(
+        listed_ips(&view.body(&filter(Some("a"), false))),
+        (vec!["2".into(), "3".into()], true)
+    );
+    assert_eq!(listed_ips(&view.body(&filter(Some("DEFAULT"), false))), (vec!["1".into()], false));
 }
 
 #[test]
 fn cluster_filter_works_beyond_the_linear_search_limit() {
     let names: Vec<&'static str> = (0..30).map(|n| &*String::leak(format!("c{n}"))).collect();
     let specs: Vec<HostSpec> = (0..90).map(|n| (names[n / 3], names[n % 30], true, true)).collect();
-    let view = view_of(&specs, None);
+    let view = build_view(&specs, None);
     assert_eq!(view.clusters.len(), 30);
     for name in &names {
         let expected = specs.iter().filter(|spec| spec.1 == *name).map(|spec| spec.0);
         let body = view.body(&filter(Some(name), false));
-        assert_eq!(listed(&body).0, expected.collect::<Vec<_>>());
+        assert_eq!(listed_ips(&body).0, expected.collect::<Vec<_>>());
     }
 }
 
 #[test]
 fn equal_instances_are_shown_once() {
-    let few = [MIXED[0], MIXED[1], MIXED[0]];
-    assert_eq!(listed(&view_of(&few, None).body(&Filter::all())).0, ["1", "!2"]);
-    let many: Vec<HostSpec> = (0..40).map(|at| MIXED[at % 4]).collect();
-    assert_eq!(listed(&view_of(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
+    let few = [MIXED_HOSTS[0], MIXED_HOSTS[1], MIXED_HOSTS[0]];
+    assert_eq!(listed_ips(&build_view(&few, None).body(&Filter::all())).0, ["1", "!2"]);
+    let many: Vec<HostSpec> = (0..40).map(|at| MIXED_HOSTS[at % 4]).collect();
+    assert_eq!(listed_ips(&build_view(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
 }
 
 #[test]
 fn filtered_bodies_are_cached_up_to_the_limit() {
-    let view = view_of(&MIXED, None);
+    let view = build_view(&MIXED_HOSTS, None);
     let mut bodies = BodyCache::default();
     let first = bodies.get(&view, &filter(Some("a"), false));
     assert_eq!(first.as_ptr(), bodies.get(&view, &filter(Some("a"), false)).as_ptr());
@@ -218,11 +221,11 @@ fn filtered_bodies_are_cached_up_to_the_limit() {
     for at in 0..100 {
         let clusters = format!("a,{at}");
         let body = bodies.get(&view, &filter(Some(&clusters), false));
-        assert_eq!(parsed(&body)["clusters"], clusters);
+        assert_eq!(parse_json(&body)["clusters"], clusters);
     }
     assert_eq!(bodies.len(), FILTERED_BODIES_MAX);
-    let newer = View { revision: view.revision + 1, ..view_of(&[], None) };
-    assert_eq!(listed(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
+    let newer = View { revision: view.revision + 1, ..build_view(&[], None) };
+    assert_eq!(listed_ips(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
     assert_eq!(bodies.len(), 1);
 }
 
@@ -243,7 +246,7 @@ proptest! {
                 (&*String::leak(ips[*ip].clone()), NAMES[*cluster], *healthy, *enabled)
             })
             .collect();
-        let view = view_of(&sketches, None);
+        let view = build_view(&sketches, None);
         let body = view.body(&filter(wanted.as_deref(), healthy_only));
         let text = wanted.unwrap_or_default();
         let parts: Vec<&str> = text.split(',').filter(|part| !part.is_empty()).collect();
@@ -256,6 +259,6 @@ proptest! {
             })
             .map(|(ip, _, healthy, _)| format!("{}{ip}", if *healthy { "" } else { "!" }))
             .collect();
-        prop_assert_eq!(listed(&body).0, expected);
+        prop_assert_eq!(listed_ips(&body).0, expected);
     }
 }

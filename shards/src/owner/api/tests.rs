@@ -30,7 +30,7 @@ struct Fixture {
     now: Now,
 }
 
-const A: &str = "10.0.0.1";
+const IP_A: &str = "10.0.0.1";
 const SELF: Core = Core(0);
 
 fn key() -> ServiceKey {
@@ -103,13 +103,12 @@ impl Fixture {
         }
     }
 
-    /// Registers a persistent instance.
-    fn persist(&mut self, ip: &str, healthy: bool) -> CallResult {
+    fn add_persistent(&mut self, ip: &str, healthy: bool) -> CallResult {
         let (host, _) = host(ip, &[], healthy);
         self.call(register_persistent(key(), &host, Purpose::Http))
     }
 
-    fn change(&mut self, settings: &ServiceSettings) -> CallResult {
+    fn update_settings(&mut self, settings: &ServiceSettings) -> CallResult {
         let key = key();
         let change = NamingChange::Update {
             service: ServiceRef::from_key(&key),
@@ -120,7 +119,7 @@ impl Fixture {
         self.call(CheckedCall::Approve { service: key, check: Precondition::Exists, approved })
     }
 
-    fn rejected(&mut self, call: CheckedCall) -> (ErrorKind, Code) {
+    fn expect_rejection(&mut self, call: CheckedCall) -> (ErrorKind, Code) {
         match self.call(call) {
             CallResult::Rejected(rejection) => (rejection.reason, rejection.code),
             other => panic!("{other:?}"),
@@ -167,7 +166,7 @@ impl Fixture {
     }
 
     /// Advances the time in steps of one tick.
-    fn pass(&mut self, ms: u64) {
+    fn advance(&mut self, ms: u64) {
         let end = self.now.tick_ms + ms;
         while self.now.tick_ms < end {
             let step = 100.min(end - self.now.tick_ms);
@@ -204,28 +203,28 @@ impl Fixture {
     }
 
     fn ack(&mut self, from: &str, number: u64) {
-        self.state.acknowledged(self.now, from.parse().unwrap(), number);
+        self.state.on_udp_ack(self.now, from.parse().unwrap(), number);
     }
 }
 
 #[test]
 fn heartbeats_keep_instance_alive() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.register(A, &[]), CallResult::Done);
+    assert_eq!(bench.register(IP_A, &[]), CallResult::Done);
     for _ in 0..10 {
-        bench.pass(5_000);
-        assert_eq!(bench.heartbeat(A), CallResult::Heartbeat { interval_ms: 5_000 });
-        assert_eq!(bench.hosts(), [A]);
+        bench.advance(5_000);
+        assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 5_000 });
+        assert_eq!(bench.hosts(), [IP_A]);
     }
-    bench.pass(15_000);
-    assert_eq!(bench.hosts(), [A]);
-    bench.pass(400);
+    bench.advance(15_000);
+    assert_eq!(bench.hosts(), [IP_A]);
+    bench.advance(400);
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
-    assert_eq!(bench.heartbeat(A), CallResult::Heartbeat { interval_ms: 5_000 });
-    assert_eq!(bench.hosts(), [A]);
-    bench.pass(30_400);
+    assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 5_000 });
+    assert_eq!(bench.hosts(), [IP_A]);
+    bench.advance(30_400);
     assert_eq!(bench.hosts(), [""; 0]);
-    assert_eq!(bench.heartbeat(A), CallResult::UnknownInstance);
+    assert_eq!(bench.heartbeat(IP_A), CallResult::UnknownInstance);
     let census = bench.state.counts();
     assert_eq!((census.heartbeats, census.publications, census.instances), (0, 0, 0));
     assert_eq!((census.timed_out, census.expired), (2, 1));
@@ -240,7 +239,7 @@ fn heartbeat_timeouts_are_bounded_per_turn() {
     }
     bench.now.tick_ms += 20_000;
     let mut turns = 0;
-    while bench.state.is_late(bench.now) {
+    while bench.state.has_due_timers(bench.now) {
         let before = bench.state.counts().timed_out;
         bench.state.handle_timers(bench.now);
         assert!(bench.state.counts().timed_out - before <= TIMERS_PER_TURN_MAX as u64);
@@ -252,16 +251,16 @@ fn heartbeat_timeouts_are_bounded_per_turn() {
 #[test]
 fn heartbeat_with_instance_registers_unknown_instance() {
     let mut bench = Fixture::new();
-    let register = Some(host(A, &[("preserved.heart.beat.interval", "7000")], true));
-    let call = CheckedCall::Heartbeat { service: key(), address: address(A), register };
+    let register = Some(host(IP_A, &[("preserved.heart.beat.interval", "7000")], true));
+    let call = CheckedCall::Heartbeat { service: key(), address: address(IP_A), register };
     assert_eq!(bench.call(call), CallResult::Heartbeat { interval_ms: 7_000 });
-    assert_eq!(bench.hosts(), [A]);
+    assert_eq!(bench.hosts(), [IP_A]);
     // A heartbeat does not change a known instance: Python sends them with empty metadata.
     let before = bench.list(None);
     let call = CheckedCall::Heartbeat {
         service: key(),
-        address: address(A),
-        register: Some(host(A, &[], true)),
+        address: address(IP_A),
+        register: Some(host(IP_A, &[], true)),
     };
     assert_eq!(bench.call(call), CallResult::Heartbeat { interval_ms: 7_000 });
     assert_eq!(bench.list(None), before);
@@ -270,13 +269,13 @@ fn heartbeat_with_instance_registers_unknown_instance() {
 #[test]
 fn http_reregistration_replaces_the_instance_at_its_address() {
     let mut bench = Fixture::new();
-    bench.register(A, &[("v", "1")]);
+    bench.register(IP_A, &[("v", "1")]);
     bench.register("10.0.0.2", &[]);
-    bench.register(A, &[("v", "2")]);
-    assert_eq!(bench.hosts(), [A, "10.0.0.2"]);
+    bench.register(IP_A, &[("v", "2")]);
+    assert_eq!(bench.hosts(), [IP_A, "10.0.0.2"]);
     assert_eq!(bench.list(None)["hosts"][0]["metadata"]["v"], "2");
-    bench.deregister(A);
-    bench.deregister(A);
+    bench.deregister(IP_A);
+    bench.deregister(IP_A);
     assert_eq!(bench.hosts(), ["10.0.0.2"]);
     assert_eq!(bench.state.counts().heartbeats, 1);
 }
@@ -284,24 +283,24 @@ fn http_reregistration_replaces_the_instance_at_its_address() {
 #[test]
 fn first_heartbeat_makes_unhealthy_instance_healthy() {
     let mut bench = Fixture::new();
-    let (host, timeouts) = host(A, &[], false);
+    let (host, timeouts) = host(IP_A, &[], false);
     bench.call(CheckedCall::Register { service: key(), host, timeouts });
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
-    bench.heartbeat(A);
-    assert_eq!(bench.hosts(), [A]);
+    bench.heartbeat(IP_A);
+    assert_eq!(bench.hosts(), [IP_A]);
 }
 
 #[test]
 fn server_stall_or_shutdown_does_not_expire_instances() {
     let mut bench = Fixture::new();
-    bench.register(A, &[]);
+    bench.register(IP_A, &[]);
     bench.now.tick_ms += 60_000;
     bench.state.env.stalled_ms = 60_000;
-    bench.pass(1_000);
-    assert_eq!(bench.hosts(), [A]);
+    bench.advance(1_000);
+    assert_eq!(bench.hosts(), [IP_A]);
     bench.state.stop();
-    bench.pass(60_000);
-    assert_eq!(bench.hosts(), [A], "no timeouts while stopping");
+    bench.advance(60_000);
+    assert_eq!(bench.hosts(), [IP_A], "no timeouts while stopping");
 }
 
 #[test]
@@ -310,10 +309,10 @@ fn instance_is_removed_at_the_configured_client_expiry() {
     let soon = NamingSettings { client_expired_ms: 20_000, ..NamingSettings::default() };
     for (rules, gone_ms) in [(kept, 180_000), (soon, 20_000)] {
         let mut bench = Fixture::with(rules);
-        bench.register(A, &[("preserved.ip.delete.timeout", "600000")]);
-        bench.pass(gone_ms);
+        bench.register(IP_A, &[("preserved.ip.delete.timeout", "600000")]);
+        bench.advance(gone_ms);
         assert_eq!(bench.hosts(), ["!10.0.0.1"]);
-        bench.pass(400);
+        bench.advance(400);
         assert_eq!(bench.hosts(), [""; 0]);
     }
 }
@@ -328,51 +327,61 @@ fn admin_edit_overrides_published_instance() {
     };
     let replace = |edit| CheckedCall::Edit {
         service: key(),
-        address: address(A),
+        address: address(IP_A),
         edit,
         mode: EditMode::Replace,
     };
     let patch = |edit| CheckedCall::Edit {
         service: key(),
-        address: address(A),
+        address: address(IP_A),
         edit,
         mode: EditMode::Patch,
     };
-    assert_eq!(bench.rejected(replace(edit(&[]))), (ErrorKind::Invalid, Code::InstanceError));
+    assert_eq!(
+        bench.expect_rejection(replace(edit(&[]))),
+        (ErrorKind::Invalid, Code::InstanceError)
+    );
     bench.register("10.0.0.2", &[]);
-    assert_eq!(bench.rejected(patch(edit(&[]))), (ErrorKind::NotFound, Code::ResourceNotFound));
-    bench.register(A, &[]);
+    assert_eq!(
+        bench.expect_rejection(patch(edit(&[]))),
+        (ErrorKind::NotFound, Code::ResourceNotFound)
+    );
+    bench.register(IP_A, &[]);
     assert_eq!(
         bench.call(replace(edit(&[("preserved.heart.beat.interval", "1000")]))),
         CallResult::Done
     );
     let shown = bench.list(None);
-    let changed = shown["hosts"].as_array().unwrap().iter().find(|host| host["ip"] == A).unwrap();
+    let changed =
+        shown["hosts"].as_array().unwrap().iter().find(|host| host["ip"] == IP_A).unwrap();
     assert_eq!(
         (&changed["weight"], &changed["instanceHeartBeatInterval"]),
         (&3.0.into(), &1_000.into())
     );
-    assert_eq!(bench.heartbeat(A), CallResult::Heartbeat { interval_ms: 1_000 });
+    assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 1_000 });
     let hidden = Edit { enabled: Some(false), ..Edit::default() };
     bench.call(patch(hidden));
     assert_eq!(bench.hosts(), ["10.0.0.2"]);
-    bench.deregister(A);
-    bench.register(A, &[]);
+    bench.deregister(IP_A);
+    bench.register(IP_A, &[]);
     assert_eq!(bench.hosts(), ["10.0.0.2"], "also when registered again");
     let shown = Edit { enabled: Some(true), ..Edit::default() };
     bench.call(patch(shown));
-    assert_eq!(bench.heartbeat(A), CallResult::Heartbeat { interval_ms: 1_000 });
+    assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 1_000 });
 }
 
 #[test]
 fn detail_returns_instance_or_not_found() {
     let mut bench = Fixture::new();
-    let detail = |ip| CheckedCall::Detail { service: key(), address: address(ip) };
-    assert_eq!(bench.rejected(detail(A)), (ErrorKind::NotFound, Code::ResourceNotFound));
-    bench.register(A, &[]);
-    let CallResult::Instance { host, .. } = bench.call(detail(A)) else { panic!("there") };
-    assert_eq!((host.ip(), host.port()), (A, 80));
-    assert_eq!(bench.rejected(detail("10.0.0.9")), (ErrorKind::NotFound, Code::ResourceNotFound));
+    let detail = |ip| CheckedCall::GetInstance { service: key(), address: address(ip) };
+    assert_eq!(bench.expect_rejection(detail(IP_A)), (ErrorKind::NotFound, Code::ResourceNotFound));
+    bench.register(IP_A, &[]);
+    let CallResult::Instance { host, .. } = bench.call(detail(IP_A)) else { panic!("there") };
+    assert_eq!((host.ip(), host.port()), (IP_A, 80));
+    assert_eq!(
+        bench.expect_rejection(detail("10.0.0.9")),
+        (ErrorKind::NotFound, Code::ResourceNotFound)
+    );
 }
 
 fn settings(protect_threshold: f32) -> ServiceSettings {
@@ -386,9 +395,12 @@ fn explicit_service_is_created_listed_and_deleted() {
     let create =
         |persistent| CheckedCall::Create { service: key(), settings: settings(0.8), persistent };
     let delete = || CheckedCall::Delete { service: key() };
-    assert_eq!(bench.rejected(delete()), (ErrorKind::Invalid, Code::ServiceNotExist));
+    assert_eq!(bench.expect_rejection(delete()), (ErrorKind::Invalid, Code::ServiceNotExist));
     assert_eq!(bench.call(create(true)), CallResult::Done);
-    assert_eq!(bench.rejected(create(true)), (ErrorKind::Invalid, Code::ServiceAlreadyExist));
+    assert_eq!(
+        bench.expect_rejection(create(true)),
+        (ErrorKind::Invalid, Code::ServiceAlreadyExist)
+    );
     bench.drain();
     let CallResult::Services { count, .. } = bench.call(CheckedCall::Names {
         namespace: "public".into(),
@@ -400,15 +412,15 @@ fn explicit_service_is_created_listed_and_deleted() {
         panic!("names")
     };
     assert_eq!(count, 1);
-    let CallResult::Rejected(rejection) = bench.register(A, &[]) else {
+    let CallResult::Rejected(rejection) = bench.register(IP_A, &[]) else {
         panic!("of the other kind")
     };
     assert!(rejection.text.contains("is persistent service"), "{}", rejection.text);
     assert_eq!(bench.state.counts().heartbeats, 0);
     assert_eq!(bench.call(delete()), CallResult::Done);
     assert_eq!(bench.call(create(false)), CallResult::Done);
-    assert_eq!(bench.register(A, &[]), CallResult::Done);
-    assert_eq!(bench.rejected(delete()), (ErrorKind::Invalid, Code::ServiceDeleteFailure));
+    assert_eq!(bench.register(IP_A, &[]), CallResult::Done);
+    assert_eq!(bench.expect_rejection(delete()), (ErrorKind::Invalid, Code::ServiceDeleteFailure));
 }
 
 #[test]
@@ -418,7 +430,7 @@ fn unused_explicit_service_is_cleaned_up() {
     bench.drain();
     assert_eq!(bench.log.service_counts(), (0, 1, 0));
     for _ in 0..4 {
-        bench.pass(60_000);
+        bench.advance(60_000);
         bench.drain();
     }
     assert_eq!((bench.log.service_counts(), bench.state.counts().services), ((0, 0, 0), 0));
@@ -428,10 +440,10 @@ fn unused_explicit_service_is_cleaned_up() {
 #[test]
 fn explicit_settings_enable_protection() {
     let mut bench = Fixture::new();
-    bench.register(A, &[]);
-    bench.pass(15_400);
+    bench.register(IP_A, &[]);
+    bench.advance(15_400);
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
-    assert_eq!(bench.change(&settings(0.5)), CallResult::Done);
+    assert_eq!(bench.update_settings(&settings(0.5)), CallResult::Done);
     let list = bench.list(None);
     assert_eq!(list["reachProtectionThreshold"], true);
     assert_eq!(list["hosts"][0]["healthy"], true);
@@ -442,16 +454,16 @@ fn explicit_settings_enable_protection() {
     assert_eq!(&*detail.clusters[0].name, "DEFAULT");
 }
 
-const P: &str = "192.0.2.7:4000";
-const Q: &str = "192.0.2.8:4000";
+const POLLER_1: &str = "192.0.2.7:4000";
+const POLLER_2: &str = "192.0.2.8:4000";
 
 #[test]
 fn pollers_are_notified_of_changes() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.list(Some(P))["hosts"], Value::Array(vec![]));
-    bench.list(Some(Q));
+    assert_eq!(bench.list(Some(POLLER_1))["hosts"], Value::Array(vec![]));
+    bench.list(Some(POLLER_2));
     assert_eq!(bench.drain(), []);
-    bench.pass(600);
+    bench.advance(600);
     let first = bench.drain();
     assert_eq!(first.len(), 2);
     assert_eq!(first[0].1, first[1].1, "one list, one number");
@@ -459,15 +471,15 @@ fn pollers_are_notified_of_changes() {
         assert_eq!(hosts, 0);
         bench.ack(&to, number);
     }
-    bench.register(A, &[]);
+    bench.register(IP_A, &[]);
     let notified: Vec<_> = bench.drain().into_iter().map(|(to, _, hosts)| (to, hosts)).collect();
-    assert_eq!(notified, [(P.to_owned(), 1), (Q.to_owned(), 1)]);
+    assert_eq!(notified, [(POLLER_1.to_owned(), 1), (POLLER_2.to_owned(), 1)]);
     assert_eq!(bench.state.counts().pollers, 2);
-    bench.pass(31_000);
+    bench.advance(31_000);
     assert_eq!(bench.state.counts().pollers, 0, "they stopped polling");
-    bench.deregister(A);
+    bench.deregister(IP_A);
     assert_eq!(bench.drain(), []);
-    bench.pass(130_000);
+    bench.advance(130_000);
     bench.drain();
     assert_eq!(bench.state.counts().services, 0);
 }
@@ -475,24 +487,24 @@ fn pollers_are_notified_of_changes() {
 #[test]
 fn a_persistent_instance_is_shown_until_it_is_deregistered() {
     let mut bench = Fixture::new();
-    assert_eq!(bench.persist(A, true), CallResult::Done);
+    assert_eq!(bench.add_persistent(IP_A, true), CallResult::Done);
     let list = bench.list(None);
     assert_eq!(list["hosts"][0]["ephemeral"], false);
-    assert_eq!(bench.hosts(), [A]);
-    bench.pass(300_000);
-    assert_eq!(bench.hosts(), [A], "needs no heartbeats");
+    assert_eq!(bench.hosts(), [IP_A]);
+    bench.advance(300_000);
+    assert_eq!(bench.hosts(), [IP_A], "needs no heartbeats");
     assert_eq!(bench.state.counts().persistent, 1);
     let revision = list["lastRefTime"].as_u64().unwrap();
-    assert_eq!(bench.persist(A, false), CallResult::Done);
+    assert_eq!(bench.add_persistent(IP_A, false), CallResult::Done);
     let list = bench.list(None);
     assert!(list["lastRefTime"].as_u64().unwrap() > revision);
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
-    let deregister = deregister_call(A);
+    let deregister = deregister_call(IP_A);
     assert_eq!(bench.call(deregister.clone()), CallResult::Done);
     assert_eq!(bench.call(deregister), CallResult::Done, "and again");
     assert_eq!((bench.hosts(), bench.log.service_counts()), (vec![], (0, 0, 0)));
     for _ in 0..3 {
-        bench.pass(60_000);
+        bench.advance(60_000);
         bench.drain();
     }
     assert_eq!(bench.state.counts().services, 0);
@@ -505,34 +517,36 @@ fn deregister_call(ip: &str) -> CheckedCall {
 #[test]
 fn service_cannot_mix_ephemeral_and_persistent() {
     let mut bench = Fixture::new();
-    bench.persist(A, true);
-    let CallResult::Rejected(rejection) = bench.register(A, &[]) else {
+    bench.add_persistent(IP_A, true);
+    let CallResult::Rejected(rejection) = bench.register(IP_A, &[]) else {
         panic!("of the other kind")
     };
     let text = "Current service G@@s is persistent service, can't register ephemeral instance.";
     assert_eq!((rejection.reason, &*rejection.text), (ErrorKind::Invalid, text));
     let mut bench = Fixture::new();
-    bench.register(A, &[]);
-    let CallResult::Rejected(rejection) = bench.persist(A, true) else {
+    bench.register(IP_A, &[]);
+    let CallResult::Rejected(rejection) = bench.add_persistent(IP_A, true) else {
         panic!("of the other kind")
     };
     let text = "Current service G@@s is ephemeral service, can't register persistent instance.";
     assert_eq!((rejection.reason, &*rejection.text), (ErrorKind::Invalid, text));
-    bench.deregister(A);
-    assert!(matches!(bench.persist(A, true), CallResult::Rejected(_)), "until it is cleaned up");
+    bench.deregister(IP_A);
+    assert!(
+        matches!(bench.add_persistent(IP_A, true), CallResult::Rejected(_)),
+        "until it is cleaned up"
+    );
     for _ in 0..2 {
-        bench.pass(65_000);
+        bench.advance(65_000);
         bench.drain();
     }
-    assert_eq!(bench.persist(A, true), CallResult::Done);
+    assert_eq!(bench.add_persistent(IP_A, true), CallResult::Done);
 }
 
-/// Between the owner core's check and the log's decision no client can register. If the log never
-/// decides, clients can register again.
+/// They are blocked from the owner core's check until the Raft commit, or until a timeout.
 #[test]
 fn pending_persistent_registration_blocks_ephemeral_ones() {
     let mut bench = Fixture::new();
-    let (host, _) = host(A, &[], true);
+    let (host, _) = host(IP_A, &[], true);
     let call = Box::new(register_persistent(key(), &host, Purpose::Http));
     let waiter = Waiter::for_ticket(crate::key::Home(SELF), 3);
     let core_reply = bench.state.handle(bench.now, SELF, CoreRequest::ApiCall { waiter, call });
@@ -540,29 +554,30 @@ fn pending_persistent_registration_blocks_ephemeral_ones() {
         matches!(core_reply, CoreReply::ApiReply { result: CallResult::Approved(_), .. }),
         "{core_reply:?}"
     );
-    assert!(matches!(bench.register(A, &[]), CallResult::Rejected(_)));
-    bench.pass(5_000);
-    assert_eq!(bench.register(A, &[]), CallResult::Done);
-    assert_eq!(bench.hosts(), [A]);
+    assert!(matches!(bench.register(IP_A, &[]), CallResult::Rejected(_)));
+    bench.advance(5_000);
+    assert_eq!(bench.register(IP_A, &[]), CallResult::Done);
+    assert_eq!(bench.hosts(), [IP_A]);
 }
 
 #[test]
 fn override_expires_after_its_instance_is_removed() {
     let mut bench = Fixture::new();
-    bench.persist(A, true);
+    bench.add_persistent(IP_A, true);
     let edit = Edit { weight: Some(2.0), ..Edit::default() };
     let mode = EditMode::Replace;
-    let call = CheckedCall::Edit { service: key(), address: address(A), edit: edit.clone(), mode };
+    let call =
+        CheckedCall::Edit { service: key(), address: address(IP_A), edit: edit.clone(), mode };
     assert_eq!(bench.call(call), CallResult::Done);
     assert_eq!(bench.list(None)["hosts"][0]["weight"], 2.0);
-    bench.pass(100_000);
+    bench.advance(100_000);
     bench.drain();
     assert_eq!(bench.log.service_counts(), (1, 0, 1));
-    bench.call(deregister_call(A));
-    bench.pass(59_000);
+    bench.call(deregister_call(IP_A));
+    bench.advance(59_000);
     bench.drain();
     assert_eq!(bench.log.service_counts(), (0, 0, 1));
-    bench.pass(10_000);
+    bench.advance(10_000);
     bench.drain();
     assert_eq!(bench.log.service_counts(), (0, 0, 0));
 }
@@ -571,18 +586,18 @@ fn override_expires_after_its_instance_is_removed() {
 #[test]
 fn new_owner_loads_replicated_services() {
     let mut bench = Fixture::new();
-    bench.persist(A, true);
+    bench.add_persistent(IP_A, true);
     bench.call(CheckedCall::Edit {
         service: key(),
-        address: address(A),
+        address: address(IP_A),
         edit: Edit { weight: Some(2.0), ..Edit::default() },
         mode: EditMode::Replace,
     });
     let mut other = Fixture::new();
     other.state.set_tables(bench.log.tables().clone());
-    assert_eq!(other.hosts(), [A]);
+    assert_eq!(other.hosts(), [IP_A]);
     assert_eq!(other.list(None)["hosts"][0]["weight"], 2.0);
-    assert!(matches!(other.register(A, &[]), CallResult::Rejected(_)));
+    assert!(matches!(other.register(IP_A, &[]), CallResult::Rejected(_)));
     other.drain();
     assert_eq!(other.state.counts().names, 1);
 }
@@ -590,9 +605,13 @@ fn new_owner_loads_replicated_services() {
 #[test]
 fn manual_health_requires_cluster_without_checker() {
     let mut bench = Fixture::new();
-    bench.persist(A, true);
-    let health = |healthy| CheckedCall::SetHealth { service: key(), address: address(A), healthy };
-    assert_eq!(bench.rejected(health(false)), (ErrorKind::Invalid, Code::HealthCheckRunning));
+    bench.add_persistent(IP_A, true);
+    let health =
+        |healthy| CheckedCall::SetHealth { service: key(), address: address(IP_A), healthy };
+    assert_eq!(
+        bench.expect_rejection(health(false)),
+        (ErrorKind::Invalid, Code::HealthCheckRunning)
+    );
     let set = |bench: &mut Fixture, checker| {
         let key = key();
         let cluster = crate::durable::naming::ClusterDraft {
@@ -616,8 +635,7 @@ fn manual_health_requires_cluster_without_checker() {
     assert_eq!(&*detail.clusters[0].checker, r#"{"type":"NONE"}"#);
 }
 
-/// The changes reported to health checks: (address, healthy, port to check), `None` for a removed
-/// instance.
+/// Changes reported to the checker: (IP, health or `None` if removed, port to check).
 fn check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
     bench.state.catch_up(bench.now);
     let mut reported = Vec::new();
@@ -636,12 +654,12 @@ fn check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
 #[test]
 fn checker_receives_instances_and_its_health_changes_are_replicated() {
     let mut bench = Fixture::new();
-    bench.persist(A, true);
+    bench.add_persistent(IP_A, true);
     assert_eq!(check_changes(&mut bench), [], "no checker yet");
     bench.state.watch_checks();
     let put = |ip: &str, healthy, port| (ip.to_owned(), Some(healthy), port);
-    assert_eq!(check_changes(&mut bench), [put(A, true, 80)]);
-    bench.persist("10.0.0.2", true);
+    assert_eq!(check_changes(&mut bench), [put(IP_A, true, 80)]);
+    bench.add_persistent("10.0.0.2", true);
     assert_eq!(check_changes(&mut bench), [put("10.0.0.2", true, 80)]);
     let update = |ip: &str, healthy, revision| HealthUpdate {
         service: key(),
@@ -651,21 +669,24 @@ fn checker_receives_instances_and_its_health_changes_are_replicated() {
         revision,
     };
     assert!(
-        bench.state.proposals.propose_health(&[update(A, false, 1), update("10.0.0.2", false, 1)])
+        bench
+            .state
+            .proposals
+            .propose_health(&[update(IP_A, false, 1), update("10.0.0.2", false, 1)])
     );
     bench.drain();
     assert_eq!(
         check_changes(&mut bench),
-        [put(A, false, 80)],
+        [put(IP_A, false, 80)],
         "the other was of another registration"
     );
     assert_eq!(bench.hosts(), ["!10.0.0.1", "10.0.0.2"]);
-    bench.call(deregister_call(A));
-    assert_eq!(check_changes(&mut bench), [(A.to_owned(), None, 80)]);
+    bench.call(deregister_call(IP_A));
+    assert_eq!(check_changes(&mut bench), [(IP_A.to_owned(), None, 80)]);
     bench.call(deregister_call("10.0.0.2"));
     assert_eq!(check_changes(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
     assert_eq!(check_changes(&mut bench), []);
-    let many = vec![update(A, true, 1); crate::limits::HEALTH_CHANGES_MAX + 1];
+    let many = vec![update(IP_A, true, 1); crate::limits::HEALTH_CHANGES_MAX + 1];
     let fits = (0..).take_while(|_| bench.state.proposals.propose_health(&many)).count();
     assert_eq!(fits, crate::limits::PROPOSALS_WAITING_MAX / 2);
 }

@@ -33,7 +33,10 @@ impl Fixture {
         }
     }
 
-    fn with<T>(&mut self, action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T) -> T {
+    fn with_context<T>(
+        &mut self,
+        action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
+    ) -> T {
         let mut context = CheckContext {
             now_ms: self.now_ms,
             stalled_ms: self.stalled_ms,
@@ -51,7 +54,7 @@ impl Fixture {
         let check_port = self.check_port.unwrap_or(port);
         let instance =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 7 };
-        assert!(self.with(|checks, context| checks.put(&instance, context)));
+        assert!(self.with_context(|checks, context| checks.put(&instance, context)));
     }
 
     fn remove(&mut self, ip: &str) {
@@ -59,43 +62,42 @@ impl Fixture {
     }
 
     /// Advances the clock until probes start, but not beyond `now_ms`. Returns them.
-    fn until(&mut self, now_ms: u64) -> Vec<Check> {
+    fn run_until(&mut self, now_ms: u64) -> Vec<Check> {
         let mut out = Vec::new();
         while self.now_ms < now_ms && out.is_empty() {
             let next = self.wheel.next_ms().unwrap_or(now_ms).clamp(self.now_ms + 1, now_ms);
-            out = self.at(next);
+            out = self.run_at(next);
         }
         out
     }
 
-    fn at(&mut self, now_ms: u64) -> Vec<Check> {
+    fn run_at(&mut self, now_ms: u64) -> Vec<Check> {
         self.now_ms = now_ms;
         let mut out = Vec::new();
         while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
             let Timer::Check(at) = timer else { panic!("{timer:?}") };
-            self.with(|checks, context| checks.on_timer(at, tick, context));
+            self.with_context(|checks, context| checks.on_timer(at, tick, context));
         }
-        self.with(|checks, context| checks.start(context, &mut out));
+        self.with_context(|checks, context| checks.start(context, &mut out));
         out
     }
 
     /// Advances the clock to the next probe, which must be a single one.
-    fn next(&mut self) -> Check {
-        let mut started = self.until(self.now_ms + 60_000);
+    fn next_probe(&mut self) -> Check {
+        let mut started = self.run_until(self.now_ms + 60_000);
         assert_eq!(started.len(), 1, "{started:?}");
         started.remove(0)
     }
 
-    fn done(&mut self, check: &Check, outcome: ProbeOutcome) {
-        self.with(|checks, context| checks.done(check.id, outcome, context));
+    fn finish_probe(&mut self, check: &Check, outcome: ProbeOutcome) {
+        self.with_context(|checks, context| checks.on_probe_done(check.id, outcome, context));
     }
 
-    /// Ends the next probe with this outcome, after 1 ms. Returns the change of health to propose,
-    /// if any.
-    fn result(&mut self, outcome: ProbeOutcome) -> Option<bool> {
-        let check = self.next();
+    /// Ends the next probe with `outcome` after 1 ms. Returns the proposed health change, if any.
+    fn run_probe(&mut self, outcome: ProbeOutcome) -> Option<bool> {
+        let check = self.next_probe();
         self.now_ms += 1;
-        self.done(&check, outcome);
+        self.finish_probe(&check, outcome);
         let mut updates = self.checks.take_updates(10);
         assert!(updates.len() <= 1);
         updates.pop().map(|update| update.healthy)
@@ -105,8 +107,7 @@ impl Fixture {
 #[test]
 fn health_changes_after_the_threshold_in_both_directions() {
     use ProbeOutcome::*;
-    // Each row has the initial health, the probe outcomes, and the change after the last outcome.
-    // Earlier outcomes must change nothing.
+    // (initial health, probe outcomes, change after the last outcome; none is expected earlier)
     let table: &[(bool, &[ProbeOutcome], Option<bool>)] = &[
         (true, &[Passed], None),
         (true, &[TimedOut, TimedOut], None),
@@ -130,7 +131,7 @@ fn health_changes_after_the_threshold_in_both_directions() {
         bench.put("10.0.0.1", 80, *healthy);
         for (at, outcome) in results.iter().enumerate() {
             let expected = if at + 1 == results.len() { *last } else { None };
-            assert_eq!(bench.result(*outcome), expected, "{healthy} {results:?} at {at}");
+            assert_eq!(bench.run_probe(*outcome), expected, "{healthy} {results:?} at {at}");
         }
     }
 }
@@ -141,7 +142,7 @@ fn health_check_times_switch_sets_the_failure_threshold() {
         let mut bench = Fixture::new();
         bench.switches.check_times = times;
         bench.put("10.0.0.1", 80, true);
-        let updates: Vec<_> = (0..times).map(|_| bench.result(ProbeOutcome::TimedOut)).collect();
+        let updates: Vec<_> = (0..times).map(|_| bench.run_probe(ProbeOutcome::TimedOut)).collect();
         let (last, before) = updates.split_last().unwrap();
         assert_eq!((*last, before.iter().flatten().count()), (Some(false), 0));
     }
@@ -151,8 +152,8 @@ fn health_check_times_switch_sets_the_failure_threshold() {
 fn health_change_is_proposed_with_revision_until_replicated() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
-    bench.done(&check, ProbeOutcome::Refused);
+    let check = bench.next_probe();
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     let update = bench.checks.take_updates(10).remove(0);
     let expected = HealthUpdate {
         service: bench.service.clone(),
@@ -163,12 +164,12 @@ fn health_change_is_proposed_with_revision_until_replicated() {
     };
     assert_eq!(update, expected);
     // The command was lost: the next result leads to another proposal.
-    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
+    assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
     bench.put("10.0.0.1", 80, false);
-    assert_eq!(bench.result(ProbeOutcome::TimedOut), None);
-    assert_eq!(bench.result(ProbeOutcome::Passed), None);
-    assert_eq!(bench.result(ProbeOutcome::Passed), None);
-    assert_eq!(bench.result(ProbeOutcome::Passed), Some(true));
+    assert_eq!(bench.run_probe(ProbeOutcome::TimedOut), None);
+    assert_eq!(bench.run_probe(ProbeOutcome::Passed), None);
+    assert_eq!(bench.run_probe(ProbeOutcome::Passed), None);
+    assert_eq!(bench.run_probe(ProbeOutcome::Passed), Some(true));
     let counters = bench.checks.counters();
     assert_eq!((counters.became_healthy, counters.became_unhealthy), (1, 2));
 }
@@ -177,15 +178,15 @@ fn health_change_is_proposed_with_revision_until_replicated() {
 fn obsolete_health_change_is_not_proposed() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
-    bench.done(&check, ProbeOutcome::Refused);
+    let check = bench.next_probe();
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     bench.put("10.0.0.1", 80, false);
     assert_eq!(bench.checks.take_updates(10), []);
-    let check = bench.next();
-    bench.done(&check, ProbeOutcome::Passed);
+    let check = bench.next_probe();
+    bench.finish_probe(&check, ProbeOutcome::Passed);
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
-    bench.done(&check, ProbeOutcome::Refused);
+    let check = bench.next_probe();
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     bench.remove("10.0.0.1");
     assert_eq!(bench.checks.take_updates(10), []);
 }
@@ -198,14 +199,14 @@ fn exactly_one_node_checks_an_instance_with_failover() {
         let mut bench = Fixture::new();
         bench.members = members(local, &[1, 2, 3]);
         bench.put("10.0.0.1", 80, true);
-        if !bench.until(60_000).is_empty() {
+        if !bench.run_until(60_000).is_empty() {
             checked_by.push(local);
             continue;
         }
         bench.members = members(local, &[local]);
-        let check = bench.next();
+        let check = bench.next_probe();
         assert!(bench.now_ms < 60_000 + 7_000, "{} ms", bench.now_ms);
-        bench.done(&check, ProbeOutcome::Refused);
+        bench.finish_probe(&check, ProbeOutcome::Refused);
         assert!(!bench.checks.take_updates(1)[0].healthy);
     }
     assert_eq!(checked_by.len(), 1, "{checked_by:?}");
@@ -216,7 +217,7 @@ fn unhealthy_instance_is_never_removed() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, false);
     for _ in 0..1_000 {
-        assert_eq!(bench.result(ProbeOutcome::Refused), None);
+        assert_eq!(bench.run_probe(ProbeOutcome::Refused), None);
     }
     assert_eq!(bench.checks.counters().checked, 1);
 }
@@ -229,9 +230,9 @@ fn first_checks_are_spread_over_two_to_seven_seconds_skewed_low() {
     }
     let mut first = Vec::new();
     while bench.now_ms < 8_000 {
-        for check in bench.until(8_000) {
+        for check in bench.run_until(8_000) {
             first.push(bench.now_ms);
-            bench.done(&check, ProbeOutcome::NotSent);
+            bench.finish_probe(&check, ProbeOutcome::NotSent);
         }
         if first.len() >= 2_000 {
             break;
@@ -270,10 +271,10 @@ fn intervals_adapt_within_their_bounds() {
     bench.put("10.0.0.1", 80, true);
     let mut last_ms = 0;
     for _ in 0..12 {
-        bench.result(Passed);
+        bench.run_probe(Passed);
         last_ms = bench.now_ms;
     }
-    bench.result(Passed);
+    bench.run_probe(Passed);
     assert!((1_000..1_020).contains(&(bench.now_ms - last_ms)), "{}", bench.now_ms - last_ms);
 }
 
@@ -288,9 +289,9 @@ fn probe_timeout_during_stall_is_ignored() {
         let mut bench = Fixture::new();
         bench.switches.check_times = 1;
         bench.put("10.0.0.1", 80, true);
-        let check = bench.next();
+        let check = bench.next_probe();
         bench.stalled_ms += 5_000;
-        bench.done(&check, outcome);
+        bench.finish_probe(&check, outcome);
         assert_eq!(bench.checks.take_updates(10).pop().map(|update| update.healthy), expected);
     }
 }
@@ -300,13 +301,13 @@ fn disabled_checks_neither_probe_nor_change_health() {
     let mut bench = Fixture::new();
     bench.switches.check_times = 1;
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
+    let check = bench.next_probe();
     bench.switches.health_check_enabled = false;
-    bench.done(&check, ProbeOutcome::Refused);
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     assert!(!bench.checks.has_updates());
-    assert_eq!(bench.until(100_000), []);
+    assert_eq!(bench.run_until(100_000), []);
     bench.switches.health_check_enabled = true;
-    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
+    assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
 }
 
 #[test]
@@ -320,13 +321,13 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     bench.check_port = None;
     bench.probe = None;
     bench.put("10.0.0.9", 80, true);
-    assert_eq!(bench.until(60_000), []);
+    assert_eq!(bench.run_until(60_000), []);
     let counters = bench.checks.counters();
     assert_eq!((counters.checked, counters.unchecked), (0, [2, 1, 2]));
     // The cluster changes to a checker that this server has.
     bench.probe = Some(Probe::Connect);
     bench.put("10.0.0.9", 80, true);
-    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
+    assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
     assert_eq!(bench.checks.counters().unchecked, [2, 1, 1]);
     for ip in ["169.254.169.254", "127.0.0.1", "host.example", "10.0.0.8", "10.0.0.9"] {
         bench.remove(ip);
@@ -340,19 +341,19 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
 fn changed_checker_applies_from_the_next_probe() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
+    let check = bench.next_probe();
     assert_eq!((check.to, check.probe.clone()), ("10.0.0.1:80".parse().unwrap(), Probe::Connect));
     bench.probe = Some(Probe::get("/up", "").unwrap());
     bench.check_port = Some(8_080);
     bench.put("10.0.0.1", 80, true);
-    bench.done(&check, ProbeOutcome::Passed);
-    let check = bench.next();
+    bench.finish_probe(&check, ProbeOutcome::Passed);
+    let check = bench.next_probe();
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     bench.remove("10.0.0.1");
-    bench.done(&check, ProbeOutcome::Refused);
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     assert!(!bench.checks.has_updates());
-    assert_eq!(bench.until(60_000), []);
+    assert_eq!(bench.run_until(60_000), []);
 }
 
 #[test]
@@ -367,7 +368,7 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
     while probed.len() < 2_000 {
         assert!(bench.now_ms < 60_000, "{} were asked", probed.len());
         let next_ms = bench.now_ms + 16;
-        for check in bench.at(next_ms) {
+        for check in bench.run_at(next_ms) {
             *probed.entry(check.to).or_default() += 1;
             in_flight.push(check);
         }
@@ -376,12 +377,12 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
         assert!(in_flight.len() <= CHECKS_IN_FLIGHT_MAX);
         // A third of the probes in flight ends each turn.
         for check in in_flight.drain(..in_flight.len().div_ceil(3)).collect::<Vec<_>>() {
-            bench.done(&check, ProbeOutcome::Passed);
+            bench.finish_probe(&check, ProbeOutcome::Passed);
         }
     }
     assert!(bench.checks.counters().postponed > 0);
     for check in in_flight {
-        bench.done(&check, ProbeOutcome::Passed);
+        bench.finish_probe(&check, ProbeOutcome::Passed);
     }
     let counters = bench.checks.counters();
     assert_eq!((counters.in_flight, counters.failed), (0, 0));
@@ -392,25 +393,25 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
 fn result_for_removed_instance_is_ignored() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
+    let check = bench.next_probe();
     bench.remove("10.0.0.1");
     bench.put("10.0.0.1", 80, true);
-    bench.done(&check, ProbeOutcome::Refused);
-    bench.done(&check, ProbeOutcome::Refused);
+    bench.finish_probe(&check, ProbeOutcome::Refused);
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     assert!(!bench.checks.has_updates());
     assert_eq!(bench.checks.counters().in_flight, 0);
-    assert_eq!(bench.result(ProbeOutcome::Refused), Some(false));
+    assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
 }
 
 #[test]
 fn stopping_node_neither_probes_nor_changes_health() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next();
+    let check = bench.next_probe();
     bench.checks.stop();
-    bench.done(&check, ProbeOutcome::Refused);
+    bench.finish_probe(&check, ProbeOutcome::Refused);
     assert!(!bench.checks.has_updates());
-    assert_eq!(bench.until(60_000), []);
+    assert_eq!(bench.run_until(60_000), []);
 }
 
 #[test]
@@ -435,7 +436,7 @@ fn state_reports_last_outcome_and_unhealthy_time() {
     let state = |fixture: &Fixture| fixture.checks.state(&fixture.service, "10.0.0.1", 80).unwrap();
     let fresh = CheckedState { unchecked: None, last: None, unhealthy_ms: None };
     assert_eq!(state(&fixture), fresh);
-    assert_eq!(fixture.result(ProbeOutcome::Refused), Some(false));
+    assert_eq!(fixture.run_probe(ProbeOutcome::Refused), Some(false));
     let (outcome, began_ms) = state(&fixture).last.unwrap();
     assert_eq!((outcome, began_ms), (ProbeOutcome::Refused, fixture.now_ms - 1));
     // The health change is committed.
@@ -446,6 +447,6 @@ fn state_reports_last_outcome_and_unhealthy_time() {
     assert_eq!(state(&fixture).unhealthy_ms, None);
     fixture.put("host.example", 80, true);
     let named = fixture.checks.state(&fixture.service, "host.example", 80).unwrap();
-    assert_eq!(named.unchecked, Some(SkipReason::Name));
+    assert_eq!(named.unchecked, Some(SkipReason::HostName));
     assert_eq!(fixture.checks.state(&fixture.service, "10.0.0.2", 80), None);
 }

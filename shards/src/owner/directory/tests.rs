@@ -30,7 +30,13 @@ fn json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
-fn listed(directory: &Directory, ns: &str, group: &str, no: i64, size: i64) -> (u64, Vec<String>) {
+fn list_page(
+    directory: &Directory,
+    ns: &str,
+    group: &str,
+    no: i64,
+    size: i64,
+) -> (u64, Vec<String>) {
     let (count, page) = directory.page(ns, group, Page { page_no: no, page_size: size });
     (count as u64, page.map(|key| key.service().to_owned()).collect())
 }
@@ -54,7 +60,7 @@ fn watch(
         CoreReply::Watched { watch, body, differences, .. } => {
             assert_eq!(watch, request);
             let code = json(&body)["errorCode"].as_i64().unwrap();
-            (code, differences.iter().map(signed).collect())
+            (code, differences.iter().map(format_change).collect())
         }
         CoreReply::Response { body, .. } => {
             assert_eq!(body.kind, "NamingFuzzyWatchResponse");
@@ -64,13 +70,13 @@ fn watch(
     }
 }
 
-fn signed((key, change): &(ServiceKey, NameChange)) -> String {
+fn format_change((key, change): &(ServiceKey, NameChange)) -> String {
     let sign = if *change == NameChange::Added { '+' } else { '-' };
     format!("{sign}{}", key.text())
 }
 
 /// The messages that are sent, as (core, change).
-fn drained(directory: &mut Directory) -> Vec<(u16, String)> {
+fn drain_all(directory: &mut Directory) -> Vec<(u16, String)> {
     let mut out = vec![];
     assert!(!directory.drain(&mut [usize::MAX; CORES], &mut out));
     assert!(!directory.pending());
@@ -80,7 +86,7 @@ fn drained(directory: &mut Directory) -> Vec<(u16, String)> {
 fn notification(effect: Effect) -> (u16, String) {
     match effect {
         Effect::CoreReply { to, core_reply: CoreReply::NameChanged { service, change } } => {
-            (to.0.0, signed(&(service, change)))
+            (to.0.0, format_change(&(service, change)))
         }
         other => panic!("{other:?}"),
     }
@@ -92,7 +98,7 @@ fn lists_are_paged_by_exact_group() {
     for name in ["n@@g@@b", "n@@g@@a", "n@@g@@c", "n@@G@@x", "m@@g@@y", "n@@g@@a"] {
         publish(&mut directory, name);
     }
-    assert_eq!(directory.names(), 5);
+    assert_eq!(directory.name_count(), 5);
     let all = vec!["a".to_owned(), "b".into(), "c".into()];
     let table: &[(i64, i64, &[String])] = &[
         (1, 10, &all),
@@ -107,10 +113,10 @@ fn lists_are_paged_by_exact_group() {
         (i64::MIN, i64::MAX, &all),
     ];
     for (no, size, names) in table {
-        assert_eq!(listed(&directory, "n", "g", *no, *size), (3, names.to_vec()), "{no} {size}");
+        assert_eq!(list_page(&directory, "n", "g", *no, *size), (3, names.to_vec()), "{no} {size}");
     }
-    assert_eq!(listed(&directory, "n", "other", 1, 10), (0, vec![]));
-    assert_eq!(listed(&directory, "other", "g", 1, 10), (0, vec![]));
+    assert_eq!(list_page(&directory, "n", "other", 1, 10), (0, vec![]));
+    assert_eq!(list_page(&directory, "other", "g", 1, 10), (0, vec![]));
 }
 
 #[test]
@@ -118,11 +124,11 @@ fn name_stays_listed_until_cleaned_up() {
     let mut directory = directory(20, 500);
     publish(&mut directory, "n@@g@@a");
     directory.update_name(key("n@@g@@a"), true, false);
-    assert_eq!(listed(&directory, "n", "g", 1, 10).0, 1);
+    assert_eq!(list_page(&directory, "n", "g", 1, 10).0, 1);
     directory.update_name(key("n@@g@@a"), false, false);
-    assert_eq!(listed(&directory, "n", "g", 1, 10).0, 0);
+    assert_eq!(list_page(&directory, "n", "g", 1, 10).0, 0);
     directory.update_name(key("n@@g@@a"), false, false);
-    assert_eq!(directory.names(), 0);
+    assert_eq!(directory.name_count(), 0);
     assert!(directory.namespaces.is_empty(), "empty groups are removed");
 }
 
@@ -159,21 +165,21 @@ fn watching_cores_are_notified_of_name_changes() {
     watch(&mut directory, (1, 2), "n>>g>>a*", &[]);
     watch(&mut directory, (2, 1), "n>>*>>*", &[]);
     publish(&mut directory, "n@@g@@a");
-    assert_eq!(drained(&mut directory), [(1, "+n@@g@@a".into()), (2, "+n@@g@@a".into())]);
+    assert_eq!(drain_all(&mut directory), [(1, "+n@@g@@a".into()), (2, "+n@@g@@a".into())]);
     publish(&mut directory, "n@@g@@a");
     publish(&mut directory, "m@@g@@a");
-    assert_eq!(drained(&mut directory), [], "no news");
+    assert_eq!(drain_all(&mut directory), [], "no news");
     directory.update_name(key("n@@g@@a"), true, false);
-    assert_eq!(drained(&mut directory), [(1, "-n@@g@@a".into()), (2, "-n@@g@@a".into())]);
+    assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@a".into()), (2, "-n@@g@@a".into())]);
     directory.update_name(key("n@@g@@a"), false, false);
-    assert_eq!(drained(&mut directory), []);
+    assert_eq!(drain_all(&mut directory), []);
 
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a*");
     directory.unwatch(now(1), conn(1, 9), "n>>g>>a*");
     directory.unwatch(now(1), conn(2, 1), "n>>*>>*");
     directory.unwatch(now(1), conn(2, 1), "n>>*>>*");
     publish(&mut directory, "n@@g@@a");
-    assert_eq!(drained(&mut directory), [(1, "+n@@g@@a".into())], "one watcher is left");
+    assert_eq!(drain_all(&mut directory), [(1, "+n@@g@@a".into())], "one watcher is left");
 }
 
 #[test]
@@ -194,7 +200,7 @@ fn only_latest_change_is_queued_without_credit() {
         (2, "-n@@g@@a".into()),
         (2, "-n@@g@@b".into()),
     ];
-    assert_eq!(drained(&mut directory), expected);
+    assert_eq!(drain_all(&mut directory), expected);
 }
 
 /// The limit counts distinct patterns, and the error code is 50310 (`naming.md` 8.2).
@@ -219,15 +225,14 @@ fn unwatched_patterns_expire() {
     watch(&mut directory, (1, 1), "n>>g>>b", &[]);
     directory.unwatch(now(1_000), conn(1, 1), "n>>g>>a");
     directory.tick(now(30_999));
-    assert_eq!(directory.patterns(), 2);
+    assert_eq!(directory.pattern_count(), 2);
     directory.tick(now(31_000));
-    assert_eq!(directory.patterns(), 1);
+    assert_eq!(directory.pattern_count(), 1);
     directory.tick(now(900_000));
-    assert_eq!(directory.patterns(), 1, "one is watched");
+    assert_eq!(directory.pattern_count(), 1, "one is watched");
 }
 
-/// `naming.md` 8.2 to 8.4: error 50311, no deletions reported, new names ignored, freed capacity
-/// refilled.
+/// `naming.md` 8.2 to 8.4. A full set also returns error 50311 and reports no deletions.
 #[test]
 fn full_match_set_ignores_new_names_and_is_refilled() {
     let mut directory = directory(20, 3);
@@ -238,13 +243,13 @@ fn full_match_set_ignores_new_names_and_is_refilled() {
     let known = ["n@@g@@gone"];
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>*", &known), (50311, expected));
     publish(&mut directory, "n@@g@@e");
-    assert_eq!(drained(&mut directory), [], "full: ignored");
+    assert_eq!(drain_all(&mut directory), [], "full: ignored");
     directory.update_name(key("n@@g@@b"), true, false);
-    assert_eq!(drained(&mut directory), [(1, "-n@@g@@b".into())], "refilled silently");
+    assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@b".into())], "refilled silently");
     let matched: Vec<_> = directory.patterns[0].matched.iter().map(ServiceKey::service).collect();
     assert_eq!(matched, ["a", "c", "d"]);
     directory.update_name(key("n@@g@@e"), true, false);
-    assert_eq!(drained(&mut directory), [], "it was not in the set");
+    assert_eq!(drain_all(&mut directory), [], "it was not in the set");
 }
 
 /// A naive model of the directory.
@@ -300,12 +305,12 @@ proptest! {
                 apply(client.as_mut().unwrap(), &change);
             }
         }
-        let rest = drained(&mut directory);
+        let rest = drain_all(&mut directory);
         if let Some(client) = &mut client {
             rest.iter().for_each(|(_, change)| { apply(client, change); });
             prop_assert_eq!(&*client, &model.matched);
         }
-        let (count, mut names_listed) = crate::owner::directory::tests::listed(&directory, "n", "g", 1, 100);
+        let (count, mut names_listed) = crate::owner::directory::tests::list_page(&directory, "n", "g", 1, 100);
         names_listed.sort();
         let names = model.listed.iter().map(|name| key(name).service().to_owned());
         let mut expected: Vec<String> = names.collect();
@@ -317,7 +322,7 @@ proptest! {
 
 #[test]
 fn label_index_tracks_names_groups_and_namespaces() {
-    let rules = NamingSettings { labels: true, ..NamingSettings::default() };
+    let rules = NamingSettings { index_dns_labels: true, ..NamingSettings::default() };
     let mut directory = Directory::new(CORES, RandomState::with_seeds(1, 2, 3, 4), &rules);
     let count = |directory: &Directory, group: &str, service: &str| {
         directory.find_by_labels("public", group, service).len()

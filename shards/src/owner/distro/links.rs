@@ -9,7 +9,7 @@ use crate::message::effect::Effect;
 use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::owner::context::Context;
-use crate::owner::distro::{Distro, apply_items, full_slots};
+use crate::owner::distro::{Distro, apply_items, full_slots_page};
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::retention::Retention;
 use bytes::Bytes;
@@ -74,7 +74,7 @@ impl Distro {
         let distro = cx.services.exchange_mut()?;
         self.links.on_received(connection, &items);
         let Some(digests) = digests else { return Some(Differences::default().encode()) };
-        let differ = distro.differ(peer, &digests);
+        let differ = distro.mismatched_slots(peer, &digests);
         self.links.on_verified(connection, differ.clone());
         Some(Differences { has_compared: true, slots: differ }.encode())
     }
@@ -89,15 +89,16 @@ impl Distro {
         if self.has_changes_for_links(exchange)
             && let Some((items, digests)) = cx.services.take_changes(cx.now)
         {
-            self.links.put(&items, digests.as_ref());
+            self.links.queue_changes(&items, digests.as_ref());
         }
-        if !self.links.is_ready() {
+        if !self.links.has_work() {
             return;
         }
         while let Some((link, slots, after)) = self.links.next_repair()
-            && let Reply::Slots { items, next } = full_slots(cx.env.core, cx.services, slots, after)
+            && let Reply::Slots { items, next } =
+                full_slots_page(cx.env.core, cx.services, slots, after)
         {
-            self.links.put_page(cx.now.tick_ms, link, &items, next);
+            self.links.queue_page(cx.now.tick_ms, link, &items, next);
         }
         self.links.take_replies(|(from, waiter), reply| {
             let result = CallResult::Distro(Box::new(Reply::Link(reply)));

@@ -23,7 +23,7 @@ fn now(tick_ms: u64) -> Now {
 /// A single-core node of a cluster.
 fn node() -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CORES, 7, NamingSettings::default());
-    owner.replicate();
+    owner.enable_replication();
     owner
 }
 
@@ -47,14 +47,16 @@ fn publish(owner: &mut OwnerState, n: u32, slot: u32, port: i64) {
 
 fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
     let id = owner.services.find(&service(n)).unwrap();
-    context!(owner, now(0)).take(id, client(slot), Cause::Request);
+    context!(owner, now(0)).remove_publication(id, client(slot), Cause::Request);
 }
 
 /// The changes since the last call, and the digests.
 fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
     let waiter = Waiter::no_reply(Home(Core(0)));
     owner.services.exchange_mut().unwrap().request_comparison();
-    assert!(owner.distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none());
+    assert!(
+        owner.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none()
+    );
     let mut out = Vec::new();
     owner.drain_distro(now(0), &mut out);
     match out.pop() {
@@ -72,7 +74,7 @@ fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
 
 fn execute(owner: &mut OwnerState, request: Request) -> Reply {
     let waiter = Waiter::no_reply(Home(Core(0)));
-    match owner.distro(now(0), Core(0), waiter, request, &mut Vec::new()) {
+    match owner.handle_distro(now(0), Core(0), waiter, request, &mut Vec::new()) {
         Some(CoreReply::ApiReply { result: CallResult::Distro(reply), .. }) => *reply,
         other => panic!("{other:?}"),
     }
@@ -205,7 +207,7 @@ fn call_is_forwarded_to_responsible_node() {
     let port = (0..).find(|port| node1.forward(Core(0), waiter, &heartbeat(*port))).unwrap();
     assert!(!node2.forward(Core(0), waiter, &heartbeat(port)), "it is its own");
     let mut out = Vec::new();
-    assert!(node1.distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
+    assert!(node1.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
     node1.drain_distro(now(0), &mut out);
     let Some(Effect::CoreReply {
         core_reply: CoreReply::ApiReply { result: response, .. }, ..
@@ -223,7 +225,7 @@ fn call_is_forwarded_to_responsible_node() {
         panic!("a call is carried out")
     };
     let answered = Request::CallResponse { call: forwarded.call, response: Some(response) };
-    node1.distro(now(0), Core(0), waiter, answered, &mut out);
+    node1.handle_distro(now(0), Core(0), waiter, answered, &mut out);
     let response = CoreReply::ApiReply { waiter, result: CallResult::UnknownInstance };
     assert_eq!(out, [Effect::CoreReply { to: Home(Core(0)), core_reply: response }]);
 }
@@ -314,7 +316,7 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
             local.retention.expire_retained(&mut context!(local, now(ms)));
         }
         assert_eq!(ports(&local, 1), [80]);
-        assert_eq!(local.heartbeats.timeouts(), (0, 0), "the instance stays healthy");
+        assert_eq!(local.heartbeats.timeout_counts(), (0, 0), "the instance stays healthy");
         apply(&mut quorum, changes(&mut local));
         assert_eq!(ports(&quorum, 1), [0; 0]);
         execute(&mut local, Request::Reachability(Reachability::default()));
@@ -329,7 +331,7 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
         let (mut stalled, mut quorum) = (node(), node());
         register_over_http(&mut stalled, 80, Route::ROAMING);
         register_over_http(&mut stalled, 81, Route::DIRECT);
-        stalled.stalled(now(gap_ms), gap_ms);
+        stalled.on_stall(now(gap_ms), gap_ms);
         apply(&mut quorum, changes(&mut stalled));
         assert_eq!(HashSet::<i32>::from_iter(ports(&quorum, 1)), HashSet::from_iter(replicated));
         assert_eq!(ports(&stalled, 1).len(), 2);
@@ -340,7 +342,7 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
 fn stall_restarts_the_cleanup_grace_period() {
     let mut leader = node();
     execute(&mut leader, Request::Reachability(Reachability::default()));
-    leader.stalled(now(9_000), 2_000);
+    leader.on_stall(now(9_000), 2_000);
     assert_eq!(leader.log.cleanup_since_ms(), Some(9_000));
 }
 
@@ -354,7 +356,7 @@ fn starting_node_adopts_revision_from_peer_with_fast_clock() {
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.
-fn saved(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
+fn read_all_pages(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
     let (mut all, mut next) = (Items::new(), Some(0));
     while let Some(from) = next {
         let Reply::Slots { items, next: rest } = execute(owner, request(from)) else {
@@ -370,7 +372,8 @@ fn saved(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
 #[test]
 fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     let (mut local, mut peer) = (node(), node());
-    let snapshot = |owner: &mut OwnerState| saved(owner, |from| Request::Published { from });
+    let snapshot =
+        |owner: &mut OwnerState| read_all_pages(owner, |from| Request::Published { from });
     (0..4).for_each(|n| publish(&mut local, n, 0, 1));
     let mut file = snapshot(&mut local);
     for step in 0..2_000 {
@@ -392,17 +395,17 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
                 publish(&mut peer, n, slot, 10_000 + step as i64);
                 apply(&mut local, changes(&mut peer));
             }
-            _ => file.extend(saved(&mut local, |_| Request::Edits)),
+            _ => file.extend(read_all_pages(&mut local, |_| Request::Edits)),
         }
     }
-    file.extend(saved(&mut local, |_| Request::Edits));
+    file.extend(read_all_pages(&mut local, |_| Request::Edits));
     let (mut compacted, mut expected) = (unsaved::compact(&file), snapshot(&mut local));
     compacted.sort();
     expected.sort();
     assert_eq!(compacted, expected);
     let mut older = node();
-    execute(&mut older, Request::Departed { peer: Peer::EARLIER, is_departed: true });
-    execute(&mut older, Request::Apply { peer: Peer::EARLIER, items: file, digests: None });
+    execute(&mut older, Request::Departed { peer: Peer::PREVIOUS_RUN, is_departed: true });
+    execute(&mut older, Request::Apply { peer: Peer::PREVIOUS_RUN, items: file, digests: None });
     for n in 0..4 {
         let [loaded, live] =
             [&older, &local].map(|owner| HashSet::<i32>::from_iter(ports(owner, n)));

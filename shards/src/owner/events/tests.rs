@@ -186,9 +186,9 @@ fn persistent_instance_events_come_from_raft_log() {
         ip: "10.0.0.1",
         port: 80,
         healthy: false,
-        seen: fixture.log.revision(),
+        revision: fixture.log.revision(),
     };
-    let list = HealthChange::list(std::iter::once(health));
+    let list = HealthChange::encode_list(std::iter::once(health));
     let change =
         crate::durable::naming::NamingChange::SetHealth { changes: HealthChanges::new(&list) };
     fixture.apply(&[&Command::Naming(change).encode()]);

@@ -1,5 +1,4 @@
-//! The interface to health checks of persistent instances: which instances to check, and the
-//! results.
+//! Tracks which persistent instances need health checks.
 //!
 //! The checker starts with [`HealthChecks::watch_checks`], then takes changes service by service
 //! ([`HealthChecks::take_checks`]). An instance is reported as a whole each time its address, its
@@ -38,8 +37,7 @@ impl HealthChecks {
         self.changed = Some(checks);
     }
 
-    /// The changes of one service since its last report; `None` if no service has any. Takes some n
-    /// × 10 ns for n instances.
+    /// Takes the next service's changes since its last report, at about 10 ns per instance.
     pub fn take_checks(
         &mut self,
         services: &mut ServiceTable,

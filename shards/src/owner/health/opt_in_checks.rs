@@ -1,5 +1,4 @@
-//! Ephemeral instances that opt in to gRPC health checks (`health-checks.md`, "gRPC health
-//! checks").
+//! Ephemeral instances that opt in to gRPC health checks (`health-checks.md`).
 //!
 //! The node that serves the client runs the checks; other nodes get the result with the
 //! publication. A failing instance is hidden instead of removed, because its client would not
@@ -53,12 +52,11 @@ impl HealthChecks {
         publisher: ClientKey,
         service: impl FnOnce() -> Option<&'a Service>,
     ) -> Vec<Address> {
-        let service = self.checks.has_clients().then(service).flatten();
+        let service = self.checks.has_ephemeral().then(service).flatten();
         service.map_or_else(Vec::new, |service| checked_addresses(service, publisher))
     }
 
-    /// Updates the checks after a local client's publication has changed: ends those of removed
-    /// instances, and starts those of new ones.
+    /// Starts and stops checks to match a local client's changed publication.
     pub fn update_client_checks(
         &mut self,
         now: Now,

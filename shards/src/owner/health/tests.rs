@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 const SELF: Core = Core(0);
 
-/// An owner core, the Raft log, a clock.
+/// An owner core with replicated state and a simulated clock.
 struct Fixture {
     owner: OwnerState,
     log: ReplicatedState,
@@ -58,7 +58,7 @@ impl Fixture {
         }
     }
 
-    fn cluster(&mut self, checker: &str) {
+    fn set_checker(&mut self, checker: &str) {
         let (name, check_port, metadata) = ("DEFAULT", 8_080, "{}");
         let cluster =
             ClusterDraft { name, check_port, use_instance_port: false, checker, metadata };
@@ -67,7 +67,7 @@ impl Fixture {
         self.apply(&Command::Naming(change).encode());
     }
 
-    fn switch(&mut self, entry: &str, value: &str) {
+    fn set_switch(&mut self, entry: &str, value: &str) {
         self.apply(&Command::SetSwitch { entry, value }.encode());
     }
 
@@ -127,7 +127,7 @@ fn probe_results_take_effect_only_through_raft_log() {
     assert_eq!(check.to, "10.0.0.1:80".parse().unwrap());
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.health(), [true]);
-    // The next turn proposes the health change.
+    // The next event-loop iteration proposes the health change.
     let mut effects = Effects::default();
     assert!(fixture.owner.check(fixture.now, &mut effects));
     assert_eq!((fixture.apply_proposals(), fixture.health()), (1, vec![false]));
@@ -160,21 +160,21 @@ fn cluster_settings_select_the_probe() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
     assert_eq!(fixture.next_probes(10_000).len(), 1);
-    fixture.cluster(r#"{"type":"NONE"}"#);
+    fixture.set_checker(r#"{"type":"NONE"}"#);
     assert_eq!(fixture.next_probes(60_000), []);
     assert_eq!(fixture.owner.check_counters().checked, 0);
-    fixture.cluster(r#"{"type":"HTTP","path":"/up"}"#);
+    fixture.set_checker(r#"{"type":"HTTP","path":"/up"}"#);
     let check = fixture.next_probes(10_000).remove(0);
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Passed);
-    fixture.cluster(r#"{"type":"MYSQL","user":"me","pwd":"p","cmd":"select 1"}"#);
+    fixture.set_checker(r#"{"type":"MYSQL","user":"me","pwd":"p","cmd":"select 1"}"#);
     let check = fixture.next_probes(10_000).remove(0);
     assert!(
         matches!(&check.probe, Probe::Query(query) if (&*query.user, &*query.command) == ("me", "select 1"))
     );
     // Older versions accepted this checker, which has no command.
-    fixture.cluster(r#"{"type":"MYSQL","user":"me"}"#);
+    fixture.set_checker(r#"{"type":"MYSQL","user":"me"}"#);
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.next_probes(60_000), []);
     assert_eq!(
@@ -193,9 +193,9 @@ fn cluster_settings_select_the_probe() {
 fn no_probes_while_checks_are_disabled() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
-    fixture.switch("check", "false");
+    fixture.set_switch("check", "false");
     assert_eq!(fixture.next_probes(60_000), []);
-    fixture.switch("check", "true");
+    fixture.set_switch("check", "true");
     assert_eq!(fixture.next_probes(10_000).len(), 1);
 }
 
@@ -203,8 +203,8 @@ fn no_probes_while_checks_are_disabled() {
 fn switches_override_settings() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.owner.env.heartbeat_interval(5_000), 5_000);
-    fixture.switch("clientBeatInterval", "8000");
-    fixture.switch("pushCacheMillis", "20000");
+    fixture.set_switch("clientBeatInterval", "8000");
+    fixture.set_switch("pushCacheMillis", "20000");
     assert_eq!(
         (fixture.owner.env.heartbeat_interval(5_000), fixture.owner.env.heartbeat_interval(900)),
         (8_000, 900)

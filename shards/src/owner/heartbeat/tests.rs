@@ -30,12 +30,12 @@ impl Fixture {
     }
 
     /// Advances the clock to `end_ms`. Returns each timeout: time, publisher key, action.
-    fn pass(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
+    fn advance_to(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
         let mut all = Vec::new();
         while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end_ms) {
             while let Some((timer, tick)) = self.wheel.next_due(next) {
                 let Timer::Heartbeat(at) = timer else { panic!("{timer:?}") };
-                let missed = self.heartbeats.due(at, tick, next, &mut self.wheel);
+                let missed = self.heartbeats.on_timer(at, tick, next, &mut self.wheel);
                 all.extend(missed.map(|missed| (next, missed.publisher, missed.action)));
             }
         }
@@ -58,7 +58,7 @@ fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
         let service = bench.service("s");
         let at = bench.insert(service, 80, times, 1_000);
         let publisher = bench.heartbeats.publisher(at);
-        let seen = bench.pass(200_000);
+        let seen = bench.advance_to(200_000);
         assert_eq!(seen.len(), expected.len(), "{seen:?}");
         for ((at_ms, key, action), (after, expected_action)) in seen.into_iter().zip(expected) {
             assert_eq!((key, action), (publisher, expected_action));
@@ -75,26 +75,26 @@ fn heartbeats_keep_alive_and_restore_health() {
     let service = bench.service("s");
     let at = bench.insert(service, 80, DEFAULT, 0);
     for now in (5_000..100_000).step_by(5_000) {
-        assert_eq!(bench.pass(now), []);
+        assert_eq!(bench.advance_to(now), []);
         assert!(!bench.heartbeats.heartbeat(at, now, &mut bench.wheel));
     }
-    let seen = bench.pass(115_000);
+    let seen = bench.advance_to(115_000);
     assert_eq!(seen.last().map(|seen| seen.2), Some(TimeoutAction::Unhealthy));
     assert!(bench.heartbeats.heartbeat(at, 115_000, &mut bench.wheel), "was unhealthy");
     assert!(!bench.heartbeats.heartbeat(at, 115_001, &mut bench.wheel));
-    assert_eq!(bench.pass(130_000), []);
-    let actions: Vec<_> = bench.pass(200_000).into_iter().map(|seen| seen.2).collect();
+    assert_eq!(bench.advance_to(130_000), []);
+    let actions: Vec<_> = bench.advance_to(200_000).into_iter().map(|seen| seen.2).collect();
     assert_eq!(actions, [TimeoutAction::Unhealthy, TimeoutAction::Remove]);
 }
 
 #[test]
-fn shorter_timeouts_apply_at_once_and_removal_cancels_the_timer() {
+fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
     let mut bench = Fixture::new();
     let service = bench.service("s");
     let first = bench.insert(service, 80, DEFAULT, 0);
     let short = Timeouts { interval: 100, timeout: 500, delete: 1_000 };
     bench.heartbeats.update_timeouts(first, short, &mut bench.wheel);
-    assert_eq!(bench.pass(900).len(), 1);
+    assert_eq!(bench.advance_to(900).len(), 1);
     bench.heartbeats.renew(
         first,
         bench.heartbeats.registered(first),
@@ -103,12 +103,12 @@ fn shorter_timeouts_apply_at_once_and_removal_cancels_the_timer() {
         900,
         &mut bench.wheel,
     );
-    assert_eq!(bench.pass(15_000), []);
+    assert_eq!(bench.advance_to(15_000), []);
     bench.heartbeats.remove(first);
     let second = bench.insert(service, 81, DEFAULT, 15_000);
     assert_eq!(first, second, "the number is used again");
-    assert_eq!(bench.pass(30_000), []);
-    assert_eq!(bench.pass(46_000).len(), 2);
+    assert_eq!(bench.advance_to(30_000), []);
+    assert_eq!(bench.advance_to(46_000).len(), 2);
 }
 
 #[test]

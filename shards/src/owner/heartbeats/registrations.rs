@@ -6,7 +6,7 @@ use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Retained};
 use crate::distro::{Route, address_hash};
 use crate::key::{ClientKey, Peer, ServiceKey};
-use crate::limits::REPLACED_SEARCHED_MAX;
+use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
 use crate::naming::host::{HeartbeatTimes, Host, Publication};
@@ -22,7 +22,7 @@ fn registrations<'a>(
     port: i32,
 ) -> impl Iterator<Item = (Option<Registration>, ClientKey, &'a Host)> {
     let address = address_hash(ip, port);
-    let is_small = service.publishers.len() <= REPLACED_SEARCHED_MAX;
+    let is_small = service.publishers.len() <= REPLACEMENT_SCAN_MAX;
     let all = service.publishers.iter_from(0).take_while(move |_| is_small);
     all.filter(|(_, client, _)| client.uses_heartbeats()).filter_map(
         move |(_, client, publication)| {
@@ -59,7 +59,7 @@ impl Heartbeats {
     }
 
     /// A registration that loses to any other one that has not been removed.
-    pub(super) fn first_registration(
+    pub(super) fn earliest_registration(
         &self,
         cx: &Context<'_>,
         key: &ServiceKey,
@@ -105,8 +105,7 @@ impl Heartbeats {
         let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match latest {
-            // Order the takeover just after the registration that it copies, and before the
-            // client's next one.
+            // Order the takeover just after the copied registration, before the client's next.
             Some(latest) => self.registration_at(cx, latest.at_ms() + 1, key, ip, port),
             None => self.new_registration(cx, key, ip, port),
         };
@@ -146,9 +145,8 @@ impl Heartbeats {
         if let Some(at) = self.table.find(id, ip, port)
             && self.table.registered(at) > registration
         {
-            // The local registration is later, but peers may not know it: unchanged registrations
-            // are not replicated.
-            self.rename(cx, id, at);
+            // The local one is later, but was not replicated if it changed nothing.
+            self.rekey(cx, id, at);
             return false;
         }
         let Some(service) = cx.services.peek(id) else { return true };
@@ -202,7 +200,7 @@ impl Heartbeats {
                 && registration.is_some_and(|registration| registration < than)
         });
         for client in others.map(|(_, client, _)| client).collect::<Vec<_>>() {
-            cx.take(id, client, Cause::Node);
+            cx.remove_publication(id, client, Cause::Node);
         }
     }
 
@@ -223,8 +221,7 @@ impl Heartbeats {
         }
     }
 
-    /// Sends a tombstone for an instance that missed its heartbeats, so that peers do not assume
-    /// that it moved.
+    /// Sends a tombstone for an expired instance, so that peers do not assume that it moved.
     pub(super) fn send_tombstone(
         &mut self,
         cx: &mut Context<'_>,
@@ -247,16 +244,15 @@ impl Heartbeats {
         let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
             (client, Registration::from_client(client))
         else {
-            return cx.take(id, client, Cause::Node);
+            return cx.remove_publication(id, client, Cause::Node);
         };
         let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
-        let Some((version, _)) = service.publishers.versioned(client) else { return };
-        // Large services are not searched, so the retained instance could not be replaced when its
-        // new node reports it.
-        let is_large = service.publishers.len() > REPLACED_SEARCHED_MAX;
+        let Some((version, _)) = service.publishers.get_with_version(client) else { return };
+        // Large services are not searched, so a retained instance could never be replaced.
+        let is_large = service.publishers.len() > REPLACEMENT_SCAN_MAX;
         let has_room = cx.services.exchange().is_some() && self.tombstones.has_capacity();
         if is_large || !has_room || service.publishers.get(moving).is_some() {
-            return cx.take(id, client, Cause::Node);
+            return cx.remove_publication(id, client, Cause::Node);
         }
         self.tombstones.add_moving(cx.now.tick_ms, service.key.clone(), moving);
         cx.services.rename_remote(id, client, moving, version);
@@ -271,7 +267,7 @@ impl Heartbeats {
         };
         while let Some((service, client)) = self.tombstones.next_due(cx.now.tick_ms, has_expired) {
             if let Some(id) = cx.services.find(&service) {
-                cx.take(id, client, Cause::Node);
+                cx.remove_publication(id, client, Cause::Node);
             }
         }
     }
@@ -281,13 +277,13 @@ impl Heartbeats {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let publisher = self.table.publisher(at);
         self.table.remove(at);
-        cx.take(id, publisher, Cause::Node);
+        cx.remove_publication(id, publisher, Cause::Node);
     }
 
     /// Rekeys a client by its latest registration, and replicates that.
-    pub(super) fn rename(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
+    pub(super) fn rekey(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let before = self.table.publisher(at);
-        cx.services.rename(id, before, self.table.rename(at));
+        cx.services.rename(id, before, self.table.rekey(at));
     }
 }
 

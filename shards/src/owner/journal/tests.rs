@@ -69,7 +69,7 @@ fn filtered_events_advance_the_position() {
 }
 
 #[test]
-fn slow_reader_is_told_of_lost_events_and_resumes_at_end() {
+fn slow_reader_detects_lost_events_and_resumes_at_end() {
     let mut journal = Journal::new(1);
     let start = journal.end();
     (0..=JOURNAL_EVENTS_MAX).for_each(|number| journal.write(event("a", number)));

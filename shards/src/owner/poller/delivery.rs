@@ -10,13 +10,12 @@ use crate::message::effect::Effect;
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::view::Filter;
 use crate::owner::context::Context;
-use crate::owner::poller::{AddOutcome, Pollers, Ready};
+use crate::owner::poller::{AddOutcome, Pollers, ReadyPoller};
 use crate::wheel::Tick;
 use bytes::Bytes;
 
 impl Pollers {
-    /// Subscribes a polling client. The service may have no publisher yet: the first one is a
-    /// change.
+    /// Subscribes a polling client, even to a service that has no publisher yet.
     pub fn subscribe(
         &mut self,
         cx: &mut Context<'_>,
@@ -49,8 +48,7 @@ impl Pollers {
         cx.services.remove_idle(id);
     }
 
-    /// Sends datagrams to polling clients, a bounded number at a time. True if a large list has to
-    /// wait before it is built again.
+    /// Sends a bounded batch of datagrams. Returns true if rebuilding a large list was throttled.
     pub fn drain_pollers(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) -> bool {
         if !cx.env.is_push_enabled() {
             return false;
@@ -64,11 +62,11 @@ impl Pollers {
             }
         }
         let tables = &cx.env.tables;
-        // Subscriptions to one service follow each other, most of them with the same filter.
+        // Subscriptions to one service are adjacent and mostly share a filter, so reuse the list.
         let mut last: Option<(ServiceId, Box<str>, u64, Bytes)> = None;
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
             let Some(ready) = self.next_ready() else { return false };
-            let Ready { at, service: id, to, filter, user } = ready;
+            let ReadyPoller { at, service: id, to, filter, user } = ready;
             if cx.services.get(id).is_none_or(|service| !may_read(tables, user, service)) {
                 continue;
             }
@@ -93,7 +91,7 @@ impl Pollers {
             if list.len() > DATAGRAM_LIST_BYTES_MAX {
                 continue;
             }
-            self.sent(at, number, run_time_ms, cx.wheel);
+            self.record_sent(at, number, run_time_ms, cx.wheel);
             out.push(Effect::Datagram { to, number, list });
         }
         false

@@ -20,18 +20,18 @@ impl Fixture {
     }
 
     fn poll(&mut self, to: &str) -> AddOutcome {
-        self.poll_for(to, "")
+        self.poll_clusters(to, "")
     }
 
     /// Adds a subscription whose first datagram is ready to be sent.
-    fn poller(&mut self) -> u32 {
-        let AddOutcome::New(at) = self.poll(A) else { panic!("new") };
+    fn add_ready_poller(&mut self) -> u32 {
+        let AddOutcome::New(at) = self.poll(CLIENT_A) else { panic!("new") };
         self.pollers.records[at].repeat_ms = 0;
         self.notify(at);
         at
     }
 
-    fn poll_for(&mut self, to: &str, clusters: &str) -> AddOutcome {
+    fn poll_clusters(&mut self, to: &str, clusters: &str) -> AddOutcome {
         let filter = Filter { clusters: Some(clusters.into()), healthy_only: false };
         let poller = Poller { to: to.parse().unwrap(), user: None, agent: "x".into() };
         self.pollers.add(self.service, poller, &filter, self.now_ms, &mut self.wheel)
@@ -40,9 +40,9 @@ impl Fixture {
     /// Sends all datagrams that are ready. Returns their numbers.
     fn send(&mut self) -> Vec<u64> {
         let mut numbers = Vec::new();
-        while let Some(Ready { at, .. }) = self.pollers.next_ready() {
+        while let Some(ReadyPoller { at, .. }) = self.pollers.next_ready() {
             let number = self.pollers.next_number(0);
-            self.pollers.sent(at, number, self.now_ms, &mut self.wheel);
+            self.pollers.record_sent(at, number, self.now_ms, &mut self.wheel);
             numbers.push(number);
         }
         numbers
@@ -66,7 +66,7 @@ impl Fixture {
 
     fn ack(&mut self, from: &str, number: u64) {
         let from = from.parse().unwrap();
-        self.pollers.acknowledged(from, number, self.now_ms, &mut self.wheel);
+        self.pollers.record_ack(from, number, self.now_ms, &mut self.wheel);
     }
 
     fn notify(&mut self, at: u32) {
@@ -74,26 +74,26 @@ impl Fixture {
     }
 }
 
-const A: &str = "10.0.0.1:4000";
-const B: &str = "10.0.0.1:4001";
+const CLIENT_A: &str = "10.0.0.1:4000";
+const CLIENT_B: &str = "10.0.0.1:4001";
 
 #[test]
 fn poll_response_is_repeated_after_half_a_second() {
     let mut fixture = Fixture::new();
-    let AddOutcome::New(at) = fixture.poll(A) else { panic!("new") };
+    let AddOutcome::New(at) = fixture.poll(CLIENT_A) else { panic!("new") };
     assert_eq!(fixture.send(), [0; 0]);
     let repeated = fixture.advance(600);
     assert!(repeated.len() == 1 && (500..=520).contains(&repeated[0]), "{repeated:?}");
     let first = fixture.pollers.last_number;
-    fixture.ack(A, first);
-    assert_eq!(fixture.poll(A), AddOutcome::Existing);
+    fixture.ack(CLIENT_A, first);
+    assert_eq!(fixture.poll(CLIENT_A), AddOutcome::Existing);
     assert_eq!(fixture.advance(600), [0; 0]);
     fixture.notify(at);
     fixture.notify(at);
     let second = fixture.send();
     assert!(second.len() == 1 && second[0] > first, "a change is told at once");
-    fixture.ack(A, second[0]);
-    assert_eq!(fixture.poll_for(A, "c"), AddOutcome::Existing);
+    fixture.ack(CLIENT_A, second[0]);
+    assert_eq!(fixture.poll_clusters(CLIENT_A, "c"), AddOutcome::Existing);
     assert_eq!(fixture.send(), [0; 0]);
     assert_eq!(fixture.advance(600).len(), 1, "another filter shows another list");
     assert_eq!((fixture.pollers.sent, fixture.pollers.acknowledged), (3, 2));
@@ -102,23 +102,23 @@ fn poll_response_is_repeated_after_half_a_second() {
 #[test]
 fn early_change_replaces_the_repeated_response() {
     let mut fixture = Fixture::new();
-    let AddOutcome::New(at) = fixture.poll(A) else { panic!("new") };
+    let AddOutcome::New(at) = fixture.poll(CLIENT_A) else { panic!("new") };
     fixture.notify(at);
     let changed = fixture.send();
     assert_eq!(changed.len(), 1);
-    fixture.ack(A, changed[0]);
+    fixture.ack(CLIENT_A, changed[0]);
     assert_eq!(fixture.advance(2_000), [0; 0]);
 }
 
 #[test]
 fn newer_state_waits_at_most_500_ms_for_the_ack() {
     let mut bench = Fixture::new();
-    let at = bench.poller();
+    let at = bench.add_ready_poller();
     let first = bench.send();
     bench.advance(100);
     bench.notify(at);
     assert_eq!(bench.send(), [0; 0]);
-    bench.ack(A, first[0]);
+    bench.ack(CLIENT_A, first[0]);
     assert_eq!(bench.send().len(), 1, "with the ack");
     bench.notify(at);
     let sent = bench.advance(600);
@@ -130,7 +130,7 @@ fn newer_state_waits_at_most_500_ms_for_the_ack() {
 fn unacknowledged_limit_holds_at_any_change_rate() {
     for every_ms in [50, 499, 500, 501, 600, 2_000, 9_999] {
         let mut fixture = Fixture::new();
-        let at = fixture.poller();
+        let at = fixture.add_ready_poller();
         let mut sent = fixture.send().len();
         while fixture.ended.is_empty() {
             sent += fixture.advance(every_ms).len();
@@ -147,25 +147,25 @@ fn unacknowledged_limit_holds_at_any_change_rate() {
 #[test]
 fn unacknowledged_datagram_is_retried_then_dropped() {
     let mut fixture = Fixture::new();
-    fixture.poller();
+    fixture.add_ready_poller();
     assert_eq!(fixture.send().len(), 1);
     let mut sent = 1;
     for _ in 0..10 {
         sent += fixture.advance(5_000).len();
         if fixture.ended.is_empty() {
-            fixture.poll(A);
+            fixture.poll(CLIENT_A);
         }
     }
     assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX));
     assert_eq!((fixture.ended.len(), fixture.pollers.dropped), (1, 1));
     assert!(fixture.pollers.is_empty() && fixture.pollers.by_address.is_empty());
-    assert!(matches!(fixture.poll(A), AddOutcome::New(_)), "asked again by HTTP");
+    assert!(matches!(fixture.poll(CLIENT_A), AddOutcome::New(_)), "asked again by HTTP");
 }
 
 #[test]
 fn unacknowledged_datagrams_are_bounded_under_many_changes() {
     let mut bench = Fixture::new();
-    let at = bench.poller();
+    let at = bench.add_ready_poller();
     let mut sent = bench.send().len();
     for _ in 0..100 {
         if bench.ended.is_empty() {
@@ -180,34 +180,34 @@ fn unacknowledged_datagrams_are_bounded_under_many_changes() {
 #[test]
 fn ack_must_match_address_and_number() {
     let mut bench = Fixture::new();
-    bench.poller();
+    bench.add_ready_poller();
     let number = bench.send()[0];
-    bench.ack(B, number);
-    bench.ack(A, number + 1);
+    bench.ack(CLIENT_B, number);
+    bench.ack(CLIENT_A, number + 1);
     assert_eq!(bench.pollers.acknowledged, 0);
-    bench.ack(A, number);
-    bench.ack(A, number);
+    bench.ack(CLIENT_A, number);
+    bench.ack(CLIENT_A, number);
     assert_eq!(bench.pollers.acknowledged, 1);
 }
 
 #[test]
 fn idle_poller_is_removed() {
     let mut fixture = Fixture::new();
-    let at = fixture.poller();
-    fixture.poll(B);
+    let at = fixture.add_ready_poller();
+    fixture.poll(CLIENT_B);
     let mut numbers = fixture.send();
     fixture.advance(600);
     numbers.push(fixture.pollers.last_number);
     for number in numbers {
-        fixture.ack(A, number);
-        fixture.ack(B, number);
+        fixture.ack(CLIENT_A, number);
+        fixture.ack(CLIENT_B, number);
     }
     fixture.advance(19_400);
-    fixture.poll(B);
+    fixture.poll(CLIENT_B);
     assert_eq!(fixture.advance(15_000), [0; 0]);
     assert_eq!((fixture.ended.len(), fixture.pollers.len()), (1, 1));
     // The index may be reused while the queue still contains it.
     fixture.now_ms += 1;
-    assert_eq!(fixture.poller(), at);
+    assert_eq!(fixture.add_ready_poller(), at);
     assert_eq!(fixture.send().len(), 1);
 }

@@ -59,10 +59,10 @@ fn changed_configs_echo_the_request() {
         ListenContext { tenant: Some("public".into()), group: None, ..context() },
     ];
     assert_eq!(
-        json(&changed(contexts.iter()))["changedConfigs"].to_string(),
+        json(&changed_configs(contexts.iter()))["changedConfigs"].to_string(),
         r#"[{"dataId":"d","group":"G","tenant":""},{"dataId":"d","group":"G"},{"dataId":"d","tenant":"public"}]"#
     );
-    let none: response::ConfigChangeBatchListenResponse = read(&changed([].iter()));
+    let none: response::ConfigChangeBatchListenResponse = read(&changed_configs([].iter()));
     assert_eq!(none, response::ConfigChangeBatchListenResponse::default());
 }
 
@@ -84,8 +84,7 @@ fn pushes_round_trip() {
     assert_eq!(changed.change_type, "DELETE_CONFIG");
 }
 
-/// As recorded from Java 3.1.1: `{"syncType":"FINISH…","totalBatch":0,"currentBatch":0}`, without
-/// contexts.
+/// As recorded from Java 3.1.1: `{"syncType":"FINISH…","totalBatch":0,"currentBatch":0}`.
 #[test]
 fn final_fuzzy_sync_message_has_no_contexts() {
     let contexts = [(key("public"), NameChange::Added)];

@@ -13,8 +13,7 @@ fn key(name: &str) -> ServiceKey {
     ServiceKey::from_valid("public", "DEFAULT_GROUP", name)
 }
 
-/// Recorded messages of a Nacos server to Java 3.1.1 and 2.5.1 and Go 2.3.2, one of each shape:
-/// type and body.
+/// Recorded Nacos messages to Java 3.1.1, 2.5.1 and Go 2.3.2, one per format, as (type, body).
 fn samples() -> Vec<(String, Value)> {
     let lines = include_str!("../../../testdata/answers.jsonl");
     let read = |line: &str| {
@@ -24,7 +23,7 @@ fn samples() -> Vec<(String, Value)> {
     lines.lines().map(read).collect()
 }
 
-fn members(value: &Value) -> Vec<&str> {
+fn sorted_keys(value: &Value) -> Vec<&str> {
     let mut keys: Vec<&str> = value.as_object().unwrap().keys().map(String::as_str).collect();
     keys.sort();
     keys
@@ -57,11 +56,11 @@ fn rebuild(kind: &str, sent: &Value) -> Option<Body> {
         "ServerCheckResponse" => server_check(sent["connectionId"].as_str().unwrap()),
         "InstanceResponse" if sent["type"] == "registerInstance" => registered(),
         "InstanceResponse" => deregistered(),
-        "BatchInstanceResponse" => batch(),
+        "BatchInstanceResponse" => batch_registered(),
         "QueryServiceResponse" => query(info()),
         "SubscribeServiceResponse" => subscribe(info()),
         "NotifySubscriberRequest" => notify(id(), info()),
-        "NamingFuzzyWatchResponse" => fuzzy(),
+        "NamingFuzzyWatchResponse" => fuzzy_watch_ok(),
         "ClientDetectionRequest" => client_detection(id()),
         "ServiceListResponse" => {
             let names = sent["serviceNames"].as_array().unwrap();
@@ -107,7 +106,7 @@ fn reproduces_every_recorded_response_and_push() {
             (kind.as_str(), sent["errorCode"].as_i64().unwrap_or(0) as i32)
         );
         assert_eq!(json_of(&body), sent);
-        assert_eq!(members(&json_of(&body)), members(&sent));
+        assert_eq!(sorted_keys(&json_of(&body)), sorted_keys(&sent));
         kinds.insert(kind);
     }
     assert_eq!(kinds.len(), 14, "{kinds:?}");

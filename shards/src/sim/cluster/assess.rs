@@ -21,7 +21,7 @@ impl World {
                 node: other_host.id,
                 inbound: node.peers.inbound(other_host.id, peer.map(|peer| peer.run.incarnation)),
                 response: peer.map(|peer| ProbeResponse {
-                    serves: matches!(peer.phase, Phase::Serving | Phase::Stopping),
+                    is_serving: matches!(peer.phase, Phase::Serving | Phase::Stopping),
                     report: Some(&peer.assessment.report),
                 }),
             }
@@ -31,7 +31,7 @@ impl World {
         let responding = voters.iter().filter(|voter| voter.response.is_some()).count();
         let inputs = AssessmentInputs {
             node: node.run.node,
-            serves: matches!(node.phase, Phase::Serving | Phase::Stopping),
+            is_serving: matches!(node.phase, Phase::Serving | Phase::Stopping),
             is_healthy: node.serves(),
             // Raft is not simulated: any node that reaches a majority could be the leader.
             leader: ((responding + 1) * 2 > self.hosts.len()).then_some(node.run.node),

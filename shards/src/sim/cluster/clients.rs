@@ -11,13 +11,13 @@ use crate::sim::server::Input;
 use crate::sim::world::EPOCH_MS;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Interval of health checks, ms.
-const HEALTH_MS: u64 = 5_000;
+/// Interval between a client's health checks.
+const HEALTH_INTERVAL_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct Client {
     /// Set for a watch-only client: the node that it always connects to.
-    pub watches: Option<usize>,
+    pub watched_host: Option<usize>,
     pub sdk: Sdk,
     /// True while the client opens a connection that will replace the current one.
     pub is_switching: bool,
@@ -32,8 +32,7 @@ pub struct Client {
     pub subscriptions: BTreeSet<ServiceKey>,
     /// The instances that a node has confirmed, by service.
     confirmed: BTreeMap<ServiceKey, String>,
-    /// The last list of each service that has arrived, on any node.
-    arrived: BTreeMap<ServiceKey, List>,
+    last_lists: BTreeMap<ServiceKey, List>,
     /// The hosts that the client's listeners last received. As in Java, listeners are not notified
     /// of a list with a lower revision than the previous one.
     pub notified: BTreeMap<ServiceKey, BTreeSet<String>>,
@@ -42,12 +41,12 @@ pub struct Client {
 impl Client {
     /// A client that always connects to this node, and subscribes to these services.
     pub fn watching(host: usize, services: BTreeSet<ServiceKey>) -> Self {
-        Self { watches: Some(host), subscriptions: services, ..Self::default() }
+        Self { watched_host: Some(host), subscriptions: services, ..Self::default() }
     }
 
     /// Subscribes to a service. If it was subscribed just before, its list may still be cached.
     fn subscribe(&mut self, service: ServiceKey) {
-        let seen = self.online.as_ref().and_then(|online| online.seen.get(&service));
+        let seen = self.online.as_ref().and_then(|online| online.lists.get(&service));
         if let Some(list) = seen.map(|seen| seen.list.clone()) {
             self.on_list(&service, list);
         }
@@ -55,11 +54,11 @@ impl Client {
     }
 
     fn on_list(&mut self, service: &ServiceKey, list: List) {
-        let before = self.arrived.get(service);
+        let before = self.last_lists.get(service);
         if before.is_none_or(|before| list.revision >= before.revision) {
             self.notified.insert(service.clone(), list.hosts.clone());
         }
-        self.arrived.insert(service.clone(), list);
+        self.last_lists.insert(service.clone(), list);
     }
 
     /// The next request that reconciles the node with the client's desired state.
@@ -95,7 +94,7 @@ impl Client {
         if let Some(service) = subscribed.keys().filter(is_unwanted).find(|key| !is_pending(key)) {
             return Some(Op::Unsubscribe(service.clone()));
         }
-        (now_ms >= self.last_call_ms + HEALTH_MS).then_some(Op::Health)
+        (now_ms >= self.last_call_ms + HEALTH_INTERVAL_MS).then_some(Op::Health)
     }
 }
 
@@ -103,8 +102,8 @@ impl World {
     pub(super) fn act(&mut self, client: usize) {
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
         self.clock.at(self.clock.now_ms + pause_ms, Event::Act(client));
-        if !self.healed && self.clients[client].watches.is_none() {
-            self.random_action(client);
+        if !self.healed && self.clients[client].watched_host.is_none() {
+            self.change_at_random(client);
         }
         self.send_requests(client);
     }
@@ -115,8 +114,7 @@ impl World {
         }
     }
 
-    /// A client changes its registrations or subscriptions.
-    fn random_action(&mut self, client: usize) {
+    fn change_at_random(&mut self, client: usize) {
         let service = self.random.pick(&self.services);
         match self.random.below(100) {
             0..14 => self.publish(client, &service),
@@ -131,13 +129,13 @@ impl World {
                 self.clients[client].subscriptions.clear();
                 self.disconnect(client);
                 self.clients[client].notified.clear();
-                self.clients[client].arrived.clear();
+                self.clients[client].last_lists.clear();
             }
             _ => {}
         }
     }
 
-    /// A client publishes a new instance.
+    /// Makes a client publish a new instance of the service, replacing its previous one.
     pub(super) fn publish(&mut self, client: usize, service: &ServiceKey) {
         self.unpublish(client, service);
         self.ports += 1;
@@ -148,7 +146,7 @@ impl World {
 
     pub(super) fn unpublish(&mut self, client: usize, service: &ServiceKey) {
         if let Some(instance) = self.clients[client].desired.remove(service) {
-            self.truth.withdrawn(&instance.text());
+            self.oracle.withdrawn(&instance.text());
         }
     }
 
@@ -158,7 +156,8 @@ impl World {
             return;
         }
         let serving = (0..self.hosts.len()).filter(|host| {
-            let is_eligible = self.clients[client].watches.is_none_or(|watched| watched == *host);
+            let is_eligible =
+                self.clients[client].watched_host.is_none_or(|watched| watched == *host);
             is_eligible && self.hosts[*host].node.as_ref().is_some_and(|node| node.serves())
         });
         let serving: Vec<usize> = serving.collect();
@@ -210,7 +209,6 @@ impl World {
         self.clock.at(online.to_server_ms, Event::Input { at, core, input });
     }
 
-    /// A client ends its connection.
     pub(super) fn disconnect(&mut self, client: usize) {
         let conn = self.clients[client].online.as_ref().map(|online| online.conn);
         if let Some(conn) = conn {
@@ -224,13 +222,12 @@ impl World {
         let now_ms = self.clock.now_ms;
         let state = &mut self.clients[client];
         if state.online.take().is_some() {
-            state.desired.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
+            state.desired.values().for_each(|instance| self.oracle.lost(&instance.text(), now_ms));
             let at_ms = now_ms + self.reconnect_delay_ms(client);
             self.clock.at(at_ms, Event::Connect(client));
         }
     }
 
-    /// Delivers a message to a client.
     pub(super) fn deliver(
         &mut self,
         client: usize,
@@ -262,18 +259,18 @@ impl World {
         {
             state.on_list(&service, list);
         }
-        if let Some(op) = op.filter(|_| read.success()) {
+        if let Some(op) = op.filter(|_| read.is_success()) {
             self.on_confirmed(client, &op);
         }
         self.log(|_| format!("client {client} reads {}: {}", read.kind, read.json));
         let is_reset = read.kind == "ConnectResetRequest";
-        if let Reaction::Ack(request_id) | Reaction::Alive(request_id) = reaction
+        if let Reaction::Ack(request_id) | Reaction::AlwaysAck(request_id) = reaction
             && !(is_reset && self.clients[client].sdk == Sdk::Python)
         {
             self.send_input(client, Input::Ack { conn, request_id, accepted: true });
         }
         if is_reset {
-            self.redirected(client);
+            self.on_redirect(client);
         }
         Ok(())
     }
@@ -285,15 +282,15 @@ impl World {
                 let text = instance.text();
                 self.summary.registrations += 1;
                 let spread_ms = self.spread_ms();
-                self.truth.registered(&text, now_ms, spread_ms);
+                self.oracle.registered(&text, now_ms, spread_ms);
                 let state = &mut self.clients[client];
                 let before = state.confirmed.insert(service.clone(), text.clone());
                 let before = before.filter(|before| *before != text);
-                before.iter().for_each(|text| self.truth.removed(text, now_ms, lag_ms));
+                before.iter().for_each(|text| self.oracle.removed(text, now_ms, lag_ms));
             }
             Op::Deregister(service) => {
                 let before = self.clients[client].confirmed.remove(service);
-                before.iter().for_each(|text| self.truth.removed(text, now_ms, lag_ms));
+                before.iter().for_each(|text| self.oracle.removed(text, now_ms, lag_ms));
             }
             _ => {}
         }

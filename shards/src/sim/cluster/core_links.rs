@@ -1,5 +1,5 @@
-//! The connections of core links. Each has its own delays and losses, and no order with the other
-//! links or with the control connection.
+//! Simulated core links (direct connections between cores of two nodes). Each has its own delays
+//! and losses, and is unordered relative to other links and to the control connection.
 
 use crate::distro::Request;
 use crate::distro::item::Run;

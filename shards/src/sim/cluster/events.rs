@@ -10,8 +10,7 @@ use crate::sim::cluster::node::Requester;
 use crate::sim::server::Input;
 use bytes::Bytes;
 
-/// Events for a run of a node carry its host and incarnation. They are dropped if that run has
-/// ended.
+/// A simulation event. One with an `at` field is dropped if that node incarnation has ended.
 #[derive(Debug)]
 pub enum Event {
     Turn {
@@ -99,7 +98,7 @@ pub enum Event {
     },
 }
 
-/// A run of a node.
+/// One incarnation of a node: a process on a host, from its start to its exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeRun {
     pub host: usize,
@@ -130,8 +129,7 @@ pub enum AwaitedResponse {
 }
 
 impl Event {
-    /// The node run that the event is for.
-    pub fn at(&self) -> Option<NodeRun> {
+    pub fn target(&self) -> Option<NodeRun> {
         match self {
             Event::Turn { at, .. }
             | Event::Input { at, .. }

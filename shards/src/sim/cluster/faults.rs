@@ -22,13 +22,11 @@ pub struct Faults {
     pub link_ms_max: u64,
     /// Probability that a message between nodes is lost, with its connection, in 1/10,000.
     pub loss_per_myriad: u64,
-    /// The clocks of all nodes agree. Otherwise only nodes that are in contact can order two
-    /// registrations.
+    /// Whether all clocks agree. If not, only connected nodes can order two registrations.
     pub clocks_agree: bool,
     /// True if faults leave clients time to reconnect, in which case no list may become empty.
     pub is_calm: bool,
-    /// The time at which the cluster version enables core links: before the run, during it, or
-    /// never.
+    /// When the cluster version enables core links: before the run, during it, or never.
     pub links_from_ms: u64,
 }
 
@@ -43,13 +41,12 @@ pub enum Fault {
     Redirect,
     /// The node's process stalls for `ms`.
     Stall { ms: u64 },
-    /// The node's outgoing messages to other nodes, its incoming ones, or both are dropped for
-    /// `ms`.
+    /// For `ms`, the node's outgoing peer messages, its incoming ones, or both are dropped.
     Cut { sends: bool, receives: bool, ms: u64 },
     /// The node's core links that carry `slot` are cut for `ms`; everything else works.
     CutLinks { slot: u16, ms: u64 },
     /// The node's clock jumps ahead by `ms`.
-    Jump { ms: u64 },
+    ClockJump { ms: u64 },
     /// All nodes are killed.
     KillAll,
 }
@@ -110,7 +107,7 @@ impl Faults {
                 let (sends, receives) = random.pick(&[(true, true), (true, false), (false, true)]);
                 Fault::Cut { sends, receives, ms }
             }
-            85..93 if !self.clocks_agree => Fault::Jump { ms: random.between(1, 3_600_000) },
+            85..93 if !self.clocks_agree => Fault::ClockJump { ms: random.between(1, 3_600_000) },
             _ => Fault::KillAll,
         }
     }

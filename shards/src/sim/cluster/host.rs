@@ -15,7 +15,7 @@ pub struct Host {
     /// The `instances` file of the last run.
     pub file: Vec<Items>,
     revision: u64,
-    /// Offset of the host's wall clock.
+    /// How far the host's wall clock is ahead of the simulated time.
     pub ahead_ms: u64,
     /// The node does not run until this time.
     pub stalled_until_ms: u64,
@@ -46,8 +46,7 @@ impl Host {
         self.node.insert(node)
     }
 
-    /// Crashes the node, and returns it.
-    pub fn end(&mut self, random: &mut Random) -> Option<Node> {
+    pub fn crash(&mut self, random: &mut Random) -> Option<Node> {
         let node = self.node.take()?;
         let served = node.servers.iter().map(|server| server.shard.highest_revision()).max();
         self.revision = served.unwrap_or(0) + random.pick(&[0, REVISIONS_AHEAD]);

@@ -7,14 +7,14 @@ use crate::sim::client::Instance;
 use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::world::World;
 
-/// Interval of heartbeats, and of retrying a failed call, ms.
+/// Intervals between heartbeats, and between retries of a failed call.
 const HEARTBEAT_MS: u64 = 5_000;
 const RETRY_MS: u64 = 500;
 
-/// How late a heartbeat may arrive, ms.
+/// Maximum delay of a heartbeat.
 const LATE_MS_MAX: u64 = 4_000;
 
-/// A registration without a response may still be executed within this time, ms.
+/// How long after it was sent an unanswered registration may still be executed.
 const IN_FLIGHT_MS: u64 = 30_000;
 
 /// The clusters that an instance is changed to, in order.
@@ -26,8 +26,7 @@ pub struct HttpClient {
     pub instance: Instance,
     /// The host that gets all calls until one fails, as with the Python SDK.
     pub preferred_host: Option<usize>,
-    /// `is_wanted` is the client's desired state; `is_registered` is its state according to the
-    /// last response.
+    /// Whether the client wants to be registered, and whether the last response says that it is.
     pub is_wanted: bool,
     pub is_registered: bool,
     /// The instance that a node has confirmed.
@@ -40,9 +39,9 @@ pub struct HttpClient {
     /// The number of times that the client has changed its instance.
     changes: usize,
     /// The client does not change its instance before this time.
-    settles_ms: u64,
+    next_change_ms: u64,
     /// The time by which all nodes know the client's last registration.
-    pub known_ms: u64,
+    pub replicated_ms: u64,
 }
 
 impl HttpClient {
@@ -60,8 +59,8 @@ impl HttpClient {
             attempt: (0, 0),
             has_response: true,
             changes: 0,
-            settles_ms: 0,
-            known_ms: 0,
+            next_change_ms: 0,
+            replicated_ms: 0,
         }
     }
 
@@ -75,7 +74,7 @@ impl HttpClient {
     }
 
     /// The client's next call; `None` if it has nothing to send.
-    fn next(&self) -> Option<Call> {
+    fn next_call(&self) -> Option<Call> {
         let name = Name {
             namespace: self.service.namespace().to_owned(),
             group: self.service.group().to_owned(),
@@ -88,7 +87,7 @@ impl HttpClient {
         };
         match (self.is_wanted, self.is_registered) {
             (true, true) => Some(Call::Heartbeat { name, address, instance: None }),
-            (true, false) => Some(Call::Register { name, instance: self.instance.wire() }),
+            (true, false) => Some(Call::Register { name, instance: self.instance.to_wire() }),
             (false, true) => Some(Call::Deregister { name, address, ephemeral: true }),
             (false, false) => None,
         }
@@ -103,22 +102,22 @@ impl World {
         let state = &mut self.http_clients[client];
         let before = state.instance.text();
         if !state.has_response {
-            self.truth.lost(&before, now_ms);
+            self.oracle.lost(&before, now_ms);
             if !state.is_registered {
-                state.settles_ms = now_ms + IN_FLIGHT_MS;
+                state.next_change_ms = now_ms + IN_FLIGHT_MS;
             }
         }
-        if !self.healed && now_ms >= state.settles_ms {
+        if !self.healed && now_ms >= state.next_change_ms {
             match self.random.below(100) {
                 0..6 if state.is_wanted => state.is_wanted = false,
                 0..40 if state.is_registered == state.is_wanted && is_clear => state.change(),
                 _ => {}
             }
             if !state.is_wanted || state.instance.text() != before {
-                self.truth.withdrawn(&before);
+                self.oracle.withdrawn(&before);
             }
         }
-        let (call, is_heartbeat) = (state.next(), state.is_registered && state.is_wanted);
+        let (call, is_heartbeat) = (state.next_call(), state.is_registered && state.is_wanted);
         let pause_ms = if is_heartbeat { HEARTBEAT_MS } else { RETRY_MS };
         self.clock.at(now_ms + pause_ms, Event::HttpCall(client));
         let serving: Vec<usize> = (0..self.hosts.len())
@@ -148,7 +147,7 @@ impl World {
     /// Repeats a failed heartbeat on the next server, as SDKs do.
     fn fail_over(&mut self, client: usize) {
         let state = &mut self.http_clients[client];
-        let Some(call @ Call::Heartbeat { .. }) = state.next() else { return };
+        let Some(call @ Call::Heartbeat { .. }) = state.next_call() else { return };
         while state.attempt.1 + 1 < self.hosts.len() {
             state.attempt.1 += 1;
             let host = (state.attempt.0 + state.attempt.1) % self.hosts.len();
@@ -184,14 +183,15 @@ impl World {
         let (is_registered, is_wanted) = (state.is_registered, state.is_wanted);
         let (now_ms, lag_ms, spread_ms) = (self.clock.now_ms, self.lag_ms(), self.spread_ms());
         if *result == CallResult::Done && is_wanted {
-            self.http_clients[client].known_ms = self.disrupted_until_ms.max(now_ms + spread_ms);
+            self.http_clients[client].replicated_ms =
+                self.disrupted_until_ms.max(now_ms + spread_ms);
         }
         if is_registered && is_wanted {
-            self.truth.registered(&text, now_ms, spread_ms);
+            self.oracle.registered(&text, now_ms, spread_ms);
         }
         if let Some(before) = before.filter(|before| !is_wanted || is_registered && *before != text)
         {
-            self.truth.removed(&before, now_ms, lag_ms);
+            self.oracle.removed(&before, now_ms, lag_ms);
         }
     }
 }

@@ -26,13 +26,12 @@ pub struct Link {
 pub enum SendOutcome {
     /// The message arrives at `at_ms`.
     Arrives { at_ms: u64 },
-    /// The sender detects the broken connection at `detected_ms`; the message arrives late, if at
-    /// all.
+    /// The sender detects the failure at `detected_ms`; the message arrives late, if at all.
     Lost { detected_ms: u64, late_ms: Option<u64> },
 }
 
 impl Link {
-    /// Uses the connection to this run of the other node, or makes one.
+    /// Returns the connection to this incarnation of the other node, opening one if needed.
     pub fn connect(&mut self, incarnation: u64, connections: &mut u64) -> u64 {
         if self.connection == 0 || self.incarnation != incarnation {
             *connections += 1;
@@ -70,8 +69,7 @@ impl Link {
         self.connection = 0;
         let detected_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
         let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * PEER_TIMEOUT_MS);
-        // A message later than this is dropped, because the receiver has also given up the
-        // connection by then.
+        // Later messages are dropped, because the receiver has closed the connection by then.
         let is_delivered = random.percent(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
         SendOutcome::Lost { detected_ms, late_ms: is_delivered.then_some(late_ms) }
     }

@@ -13,14 +13,13 @@ use crate::sim::cluster::world::World;
 /// Time allowed for the nodes to start and list all providers.
 const SETUP_MS: u64 = 12_000;
 
-/// Interval of the restarts of a rolling restart, ms.
+/// Interval between the restarts of a rolling restart.
 const RESTART_MS: u64 = 8_000;
 
-/// Disruptions of one run.
-const STEPS: usize = 3;
+const DISRUPTIONS_PER_RUN: usize = 3;
 
-/// Longest partition, ms. Retention counts from the last contact, which for a Python client can be
-/// two attempts to register before the partition began.
+/// Longest partition. Retention counts from the last contact, which for a Python client can be two
+/// registration attempts before the partition began.
 const PARTITION_MS_MAX: u64 = 110_000;
 
 impl World {
@@ -28,8 +27,8 @@ impl World {
         self.log(|world| format!("{:?}", world.faults));
         self.set_up_providers();
         self.run_until(SETUP_MS)?;
-        self.truth.is_strict = true;
-        for _ in 0..STEPS {
+        self.oracle.is_strict = true;
+        for _ in 0..DISRUPTIONS_PER_RUN {
             self.disrupt()?;
             let pause_ms = self.random.between(1_000, 20_000);
             self.pause(pause_ms)?;
@@ -91,7 +90,7 @@ impl World {
             65..80 => self.cut_links()?,
             _ => self.partition(host)?,
         }
-        // A provider ends its service, possibly before it has registered again.
+        // A provider deregisters, possibly before it has re-registered after the disruption.
         if self.random.percent(50) {
             let delay_ms = self.random.below(5_000);
             self.pause(delay_ms)?;
@@ -116,7 +115,7 @@ impl World {
         self.pause(ms / 2)
     }
 
-    /// A provider loses its node, and the other nodes cannot send the slot of its service.
+    /// Makes a provider lose its node while the other nodes cannot replicate its service's slot.
     fn cut_links(&mut self) -> Result<(), String> {
         let client = self.random.below(self.faults.clients) as usize;
         let Some(lost) = self.clients[client].at.map(|at| at.host) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! One run of a simulated node: its cores, the queues between them, and its side of the links.
+//! One incarnation of a simulated node: its cores, their queues, and its side of the links.
 
 use crate::distro::assessment::Assessment;
 use crate::distro::item::{Items, Run};
@@ -86,11 +86,11 @@ pub struct Node {
     pub last_run: Option<Departure>,
     pub serving_since_ms: u64,
     /// The scope of the current or latest purge of the last run's instances.
-    cleared: PurgeScope,
+    purge_scope: PurgeScope,
     pub requesters: BTreeMap<u32, Requester>,
     last_ticket: u32,
     pub file_task: Option<FileTask>,
-    /// Turns that are due, with their times.
+    /// Core turns to schedule, each with its time.
     pub wakes: Vec<(Core, u64)>,
 }
 
@@ -107,7 +107,7 @@ impl Node {
         let map = CoreMap { cores };
         let settings = Settings { has_peers: true, planted, ..Settings::default() };
         let mut peers = Peers::new(map, 0, UNREACHABLE_RETENTION_MS);
-        peers.planted = planted;
+        peers.planted_bug = planted;
         let server = |core| {
             let shard = Shard::new(Core(core), map, settings.clone(), run.incarnation);
             Server::new(Core(core), shard.with_revisions_above(revision))
@@ -125,7 +125,7 @@ impl Node {
             phase: Phase::Loading,
             last_run: None,
             serving_since_ms: 0,
-            cleared: PurgeScope::All,
+            purge_scope: PurgeScope::All,
             requesters: BTreeMap::new(),
             last_ticket: 0,
             file_task: None,
@@ -146,13 +146,12 @@ impl Node {
         self.phase == Phase::Serving
     }
 
-    /// Hands an input to a core.
-    pub fn put(&mut self, core: Core, input: Input, now_ms: u64) {
+    pub fn enqueue(&mut self, core: Core, input: Input, now_ms: u64) {
         self.servers[usize::from(core.0)].inbox.push_back(input);
         self.wakes.push((core, now_ms));
     }
 
-    /// Sends a call as the server's tasks do: through the last core, or a link's own.
+    /// Sends a call like the server's tasks do: via the Raft core, or via the core of a link.
     pub fn call(&mut self, requester: Requester, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
@@ -162,13 +161,13 @@ impl Node {
             self.map.raft_core().0
         };
         self.requesters.insert(ticket, requester);
-        self.put(core, Input::ApiCall { ticket, call }, now_ms);
+        self.enqueue(core, Input::ApiCall { ticket, call }, now_ms);
     }
 
     /// Begins to load the instances of the last run. False if there are none.
     pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
         let mut task = FileTask::default();
-        let peer = Peer::EARLIER;
+        let peer = Peer::PREVIOUS_RUN;
         if pages.iter().any(|items| !items.is_empty()) {
             self.last_run = Some(Departure::LAST_RUN);
             for core in (0..self.map.cores).map(Core) {
@@ -192,26 +191,26 @@ impl Node {
     }
 
     /// Begins to drop the instances of the last run that are due.
-    pub fn expire_earlier(&mut self, now_ms: u64) {
+    pub fn expire_last_run(&mut self, now_ms: u64) {
         let (elapsed_ms, conditions) = (now_ms - self.serving_since_ms, self.peers.conditions());
         if let Some(scope) =
             self.last_run.and_then(|departure| departure.due_sweep(elapsed_ms, conditions))
         {
-            self.clear(scope, now_ms);
+            self.purge_last_run(scope, now_ms);
         }
     }
 
     /// Begins to purge the instances of the last run within `scope`.
-    pub fn clear(&mut self, scope: PurgeScope, now_ms: u64) {
-        self.cleared = scope;
-        let purge = Request::Purge { peer: Peer::EARLIER, from: 0, scope };
+    pub fn purge_last_run(&mut self, scope: PurgeScope, now_ms: u64) {
+        self.purge_scope = scope;
+        let purge = Request::Purge { peer: Peer::PREVIOUS_RUN, from: 0, scope };
         let steps = (0..self.map.cores).map(|core| (Core(core), purge.clone())).collect();
         self.file_task = Some(FileTask { steps, ..FileTask::default() });
         self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
         self.next_step(now_ms);
     }
 
-    /// Begins to write the file.
+    /// Starts the task that writes the `instances` file.
     pub fn save(&mut self, now_ms: u64) {
         let read = |core| (Core(core), Request::Published { from: 0 });
         let steps = (0..self.map.cores).map(read).collect();
@@ -238,12 +237,20 @@ impl Node {
             }
             Reply::Purged { next, kept, .. } => {
                 task.kept += kept;
-                let purge =
-                    |from| Request::Purge { peer: Peer::EARLIER, from, scope: self.cleared };
+                let purge = |from| Request::Purge {
+                    peer: Peer::PREVIOUS_RUN,
+                    from,
+                    scope: self.purge_scope,
+                };
                 let rest = next.map(|from| (core, purge(from)));
                 rest.into_iter().for_each(|step| task.steps.push_front(step));
                 if let Some(last_run) = self.last_run.as_mut().filter(|_| task.steps.is_empty()) {
-                    last_run.on_swept(now_ms - self.serving_since_ms, self.cleared, 0, task.kept);
+                    last_run.on_swept(
+                        now_ms - self.serving_since_ms,
+                        self.purge_scope,
+                        0,
+                        task.kept,
+                    );
                 }
             }
             _ => {}
@@ -255,8 +262,7 @@ impl Node {
         None
     }
 
-    /// One turn of a core, in the same order as in the reactor. Returns the effects that leave the
-    /// node.
+    /// Runs one turn of a core, in the reactor's order. Returns the effects that leave the node.
     pub fn turn(
         &mut self,
         core: Core,
@@ -267,7 +273,7 @@ impl Node {
         let (mut effects, mut external) = (Effects::default(), Vec::new());
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
         if gap_ms > 1_000 {
-            self.servers[at].shard.stalled(now, gap_ms);
+            self.servers[at].shard.on_stall(now, gap_ms);
         }
         for _ in 0..TURN_INPUTS {
             let server = &mut self.servers[at];
@@ -308,7 +314,7 @@ impl Node {
         let server = &self.servers[usize::from(core.0)];
         let busy = !server.inbox.is_empty() || server.shard.has_work();
         let wake_ms = server.shard.next_wake().map(|tick_ms| tick_ms + self.began_ms);
-        let next = [busy.then_some(now_ms), wake_ms, self.net.next_ms(server.addr)];
+        let next = [busy.then_some(now_ms), wake_ms, self.net.next_arrival_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
             self.wakes.push((core, next_ms.max(now_ms + 1)));
         }

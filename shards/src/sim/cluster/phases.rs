@@ -1,4 +1,4 @@
-//! The phases of a run: faults, recovery, rest, a last change; and the final invariants.
+//! The phases of a run (faults, recovery, settling, a final change) and the final invariants.
 
 use crate::distro::link::SlotRange;
 use crate::key::{Core, ServiceKey};
@@ -13,27 +13,26 @@ use crate::sim::server::Input;
 use std::collections::BTreeSet;
 
 /// Time after healing by which nodes no longer list instances retained from their last runs.
-const REST_MS: u64 = 16_000;
+const SETTLE_MS: u64 = 16_000;
 
 /// Time after healing by which all nodes must be up, stale instances dropped, and digests compared.
-const REST_MS_MAX: u64 = 80_000;
+const SETTLE_MS_MAX: u64 = 80_000;
 const RECHECK_MS: u64 = 5_000;
 
 /// Time allowed for the nodes to start and the clients to register before the first fault.
-const FIRST_MS: u64 = 4_000;
+const FIRST_FAULT_MS: u64 = 4_000;
 
-/// How long a change may take to reach all watchers while nothing fails, ms. Less than the interval
-/// of comparing digests.
-const SPREAD_MS: u64 = 1_000;
+/// Time for a change to reach all watchers without faults; less than the digest interval.
+const PROPAGATION_MS: u64 = 1_000;
 
 /// How long a stopping node waits for its clients, ms.
 const DRAIN_MS: u64 = 3_500;
 
 /// How long a client may take to notice that its host has vanished, ms.
-const NOTICED_MS_MAX: u64 = 6_000;
+const DETECTION_MS_MAX: u64 = 6_000;
 
 /// Time after a fault within which nodes compare digests and repair differences.
-const REPAIRED_MS: u64 = 10_000;
+const REPAIR_MS: u64 = 10_000;
 
 /// Changes that a node received within this time may not be in its file yet, ms.
 const UNSAVED_MS: u64 = 1_500;
@@ -55,14 +54,14 @@ impl World {
             let at_ms = self.random.below(5_000);
             self.clock.at(at_ms, Event::HttpCall(http_client));
         }
-        let first_ms = self.random.between(FIRST_MS, 2 * FIRST_MS);
+        let first_ms = self.random.between(FIRST_FAULT_MS, 2 * FIRST_FAULT_MS);
         self.clock.at(first_ms, Event::Fault);
         self.run_until(self.faults.chaos_ms)?;
         self.heal();
         let healed_ms = self.clock.now_ms;
-        self.run_until(healed_ms + REST_MS)?;
+        self.run_until(healed_ms + SETTLE_MS)?;
         while let Err(text) = self.verify() {
-            if self.clock.now_ms >= healed_ms + REST_MS_MAX {
+            if self.clock.now_ms >= healed_ms + SETTLE_MS_MAX {
                 return Err(text);
             }
             self.run_until(self.clock.now_ms + RECHECK_MS)?;
@@ -71,7 +70,7 @@ impl World {
         self.log(|_| "a last change".to_owned());
         self.publish(client, &service);
         self.clock.at(self.clock.now_ms, Event::Act(client));
-        self.run_until(self.clock.now_ms + SPREAD_MS + 6 * self.faults.link_ms_max)?;
+        self.run_until(self.clock.now_ms + PROPAGATION_MS + 6 * self.faults.link_ms_max)?;
         self.verify_lists().map_err(|text| format!("after a last change: {text}"))
     }
 
@@ -79,7 +78,7 @@ impl World {
     pub(super) fn spread_ms(&self) -> u64 {
         let is_disrupted = self.clock.now_ms < self.disrupted_until_ms;
         match self.faults.loss_per_myriad > 0 || is_disrupted {
-            true => REPAIRED_MS,
+            true => REPAIR_MS,
             false => self.lag_ms(),
         }
     }
@@ -120,8 +119,7 @@ impl World {
             }
             Fault::Redirect => self.redirect(host),
             Fault::Stop => self.stop(host),
-            // A stall is neither shortened nor extended: later events would overtake those that
-            // wait for its end.
+            // An ongoing stall is left unchanged, or later events would overtake deferred ones.
             Fault::Stall { .. } if now_ms < self.hosts[host].stalled_until_ms => {}
             Fault::Stall { ms } => {
                 duration_ms = ms;
@@ -133,7 +131,7 @@ impl World {
             }
             Fault::Cut { sends, receives, ms } => {
                 duration_ms = ms;
-                self.summary.cuts += 1;
+                self.summary.partitions += 1;
                 for other in (0..self.hosts.len()).filter(|other| *other != host) {
                     if sends {
                         self.links[host][other].cut_until_ms = now_ms + ms;
@@ -148,39 +146,39 @@ impl World {
                 let cut = (SlotRange { first: slot, end: slot + 1 }, now_ms + ms);
                 self.links[host].iter_mut().for_each(|link| link.cut_slots = Some(cut));
             }
-            Fault::Jump { ms } => {
-                self.summary.jumps += 1;
+            Fault::ClockJump { ms } => {
+                self.summary.clock_jumps += 1;
                 self.hosts[host].ahead_ms += ms;
                 if let Some(node) = self.node(host) {
                     node.ahead_ms += ms;
                 }
             }
         }
-        let until_ms = now_ms + duration_ms + REPAIRED_MS;
+        let until_ms = now_ms + duration_ms + REPAIR_MS;
         self.disrupted_until_ms = self.disrupted_until_ms.max(until_ms);
     }
 
     fn kill(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
-        let Some(node) = self.hosts[host].end(&mut self.random) else { return };
+        let Some(node) = self.hosts[host].crash(&mut self.random) else { return };
         self.summary.crashes += 1;
         self.hosts[host].stalled_until_ms = now_ms;
         let (run, at) = (node.run, NodeRun { host, incarnation: node.run.incarnation });
-        // Registrations that were not replicated yet are lost, and heartbeats would keep the older
-        // ones alive.
-        let lost = self.http_clients.iter_mut().filter(|http_client| now_ms < http_client.known_ms);
+        // Unreplicated registrations are lost. Redo them, or heartbeats keep older ones alive.
+        let lost =
+            self.http_clients.iter_mut().filter(|http_client| now_ms < http_client.replicated_ms);
         lost.for_each(|http_client| http_client.is_registered = false);
         let is_last = self.hosts.iter().all(|host| host.node.is_none());
         if is_last {
-            self.truth.all_lost(now_ms, UNSAVED_MS);
+            self.oracle.all_lost(now_ms, UNSAVED_MS);
         }
         for client in 0..self.clients.len() {
             let entry = &self.clients[client];
             if entry.at != Some(at) || entry.online.is_none() {
                 continue;
             }
-            entry.desired.values().for_each(|instance| self.truth.lost(&instance.text(), now_ms));
-            let after_ms = self.random.pick(&[0, 50, NOTICED_MS_MAX]);
+            entry.desired.values().for_each(|instance| self.oracle.lost(&instance.text(), now_ms));
+            let after_ms = self.random.pick(&[0, 50, DETECTION_MS_MAX]);
             let after_ms = self.random.between(0, after_ms);
             let (session, wire) = (entry.session, ServerMessage::Lost);
             self.clock.at(now_ms + after_ms, Event::Deliver { client, session, wire });
@@ -210,7 +208,7 @@ impl World {
         node.phase = Phase::Stopping;
         node.peers.stop();
         for core in (0..node.map.cores).map(Core) {
-            node.put(core, Input::Stopping, now_ms);
+            node.enqueue(core, Input::Stopping, now_ms);
         }
         let at = NodeRun { host, incarnation: node.run.incarnation };
         self.summary.stops += 1;
@@ -219,7 +217,7 @@ impl World {
     }
 
     /// Ends the process of a gracefully stopped node, and schedules its restart.
-    pub(super) fn stopped(&mut self, host: usize) {
+    pub(super) fn exit_and_restart(&mut self, host: usize) {
         self.kill(host);
         let down_ms = self.random.below(2_000);
         self.clock.at(self.clock.now_ms + down_ms, Event::Start { host });
@@ -256,7 +254,7 @@ impl World {
         for (number, host) in self.hosts.iter().enumerate() {
             let node = host.node.as_ref().filter(|node| node.serves());
             let Some(node) = node else { return Err(format!("node {number} does not serve")) };
-            for (other, differ) in node.peers.differences() {
+            for (other, differ) in node.peers.mismatched_slots() {
                 if differ != Some(0) {
                     return Err(format!("{differ:?} slots of node {number} differ on {other}"));
                 }
@@ -272,7 +270,7 @@ impl World {
             };
             for service in &client.subscriptions {
                 let published = self.published(service);
-                let seen = online.seen.get(service).map(|seen| &seen.list.hosts);
+                let seen = online.lists.get(service).map(|seen| &seen.list.hosts);
                 if seen != Some(&published) {
                     return Err(format!(
                         "client {number} on node {:?} was last told {seen:?} of {service:?}, but \

@@ -8,13 +8,12 @@ use crate::naming::host::Host;
 use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest, Reply};
 use crate::sim::cluster::host::Host as SimHost;
 use crate::sim::cluster::links::{PEER_TIMEOUT_MS, SendOutcome};
-use crate::sim::cluster::world::{Pending, World};
+use crate::sim::cluster::world::{PendingCall, World};
 use bytes::Bytes;
 
-/// Timeout of calls between nodes. Forwarded calls of HTTP clients use the shorter
-/// [`CALL_TIMEOUT_MS`].
+/// Timeouts of calls between nodes: in general, and for forwarded calls of HTTP clients.
 const TIMEOUT_MS: u64 = 5_000;
-const CALL_TIMEOUT_MS: u64 = 2_000;
+const FORWARD_TIMEOUT_MS: u64 = 2_000;
 
 /// Time after a start from which a node knows the instances of all its clients, ms.
 const SETTLED_MS: u64 = 15_000;
@@ -35,14 +34,14 @@ impl World {
         let from = NodeRun { host, incarnation: run.incarnation };
         self.last_call += 1;
         let call = self.last_call;
-        self.calls.insert(call, Pending { from, to, awaited });
+        self.calls.insert(call, PendingCall { from, to, awaited });
         self.summary.messages += 1;
         let Some(incarnation) = self.node(to).map(|node| node.run.incarnation) else {
             let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
             return self.fail_call(call, now_ms + if is_cut { PEER_TIMEOUT_MS } else { 1 });
         };
         let is_call = matches!(awaited, AwaitedResponse::Call { .. });
-        self.fail_call(call, now_ms + if is_call { CALL_TIMEOUT_MS } else { TIMEOUT_MS });
+        self.fail_call(call, now_ms + if is_call { FORWARD_TIMEOUT_MS } else { TIMEOUT_MS });
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         let is_lost = self.random.below(10_000) < self.faults.loss_per_myriad;
         let link = &mut self.links[host][to];
@@ -74,7 +73,13 @@ impl World {
     }
 
     /// Handles a request from another node.
-    pub(super) fn arrive(&mut self, at: NodeRun, from: &Caller, call: u64, request: PeerRequest) {
+    pub(super) fn on_peer_request(
+        &mut self,
+        at: NodeRun,
+        from: &Caller,
+        call: u64,
+        request: PeerRequest,
+    ) {
         let now_ms = self.clock.now_ms;
         if let PeerRequest::Changes(message) = &request {
             let line = |_: &Self| {
@@ -99,10 +104,10 @@ impl World {
         self.run_peer_actions(at.host);
     }
 
-    /// A node responds to a call.
+    /// Sends `host`'s response to a call from another node.
     pub(super) fn respond(&mut self, host: usize, call: u64, response: Bytes) {
         let now_ms = self.clock.now_ms;
-        let Some(Pending { from, awaited, .. }) = self.calls.get(&call).copied() else {
+        let Some(PendingCall { from, awaited, .. }) = self.calls.get(&call).copied() else {
             return;
         };
         if self.links[host][from.host].is_cut(now_ms) {
@@ -121,7 +126,7 @@ impl World {
         self.clock.at(at_ms, Event::Response { at: from, call, response });
     }
 
-    /// A node receives the response to its call; `None` if the call failed.
+    /// Handles the response to a node's call; `None` if the call failed.
     pub(super) fn on_response(&mut self, at: NodeRun, call: u64, response: Option<Reply>) {
         let now_ms = self.clock.now_ms;
         let Some(pending) = self.calls.remove(&call) else { return };
@@ -153,16 +158,18 @@ pub(super) fn describe(message: &Bytes) -> String {
         return "what it cannot read".to_owned();
     };
     let item = |(_, bytes): &(u16, Bytes)| match Control::decode(bytes) {
-        Some(Control::Retained { run, item, .. }) => format!("of {}: {}", run.node, change(&item)),
+        Some(Control::Retained { run, item, .. }) => {
+            format!("of {}: {}", run.node, describe_change(&item))
+        }
         Some(control) => format!("{control:?}"),
-        None => change(bytes),
+        None => describe_change(bytes),
     };
     let mut parts: Vec<String> = items.iter().map(item).collect();
     parts.extend(digests.map(|range| format!("{} digests", range.digests.len())));
     parts.join("; ")
 }
 
-fn change(item: &[u8]) -> String {
+fn describe_change(item: &[u8]) -> String {
     match item::read(item) {
         Ok(ReplicatedChange::Put { service, publication, .. }) => {
             let address = |host: &Host| format!("{}:{}:{}", host.ip(), host.port(), host.cluster());

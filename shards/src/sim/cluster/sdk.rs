@@ -3,7 +3,7 @@
 use crate::sim::cluster::events::Event;
 use crate::sim::cluster::world::World;
 
-/// Time that the Java SDK takes to open a connection, ms.
+/// Minimum and maximum time that the Java SDK takes to open a connection.
 const JAVA_CONNECT_MS: (u64, u64) = (20, 600);
 
 /// Interval of the Python SDK's health check, by which it notices a closed connection, ms.
@@ -44,8 +44,7 @@ impl Sdk {
 }
 
 impl World {
-    /// Applies a client's reaction to a redirect.
-    pub(super) fn redirected(&mut self, client: usize) {
+    pub(super) fn on_redirect(&mut self, client: usize) {
         match self.clients[client].sdk {
             Sdk::Prompt => self.disconnect(client),
             Sdk::Java => self.switch_later(client),

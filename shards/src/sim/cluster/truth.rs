@@ -5,7 +5,7 @@ use crate::sim::reading::List;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a client may be without a node before its instances may vanish, ms.
-const LOST_MS: u64 = 12_000;
+const LOSS_GRACE_MS: u64 = 12_000;
 
 /// An instance of a client with a connection. Its address is unique in the run.
 #[derive(Debug, Default)]
@@ -25,15 +25,14 @@ impl InstanceHistory {
         let is_known = self.since_ms.is_some_and(|since_ms| since_ms <= now_ms);
         is_known
             && !self.is_withdrawn
-            && self.lost_ms.is_none_or(|lost_ms| now_ms < lost_ms + LOST_MS)
+            && self.lost_ms.is_none_or(|lost_ms| now_ms < lost_ms + LOSS_GRACE_MS)
     }
 }
 
-/// All instances by their texts, and the last list of each service that each host has served.
+/// Every instance's history by `ip:port:cluster`, and the last list served per host and service.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// If set, an instance that a host has listed must stay listed and healthy while its client
-    /// publishes it.
+    /// If set, a listed instance must stay listed and healthy while its client publishes it.
     pub is_strict: bool,
     histories: BTreeMap<String, InstanceHistory>,
     served: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
@@ -43,15 +42,15 @@ pub struct Oracle {
     delisted: BTreeSet<(RunConn, String)>,
 }
 
-/// A connection to a run of a node. Lists are ordered only per connection, since cores push at
-/// different times.
+/// A node incarnation and a connection to it. Lists are ordered only per connection.
 type RunConn = (u64, ConnKey);
 
 impl Oracle {
     /// Records a confirmed registration, which the other nodes must know within `spread_ms`.
     pub fn registered(&mut self, text: &str, now_ms: u64, spread_ms: u64) {
         let history = self.histories.entry(text.to_owned()).or_default();
-        let was_lost = history.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOST_MS);
+        let was_lost =
+            history.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOSS_GRACE_MS);
         if was_lost || history.since_ms.is_none() {
             history.since_ms = Some(now_ms + spread_ms);
         }
@@ -72,8 +71,7 @@ impl Oracle {
         }
     }
 
-    /// Records that the client no longer publishes the instance, even if no node has confirmed that
-    /// yet.
+    /// Records that the client no longer publishes the instance, confirmed by a node or not.
     pub fn withdrawn(&mut self, text: &str) {
         self.histories.entry(text.to_owned()).or_default().is_withdrawn = true;
     }

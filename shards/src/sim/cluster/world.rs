@@ -20,7 +20,7 @@ use crate::sim::cluster::links::Link;
 use crate::sim::cluster::node::{FileTask, Node, Phase, Requester};
 use crate::sim::cluster::truth::Oracle;
 use crate::sim::random::Random;
-use crate::sim::reading::Decoded;
+use crate::sim::reading::DecodedMessage;
 use crate::sim::server::Input;
 use crate::sim::workload;
 use std::collections::BTreeMap;
@@ -33,11 +33,11 @@ const SAVE_MS: u64 = 1_000;
 const VERSION_LAG_MS: u64 = 300;
 
 /// Delay before a request to a busy core is retried, ms.
-const BUSY_MS: u64 = 2;
+const BUSY_RETRY_MS: u64 = 2;
 
 /// A call of one node to another that waits for its response.
 #[derive(Debug, Clone, Copy)]
-pub struct Pending {
+pub struct PendingCall {
     pub from: NodeRun,
     pub to: usize,
     pub awaited: AwaitedResponse,
@@ -52,14 +52,14 @@ pub struct World {
     /// The links, indexed by sender and then by receiver.
     pub links: Vec<Vec<Link>>,
     pub connections: u64,
-    pub calls: BTreeMap<u64, Pending>,
+    pub calls: BTreeMap<u64, PendingCall>,
     pub last_call: u64,
     /// Core links that wait for their admission, by connection.
     pub requested_links: BTreeMap<u64, Connection>,
     pub clients: Vec<Client>,
     pub http_clients: Vec<HttpClient>,
     pub services: Vec<ServiceKey>,
-    pub truth: Oracle,
+    pub oracle: Oracle,
     pub trace: Vec<String>,
     pub summary: Summary,
     pub(super) bug: Option<PlantedBug>,
@@ -95,7 +95,7 @@ impl World {
             last_call: 0,
             requested_links: BTreeMap::new(),
             services,
-            truth: Oracle::default(),
+            oracle: Oracle::default(),
             trace: Vec::new(),
             summary: Summary::default(),
             bug,
@@ -129,7 +129,7 @@ impl World {
 
     fn dispatch(&mut self, event: Event) -> Result<(), String> {
         let now_ms = self.clock.now_ms;
-        if let Some(at) = event.at() {
+        if let Some(at) = event.target() {
             let host = &self.hosts[at.host];
             if host.node.as_ref().is_none_or(|node| node.run.incarnation != at.incarnation) {
                 self.reject(event);
@@ -144,7 +144,7 @@ impl World {
             Event::Turn { at, core } => return self.turn(at, core),
             Event::Input { at, core, input } => {
                 if let Some(node) = self.node(at.host) {
-                    node.put(core, input, now_ms);
+                    node.enqueue(core, input, now_ms);
                 }
                 self.schedule_turns(at.host);
             }
@@ -163,14 +163,16 @@ impl World {
                 self.request(at.host, requester);
                 self.schedule_turns(at.host);
             }
-            Event::End { at } => self.stopped(at.host),
+            Event::End { at } => self.exit_and_restart(at.host),
             Event::Call { at, client: client_index, number, call } => {
                 if let Some(node) = self.node(at.host) {
                     node.call(Requester::HttpClient(client_index, number), call, now_ms);
                 }
                 self.schedule_turns(at.host);
             }
-            Event::Arrive { at, from, call, request } => self.arrive(at, &from, call, request),
+            Event::Arrive { at, from, call, request } => {
+                self.on_peer_request(at, &from, call, request)
+            }
             Event::Packet { at, connection, packet } => self.receive_packet(at, connection, packet),
             Event::PeerDisconnected { at, run, connection } => {
                 if let Some(node) = self.node(at.host) {
@@ -237,12 +239,12 @@ impl World {
     fn apply_effect(&mut self, at: NodeRun, core: Core, effect: Effect) -> Result<(), String> {
         match effect {
             Effect::Reply { conn, stream, body, .. } => {
-                let decoded = Decoded::new(&body);
+                let decoded = DecodedMessage::new(&body);
                 self.verify_list(at, conn, &decoded)?;
                 self.send_to_client(at, conn, ServerMessage::Reply(stream, decoded));
             }
             Effect::Push { conn, body } => {
-                let decoded = Decoded::new(&body);
+                let decoded = DecodedMessage::new(&body);
                 self.verify_list(at, conn, &decoded)?;
                 self.send_to_client(at, conn, ServerMessage::Push(decoded));
             }
@@ -252,13 +254,18 @@ impl World {
                 let input = Input::Disconnected { conn };
                 self.clock.at(self.clock.now_ms + 1, Event::Input { at, core, input });
             }
-            Effect::ApiReply { ticket, result } => self.replied(at, ticket, result),
+            Effect::ApiReply { ticket, result } => self.on_call_result(at, ticket, result),
             other => return Err(format!("node {}: {other:?}, which nobody wants", at.host)),
         }
         Ok(())
     }
 
-    fn verify_list(&mut self, at: NodeRun, conn: ConnKey, decoded: &Decoded) -> Result<(), String> {
+    fn verify_list(
+        &mut self,
+        at: NodeRun,
+        conn: ConnKey,
+        decoded: &DecodedMessage,
+    ) -> Result<(), String> {
         let Some(list) = decoded.list() else { return Ok(()) };
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
@@ -270,7 +277,7 @@ impl World {
             .is_some_and(|node| node.assessment.replacements.is_empty());
         let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm && is_ready);
         let run_conn = (at.incarnation, conn);
-        self.truth.verify_list((at.host, run_conn), service, &list, now_ms, is_calm)
+        self.oracle.verify_list((at.host, run_conn), service, &list, now_ms, is_calm)
     }
 
     fn send_to_client(&mut self, at: NodeRun, conn: ConnKey, wire: ServerMessage) {
@@ -305,8 +312,7 @@ impl World {
         }
     }
 
-    /// Handles the result of a call to the cores.
-    fn replied(&mut self, at: NodeRun, ticket: u32, result: CallResult) {
+    fn on_call_result(&mut self, at: NodeRun, ticket: u32, result: CallResult) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return };
         let tick_ms = node.tick_ms(now_ms);
@@ -338,7 +344,9 @@ impl World {
                 }
             }
             (Some(Requester::Redirect), _) => {}
-            (Some(requester), _) => self.clock.at(now_ms + BUSY_MS, Event::Retry { at, requester }),
+            (Some(requester), _) => {
+                self.clock.at(now_ms + BUSY_RETRY_MS, Event::Retry { at, requester })
+            }
             (None, _) => {}
         }
     }
@@ -431,7 +439,7 @@ impl World {
         self.run_peer_actions(host);
     }
 
-    /// Nodes apply a new cluster version one after the other.
+    /// Enables core links once the node applies the cluster version; each node lags the last.
     fn check_version(&mut self, host: usize) {
         let applied_ms = self.faults.links_from_ms.saturating_add(host as u64 * VERSION_LAG_MS);
         let Some(node) = self.hosts[host].node.as_mut() else { return };
@@ -454,12 +462,12 @@ impl World {
         {
             if instances == InstanceSync::Complete && node.last_run.is_some() {
                 node.phase = Phase::Clearing;
-                node.clear(PurgeScope::All, now_ms);
+                node.purge_last_run(PurgeScope::All, now_ms);
             } else {
                 self.serve(at.host, instances);
             }
         } else if node.serves() && node.file_task.is_none() {
-            node.expire_earlier(now_ms);
+            node.expire_last_run(now_ms);
         }
         self.run_peer_actions(at.host);
     }
@@ -469,10 +477,10 @@ impl World {
         self.log(|_| format!("node {host} serves"));
         let Some(node) = self.node(host) else { return };
         node.phase = Phase::Serving;
-        node.peers.serve(instances);
+        node.peers.finish_startup(instances);
         node.serving_since_ms = now_ms;
         for core in (0..node.map.cores).map(Core) {
-            node.put(core, Input::Started, now_ms);
+            node.enqueue(core, Input::Started, now_ms);
         }
     }
 

@@ -15,13 +15,13 @@ fn instance() -> Instance<'static> {
     Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() }
 }
 
-fn accepted(call: Call) -> Result<CheckedCall, CallError> {
-    accepted_by(call, &NamingSettings::default())
+fn validate(call: Call) -> Result<CheckedCall, CallError> {
+    validate_with(call, &NamingSettings::default())
 }
 
-fn accepted_by(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
+fn validate_with(call: Call, rules: &NamingSettings) -> Result<CheckedCall, CallError> {
     let now = Now { tick_ms: 0, unix_ms: 0 };
-    accept(call, &mut CallContext { rules, now, ids: &mut IdGenerator::new(Core(0)) })
+    validate_call(call, &mut CallContext { rules, now, ids: &mut IdGenerator::new(Core(0)) })
 }
 
 fn register(name: Name, instance: Instance<'static>) -> Call {
@@ -35,10 +35,10 @@ fn pairs(entries: &[(&'static str, &'static str)]) -> Pairs<'static> {
 #[test]
 fn blank_parts_of_a_name_have_their_defaults() {
     let blank = Name { namespace: " ".into(), group: String::new(), service: "s".into() };
-    let call = accepted(Call::Delete { name: blank }).unwrap();
+    let call = validate(Call::Delete { name: blank }).unwrap();
     assert_eq!(call.service().unwrap().text(), "public@@DEFAULT_GROUP@@s");
     let own = Name { namespace: "dev".into(), group: "g".into(), service: "s".into() };
-    let call = accepted(Call::Delete { name: own }).unwrap();
+    let call = validate(Call::Delete { name: own }).unwrap();
     assert_eq!(call.service().unwrap().text(), "dev@@g@@s");
 }
 
@@ -77,8 +77,8 @@ fn registrations_are_checked_in_nacos_order() {
         ("s", Instance { ephemeral: false, metadata, ..instance() }, None),
     ];
     for (service, input, expected) in table {
-        let error = accepted(register(name(service), input.clone())).err();
-        let seen = error.as_ref().map(|error| (error.reason, error.code, error.plain));
+        let error = validate(register(name(service), input.clone())).err();
+        let seen = error.as_ref().map(|error| (error.reason, error.code, error.is_plain_text));
         assert_eq!(seen, *expected, "{service} {input:?} {error:?}");
     }
 }
@@ -86,7 +86,7 @@ fn registrations_are_checked_in_nacos_order() {
 #[test]
 fn instance_gets_default_cluster_and_minimum_weight() {
     let input = Instance { weight: 0.001, ..instance() };
-    let Ok(CheckedCall::Register { host, timeouts, .. }) = accepted(register(name("s"), input))
+    let Ok(CheckedCall::Register { host, timeouts, .. }) = validate(register(name("s"), input))
     else {
         panic!("legal")
     };
@@ -118,23 +118,23 @@ fn stored_fields_are_limited_without_param_check() {
             ephemeral: false,
         },
     ] {
-        let error = accepted_by(call, &rules).unwrap_err();
+        let error = validate_with(call, &rules).unwrap_err();
         assert_eq!(error.reason, ErrorKind::Invalid, "{}", error.text);
     }
-    assert!(accepted_by(Call::Delete { name: name("a b") }, &rules).is_ok());
+    assert!(validate_with(Call::Delete { name: name("a b") }, &rules).is_ok());
 }
 
 #[test]
 fn heartbeat_may_carry_an_instance() {
     let heartbeat =
         |instance| Call::Heartbeat { name: name("s"), address: address("1", 80), instance };
-    match accepted(heartbeat(Some(instance()))).unwrap() {
+    match validate(heartbeat(Some(instance()))).unwrap() {
         CheckedCall::Heartbeat { register: Some((host, _)), .. } => assert_eq!(host.port(), 80),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(accepted(heartbeat(None)), Ok(CheckedCall::Heartbeat { register: None, .. })));
+    assert!(matches!(validate(heartbeat(None)), Ok(CheckedCall::Heartbeat { register: None, .. })));
     let wrong = Instance { weight: -1.0, ..instance() };
-    assert!(accepted(heartbeat(Some(wrong))).is_err());
+    assert!(validate(heartbeat(Some(wrong))).is_err());
 }
 
 #[test]
@@ -146,11 +146,11 @@ fn edits_are_checked_as_registrations_are() {
         mode: EditMode::Replace,
     };
     let oversized = Pairs(vec![("k".into(), "v".repeat(2_000).into())]);
-    let error = accepted(edit(Edit { metadata: Some(oversized), ..Edit::default() })).unwrap_err();
-    assert!(error.plain, "{}", error.text);
-    let error = accepted(edit(Edit { weight: Some(1e9), ..Edit::default() })).unwrap_err();
+    let error = validate(edit(Edit { metadata: Some(oversized), ..Edit::default() })).unwrap_err();
+    assert!(error.is_plain_text, "{}", error.text);
+    let error = validate(edit(Edit { weight: Some(1e9), ..Edit::default() })).unwrap_err();
     assert_eq!(error.code, Code::WeightError);
-    match accepted(edit(Edit::default())).unwrap() {
+    match validate(edit(Edit::default())).unwrap() {
         CheckedCall::Edit { address, .. } => assert_eq!(&*address.cluster, "DEFAULT"),
         other => panic!("{other:?}"),
     }

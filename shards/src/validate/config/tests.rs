@@ -8,7 +8,7 @@ fn caller() -> Caller<'static> {
 }
 
 /// Validates a publish with this body. Returns the encoded command, or the error's code and text.
-fn publish_of(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String)> {
+fn try_publish(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String)> {
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes()).unwrap().unwrap();
     let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
     publish(&request, None, &Tables::default(), rules, caller()).map_err(|error| {
@@ -18,8 +18,9 @@ fn publish_of(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String)
     })
 }
 
-fn accepted(json: &str) -> Bytes {
-    publish_of(json, &ConfigSettings::default()).unwrap_or_else(|rejection| panic!("{rejection:?}"))
+fn must_publish(json: &str) -> Bytes {
+    try_publish(json, &ConfigSettings::default())
+        .unwrap_or_else(|rejection| panic!("{rejection:?}"))
 }
 
 fn body(members: &str) -> String {
@@ -27,12 +28,12 @@ fn body(members: &str) -> String {
 }
 
 #[test]
-fn a_publish_becomes_its_command() {
+fn publish_request_is_converted_to_a_command() {
     let json = r#"{"headers":{},"dataId":"j31.yaml","group":"DEFAULT_GROUP","tenant":"",
         "content":"a: v2\n","casMd5":"c32ab5951a0460cb3dd1724bdc4f00f2",
         "additionMap":{"encryptedDataKey":"","type":"yaml","appName":"shop","src_user":null,
         "config_tags":"x,y","desc":"about","use":"u","effect":"e","schema":"s"},"module":"config"}"#;
-    let bytes = accepted(json);
+    let bytes = must_publish(json);
     let Ok(Command::Publish(publish)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
     let name = ConfigName { data_id: "j31.yaml", group: "DEFAULT_GROUP", namespace: "public" };
     assert_eq!((publish.name, publish.gray), (name, None));
@@ -55,7 +56,7 @@ fn a_publish_becomes_its_command() {
     assert_eq!(publish.details, details);
 }
 
-/// `config.md` 3.3, and the blank members that the Go and Python SDKs send.
+/// Includes the blank values that the Go and Python SDKs send.
 #[test]
 fn beta_ips_and_tag_select_gray_release() {
     let table = [
@@ -66,7 +67,7 @@ fn beta_ips_and_tag_select_gray_release() {
         (r#""tag":"t1","betaIps":"10.0.0.1""#, Some(("beta", "10.0.0.1", i32::MAX))),
     ];
     for (members, expected) in table {
-        let bytes = accepted(&body(members));
+        let bytes = must_publish(&body(members));
         let Ok(Command::Publish(publish)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
         let gray = publish.gray.map(|gray| (gray.name, gray.rule.expression, gray.rule.priority));
         assert_eq!(gray, expected, "{members}");
@@ -79,13 +80,13 @@ fn blank_tenant_means_public() {
         [("null", "public"), (r#""""#, "public"), (r#"" ""#, "public"), (r#""dev""#, "dev")]
     {
         let json = format!(r#"{{"dataId":"d","group":"g","tenant":{tenant},"content":"c"}}"#);
-        let bytes = accepted(&json);
+        let bytes = must_publish(&json);
         let Ok(Command::Publish(publish)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
         assert_eq!(publish.name.namespace, expected);
     }
 }
 
-/// The texts of `config.md` 3.2, and those of the parameter check, which comes first.
+/// The error texts of the handler, and those of the parameter check, which runs first.
 #[test]
 fn rejections_have_nacos_texts() {
     let long = |units: usize| "x".repeat(units);
@@ -123,19 +124,19 @@ fn rejections_have_nacos_texts() {
         ),
     ];
     for (json, code, text) in table {
-        let rejection = publish_of(&json, &ConfigSettings::default()).unwrap_err();
+        let rejection = try_publish(&json, &ConfigSettings::default()).unwrap_err();
         assert_eq!((rejection.0, rejection.1.as_str()), (code, text), "{json:.80}");
     }
     let at_limit = body(&format!(r#""desc":"{}","use":"{}""#, long(128), long(32)));
-    accepted(&at_limit);
+    must_publish(&at_limit);
 }
 
 #[test]
 fn handler_checks_apply_without_param_check() {
     let rules = ConfigSettings { param_check: false, ..ConfigSettings::default() };
     let json = |data_id: &str| format!(r#"{{"dataId":"{data_id}","group":"g","content":"c"}}"#);
-    assert!(publish_of(&json("déjà"), &rules).is_ok(), "letters are letters");
-    let rejection = |data_id: &str| publish_of(&json(data_id), &rules).unwrap_err();
+    assert!(try_publish(&json("déjà"), &rules).is_ok(), "letters are letters");
+    let rejection = |data_id: &str| try_publish(&json(data_id), &rules).unwrap_err();
     assert_eq!(rejection("a+b"), (400, "invalid dataId : a+b".to_owned()));
     assert_eq!(rejection("😀"), (400, "invalid dataId : 😀".to_owned()));
     assert_eq!(rejection(&"x".repeat(70_000)).0, 400);
@@ -146,16 +147,16 @@ fn content_length_counts_utf16_units() {
     let rules = ConfigSettings { content_units_max: 4, ..ConfigSettings::default() };
     let json = |content: &str| format!(r#"{{"dataId":"d","group":"g","content":"{content}"}}"#);
     for fits in ["1234", "éééé", "😀😀"] {
-        assert!(publish_of(&json(fits), &rules).is_ok(), "{fits}");
+        assert!(try_publish(&json(fits), &rules).is_ok(), "{fits}");
     }
     for long in ["12345", "😀😀x"] {
-        let rejection = publish_of(&json(long), &rules).unwrap_err();
+        let rejection = try_publish(&json(long), &rules).unwrap_err();
         assert_eq!(rejection, (400, "invalid content, over 4".to_owned()));
     }
 }
 
 #[test]
-fn a_removal_becomes_its_command() {
+fn remove_request_is_converted_to_a_command() {
     let json = br#"{"dataId":"d","group":"g","tenant":"dev","tag":"t1"}"#;
     let request = Request::parse(Kind::ConfigRemove, json).unwrap().unwrap();
     let Request::ConfigRemove(request) = request else { panic!("{request:?}") };

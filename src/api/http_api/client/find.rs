@@ -41,8 +41,7 @@ impl ClientData {
     }
 }
 
-/// Parses `ip:port#true`, a client that sends heartbeats or polls, or `ip:port#false`, persistent
-/// instances.
+/// Parses `ip:port#true` (a heartbeat or polling client) or `ip:port#false` (persistent instances).
 pub fn parse_id(id: &str) -> Option<(Address, bool)> {
     let (endpoint, ephemeral) = id.rsplit_once('#')?;
     let (ip, port) = endpoint.rsplit_once(':')?;
@@ -75,11 +74,11 @@ pub async fn client(api: &Api, id: &str, version: Version) -> Result<ClientData,
             (!rows.is_empty()).then_some(ClientData::Addresses(rows))
         }
         Some((address, false)) => {
-            let rows = persistent_at(api, &address).await?;
+            let rows = persistent_instances_at(api, &address).await?;
             (!rows.is_empty()).then_some(ClientData::Persistent(rows))
         }
         None => {
-            let row = connection(api, id).await?.filter(|row| row.naming);
+            let row = connection(api, id).await?.filter(|row| row.is_naming);
             row.map(|row| ClientData::Connection(Box::new(row)))
         }
     };
@@ -134,7 +133,6 @@ impl AddressScan {
         Self { address: Some(address), ..Self::all() }
     }
 
-    /// The next rows; `None` at the end.
     pub async fn next(&mut self, api: &Api) -> Result<Option<Vec<AddressRow>>, CallError> {
         if self.core >= api.core_query.map().cores {
             return Ok(None);
@@ -188,7 +186,10 @@ pub async fn persistent_clients(api: &Api) -> Result<u64, CallError> {
     Ok(seen.len() as u64)
 }
 
-async fn persistent_at(api: &Api, address: &Address) -> Result<Vec<PublisherRow>, CallError> {
+async fn persistent_instances_at(
+    api: &Api,
+    address: &Address,
+) -> Result<Vec<PublisherRow>, CallError> {
     let mut rows = Vec::new();
     for_each_persistent(api, |service, instance| {
         if instance.host.is_at(&address.ip, address.port) {
@@ -206,8 +207,7 @@ async fn persistent_at(api: &Api, address: &Address) -> Result<Vec<PublisherRow>
     Ok(rows)
 }
 
-/// The instances that a connection publishes: its home core has the services, their owners have the
-/// instances.
+/// The instances that a connection publishes, read from the owner core of each of its services.
 pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
     // Rows are ordered by service, then by arrival.
     let mut rows = BTreeMap::new();
@@ -262,9 +262,8 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow
     Ok(rows)
 }
 
-/// Returns each connection's ID and last activity in Unix ms. The ID is blank if the connection has
-/// closed meanwhile.
-pub async fn ids(
+/// Each connection's ID (blank if it has closed meanwhile) and last activity in Unix ms.
+pub async fn connection_ids(
     api: &Api,
     conns: &[ConnKey],
 ) -> Result<HashMap<ConnKey, (String, u64)>, CallError> {

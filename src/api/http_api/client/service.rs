@@ -41,12 +41,12 @@ impl<'a> AddressFilter<'a> {
     }
 }
 
-pub(super) fn key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
+pub(super) fn service_key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
     key_of(&input.name()?, api.info.config.param_check)
 }
 
 pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
-    let (key, filter) = (key(api, input)?, AddressFilter::from_input(input)?);
+    let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
     let core = api.core_query.map().owner(&key).0;
     let mut rows: Vec<PublisherRow> = Vec::new();
     let mut at = Some(Cursor::default());
@@ -68,7 +68,7 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallEr
         })
         .collect();
     conns.dedup();
-    let ids = find::ids(api, &conns).await?;
+    let ids = find::connection_ids(api, &conns).await?;
     let version = input.version;
     let encode = move |row: PublisherRow| {
         let id = match row.client {
@@ -89,7 +89,7 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallEr
 }
 
 pub async fn subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
-    let (key, filter) = (key(api, input)?, AddressFilter::from_input(input)?);
+    let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
     let mut all = Vec::new();
     for core in api.core_query.cores() {
         let mut at = Some(Cursor::default());
@@ -181,7 +181,7 @@ pub async fn readable_services(
             };
             for row in rows.iter().filter(|row| row.listed) {
                 let key = &row.service;
-                if matches(expression, key.grouped())
+                if matches_expression(expression, key.grouped())
                     && may_read(api, input, (key.namespace(), key.group(), key.service()))
                 {
                     let names = by_namespace.entry(row.service.namespace().to_owned()).or_default();
@@ -211,7 +211,7 @@ pub(super) fn may_read(
 
 /// Whether a name contains the parts of an expression, separated by `.*`, in order. Nacos compiles
 /// a regular expression here, which lets a client cause unbounded work.
-fn matches(expression: &str, name: &str) -> bool {
+fn matches_expression(expression: &str, name: &str) -> bool {
     let mut rest = name;
     for part in expression.split(".*").filter(|part| !part.is_empty()) {
         let Some(at) = rest.find(part) else { return false };
@@ -282,7 +282,7 @@ mod tests {
             (".*bar.*", "G@@bar", true),
             ("G@@.*bar", "G@@foobar", true),
         ] {
-            assert_eq!(matches(expression, name), is_match, "{expression} {name}");
+            assert_eq!(matches_expression(expression, name), is_match, "{expression} {name}");
         }
     }
 }

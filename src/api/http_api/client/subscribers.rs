@@ -1,7 +1,7 @@
 //! The paginated subscribers of a service: `service/subscribers`. Each node tracks only its own.
 
 use super::find::address_text;
-use super::service::{key, may_read, query_subscribers};
+use super::service::{may_read, query_subscribers, service_key};
 use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_one};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -21,13 +21,12 @@ const PAGE_SIZE_MAX: i64 = 1_000;
 
 /// Maximum subscribers that are deduplicated for a page, which takes some tens of milliseconds.
 /// Above this, connections of the same client are listed separately.
-const MERGED_MAX: u64 = 100_000;
+const DEDUP_SUBSCRIBERS_MAX: u64 = 100_000;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SubscriberQuery {
     name: ResourceName,
-    /// If set, the query matches all services in the namespace whose group and name contain those
-    /// in `name`.
+    /// Whether to match every service in the namespace whose group and name contain `name`'s.
     is_like: bool,
     /// If set, connections of the same client count as one subscriber.
     are_merged: bool,
@@ -107,11 +106,10 @@ impl Subscriber {
     }
 }
 
-/// One page of a service's subscribers. In v1, of all services whose group and name contain the
-/// given strings.
+/// One page of a service's subscribers. v1 matches the group and service name as substrings.
 pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let _walking = api.searches.acquire()?;
-    let key = key(api, input)?;
+    let key = service_key(api, input)?;
     let aggregate = input.flag("aggregation")?.unwrap_or(true);
     let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
     let (page_no, page_size) = input.page(default_size, PAGE_SIZE_MAX)?;
@@ -138,8 +136,7 @@ pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::json(StatusCode::OK, body.to_string()))
 }
 
-/// The subscribers of all nodes that respond, ordered by node address, so that any node can serve
-/// the next page.
+/// The subscribers of all responding nodes, in node address order so any node can serve any page.
 async fn cluster_page(
     api: &Api,
     search: &SubscriberQuery,
@@ -178,17 +175,17 @@ pub async fn local_page(
     let filter = search.filter()?;
     let mut counts = Vec::new();
     for core in api.core_query.cores() {
-        counts.push((core, count(api, core, &filter).await?));
+        counts.push((core, count_subscribers(api, core, &filter).await?));
     }
     let all = counts.iter().map(|(_, count)| count).sum();
-    if search.are_merged && all <= MERGED_MAX {
+    if search.are_merged && all <= DEDUP_SUBSCRIBERS_MAX {
         return merged_page(api, &filter, from, size).await;
     }
     let (mut before, mut rows) = (0, Vec::new());
     for (core, count) in counts {
         let skipped = from.saturating_sub(before);
         before += count;
-        let mut at = (skipped < count).then(|| Cursor::past(skipped as u32));
+        let mut at = (skipped < count).then(|| Cursor::skipping(skipped as u32));
         while let Some(cursor) = at.filter(|_| rows.len() < size) {
             let left = size - rows.len();
             let (more, next) = query_subscribers(api, core, filter.clone(), cursor, left).await?;
@@ -199,7 +196,11 @@ pub async fn local_page(
     Ok(Page { count: all, rows })
 }
 
-async fn count(api: &Api, core: Core, filter: &ServiceFilter) -> Result<u64, CallError> {
+async fn count_subscribers(
+    api: &Api,
+    core: Core,
+    filter: &ServiceFilter,
+) -> Result<u64, CallError> {
     let (mut count, mut at) = (0, Some(Cursor::default()));
     while let Some(cursor) = at {
         let query = Inspection::CountSubscribers { filter: filter.clone(), at: cursor };
@@ -212,9 +213,8 @@ async fn count(api: &Api, core: Core, filter: &ServiceFilter) -> Result<u64, Cal
     Ok(count)
 }
 
-/// One page of this node's subscribers, deduplicated as in Nacos: connections with the same
-/// address, agent and application count as one subscriber of a service. A process often has
-/// several.
+/// One page of this node's subscribers. As in Nacos, connections with the same address, agent and
+/// application count as one subscriber of a service, since a process often has several.
 async fn merged_page(
     api: &Api,
     filter: &ServiceFilter,

@@ -28,13 +28,11 @@ const END_RECORDS_MAX: usize = 16;
 /// Size of the chunks in which an archive is written.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Maximum chunks (1 GiB) that one step may produce, for one config or for the final central
-/// directory, which has about 100 bytes per entry. Exceeding it is an error that closes the
-/// connection.
+/// Maximum chunks (1 GiB) for one config or for the central directory (about 100 bytes per entry).
+/// Exceeding it is an error that closes the connection.
 const CHUNKS_MAX: usize = 4_096;
 
-/// Maximum unpacked size of all entries. Exceeds the request body limit, because text compresses
-/// well.
+/// Maximum unpacked size of all entries. Above the request body limit, since text compresses well.
 const CONTENTS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 const METADATA: &str = ".metadata.yml";
@@ -121,7 +119,7 @@ pub struct ArchiveWriter<I> {
     zip: Option<ZipWriter<StreamWriter<BufWriter<ChunkSender>>>>,
     contents: I,
     metadata_items: I,
-    form: MetadataFormat,
+    format: MetadataFormat,
     /// Whether the metadata entry has been started.
     in_metadata: bool,
 }
@@ -131,7 +129,14 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
         let (sender, chunks) = mpsc::sync_channel(CHUNKS_MAX);
         let zip = ZipWriter::new_stream(BufWriter::with_capacity(CHUNK_BYTES, ChunkSender(sender)));
         let contents = items.clone();
-        Self { chunks, zip: Some(zip), contents, metadata_items: items, form, in_metadata: false }
+        Self {
+            chunks,
+            zip: Some(zip),
+            contents,
+            metadata_items: items,
+            format: form,
+            in_metadata: false,
+        }
     }
 
     /// The next chunk, of at most `CHUNK_BYTES`; empty at the end.
@@ -155,12 +160,12 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
             zip.write_all(item.content.as_bytes())?;
             return Ok(());
         }
-        let (name, head) = match self.form {
+        let (name, head) = match self.format {
             MetadataFormat::New => (METADATA, "metadata:\n"),
             MetadataFormat::Old => (OLD_METADATA, ""),
         };
         let next_item = self.metadata_items.next();
-        let text = next_item.as_ref().map_or(String::new(), |item| match self.form {
+        let text = next_item.as_ref().map_or(String::new(), |item| match self.format {
             MetadataFormat::New => metadata::encode_item(item),
             MetadataFormat::Old => metadata::encode_app_name(item),
         });
@@ -194,7 +199,7 @@ type Entries = BTreeMap<String, Entry>;
 
 /// Reads an archive. Without `allow_old`, only [`MetadataFormat::New`] is accepted.
 pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveError> {
-    let mut entries = strip_top_dir(entries(bytes, CONTENTS_BYTES_MAX)?);
+    let mut entries = strip_top_dir(read_entries(bytes, CONTENTS_BYTES_MAX)?);
     let mut text_of = |name: &str| {
         let text = entries.remove(name)?.text;
         Some(text.map_err(|reason| ArchiveError::Metadata(format!("{name}: {reason}"))))
@@ -213,14 +218,15 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
     let applications = metadata::parse_app_names(&applications)?;
     let mut unpacked = UnpackedArchive::default();
     for (path, Entry { name, text }) in entries {
-        let named = || parts(&path).ok_or_else(|| INVALID_PATH.to_owned());
+        let named = || split_path(&path).ok_or_else(|| INVALID_PATH.to_owned());
         match text.and_then(|content| Ok((content, named()?))) {
             Err(reason) => {
                 unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: None })
             }
             Ok((content, (group, data_id))) => {
                 let (group, data_id) = (path::decode(group), path::decode(data_id));
-                let app_name = applications.get(&*metadata::key(&group, &data_id)).copied();
+                let app_name =
+                    applications.get(&*metadata::app_name_key(&group, &data_id)).copied();
                 unpacked.items.push(Item {
                     config_type: metadata::type_from_extension(&data_id).to_owned(),
                     data_id,
@@ -243,7 +249,9 @@ fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
         let encoded = path::encode(&item.group, &item.data_id);
         let path = if entries.contains_key(&encoded) { encoded } else { path };
         let (name, reason, missing) = match entries.remove(&path) {
-            Some(entry) if parts(&path).is_none() => (entry.name, INVALID_PATH.to_owned(), None),
+            Some(entry) if split_path(&path).is_none() => {
+                (entry.name, INVALID_PATH.to_owned(), None)
+            }
             Some(Entry { name, text: Err(reason) }) => (name, reason, None),
             Some(Entry { text: Ok(content), .. }) => {
                 item.content = content;
@@ -259,7 +267,7 @@ fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
     }
     let unlisted = |Entry { name, .. }| UnrecognizedEntry {
         // As in Nacos, entries nested deeper than configs are reported by name only.
-        missing_from: parts(&name).map(|_| MissingFrom::Metadata),
+        missing_from: split_path(&name).map(|_| MissingFrom::Metadata),
         reason: format!("not listed in {METADATA}"),
         name,
     };
@@ -268,7 +276,7 @@ fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
 }
 
 /// Group and dataId in an entry's path, which must have exactly one slash.
-fn parts(path: &str) -> Option<(&str, &str)> {
+fn split_path(path: &str) -> Option<(&str, &str)> {
     let (group, data_id) = path.split_once('/')?;
     (!group.is_empty() && !data_id.is_empty() && !data_id.contains('/')).then_some((group, data_id))
 }
@@ -331,7 +339,7 @@ fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Archi
 }
 
 /// Reads all files of the zip, up to a total size.
-fn entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
+fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     let mut archive = open(bytes, bytes_max)?;
     let mut entries = Entries::new();
     for at in 0..archive.len() {

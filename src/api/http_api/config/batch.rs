@@ -1,7 +1,9 @@
 //! Atomic batch writes of configs, and the baselines that they record.
 
 use super::reader::ReadAccess;
-use super::{HandlerError, HandlerResult, NameParams, author, commit_result, done, history};
+use super::{
+    HandlerError, HandlerResult, NameParams, author, commit_result, history, true_response,
+};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, permissions, unexpected_reply};
@@ -85,7 +87,7 @@ impl Item {
     fn into_request(self, namespace: &str) -> BatchItem {
         let parts =
             NameParams { data_id: &self.data_id, group: &self.group_name, tenant: Some(namespace) };
-        let mut request = parts.publish(self.content);
+        let mut request = parts.publish_request(self.content);
         let members = [
             ("type", self.r#type),
             ("appName", self.app_name),
@@ -134,7 +136,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
         Some(_) => return Err(CallError::invalid("invalid dryRun: expected true or false").into()),
     };
     // Counts the items without allocating them.
-    validate::batch::count(input.object::<Body<IgnoredAny>>()?.items.len())?;
+    validate::batch::check_count(input.object::<Body<IgnoredAny>>()?.items.len())?;
     let Body { items, apply } = input.object::<Body<Item>>()?;
     for item in &items {
         authorize(api, input, [&item.group_name, &item.data_id]).await?;
@@ -157,7 +159,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
             _ => error,
         })?,
     }
-    Ok(done(input.version))
+    Ok(true_response(input.version))
 }
 
 /// Checks the write permission on one config, as the route of a single write does.
@@ -188,8 +190,8 @@ async fn authorize(
     })
 }
 
-/// The baselines of a namespace's readable configs and the apply log of one source, or the reason
-/// why the store does not support them.
+/// Returns the baselines of a namespace's readable configs and the apply log of one source, or why
+/// the store does not support them.
 pub async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
     api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;

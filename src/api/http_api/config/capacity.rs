@@ -1,7 +1,7 @@
 //! Quotas of namespaces and groups (`http-api.md` 2.4, `config.md` 12).
 
 use super::history::query_state;
-use super::{HandlerError, HandlerResult, commit_result, done};
+use super::{HandlerError, HandlerResult, commit_result, true_response};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, response};
@@ -22,13 +22,13 @@ use serde_json::json;
 const NAME_UNITS_MAX: usize = 128;
 
 /// Nacos' defaults, shown if neither a quota nor a setting exists.
-const QUOTA: u32 = 200;
-const CONTENT_BYTES: u32 = 102_400;
-const AGGREGATE_COUNT: u32 = 10_000;
-const AGGREGATE_BYTES: u32 = 1_024;
+const DEFAULT_QUOTA: u32 = 200;
+const DEFAULT_CONTENT_BYTES: u32 = 102_400;
+const DEFAULT_AGGREGATE_COUNT: u32 = 10_000;
+const DEFAULT_AGGREGATE_BYTES: u32 = 1_024;
 
 /// The namespace or group that a request refers to. It must be valid in config names.
-fn subject<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), HandlerError> {
+fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), HandlerError> {
     let group = input.either("groupName", "group").map(str::trim);
     let namespace = input.either("namespaceId", "tenant").map(str::trim);
     let subject = match (group, namespace) {
@@ -60,9 +60,9 @@ async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Cap
 
 /// Returns the quota and its usage. A stored 0 means the default, which is returned instead.
 pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let (scope, id) = subject(api, input)?;
+    let (scope, id) = quota_target(api, input)?;
     let capacity = stored_capacity(api, scope, id).await?;
-    let sizes = capacity.map(|capacity| capacity.sizes).unwrap_or_default();
+    let sizes = capacity.map(|capacity| capacity.limits).unwrap_or_default();
     check_ready(&api.tables)?;
     let usage = [api.tables.names(), api.tables.internal_names()].map(|names| match scope {
         Scope::Namespace => names.namespace_range(id).len(),
@@ -77,11 +77,11 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let time = |pick: fn(&Capacity) -> u64| capacity.as_ref().map(|stored| iso_date(pick(stored)));
     let json = json!({
         "id": capacity.map(|stored| stored.created_ms.to_string()),
-        "quota": or_default(sizes.quota, quotas.map_or(QUOTA, |quotas| quotas.namespace)),
+        "quota": or_default(sizes.quota, quotas.map_or(DEFAULT_QUOTA, |quotas| quotas.namespace)),
         "usage": usage[0] + usage[1],
-        "maxSize": or_default(sizes.content_bytes, quotas.map_or(CONTENT_BYTES, |limits| limits.content_bytes)),
-        "maxAggrCount": or_default(sizes.aggregate_count, AGGREGATE_COUNT),
-        "maxAggrSize": or_default(sizes.aggregate_bytes, AGGREGATE_BYTES),
+        "maxSize": or_default(sizes.content_bytes, quotas.map_or(DEFAULT_CONTENT_BYTES, |limits| limits.content_bytes)),
+        "maxAggrCount": or_default(sizes.aggregate_count, DEFAULT_AGGREGATE_COUNT),
+        "maxAggrSize": or_default(sizes.aggregate_bytes, DEFAULT_AGGREGATE_BYTES),
         "gmtCreate": time(|stored| stored.created_ms),
         "gmtModified": time(|stored| stored.modified_ms),
         name: id,
@@ -91,9 +91,9 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// Changes the given values and keeps the others.
 pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let (scope, id) = subject(api, input)?;
+    let (scope, id) = quota_target(api, input)?;
     let mut sizes =
-        stored_capacity(api, scope, id).await?.map(|stored| stored.sizes).unwrap_or_default();
+        stored_capacity(api, scope, id).await?.map(|stored| stored.limits).unwrap_or_default();
     let CapacityLimits { quota, content_bytes, aggregate_count, aggregate_bytes } = &mut sizes;
     let mut has_value = false;
     for (name, size) in [
@@ -119,7 +119,7 @@ pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
     commit_result(api.call_shard(Call::Config(call)).await?)?;
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
-        version => done(version),
+        version => true_response(version),
     })
 }
 

@@ -4,7 +4,7 @@
 //! bounded range; `next` is the cursor for the following request.
 
 use super::reader::ReadAccess;
-use super::search::{namespace, paging};
+use super::search::{namespace, page_params};
 use super::{HandlerError, HandlerResult};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, response};
@@ -34,7 +34,7 @@ struct Comparison {
 /// Returns one page of a comparison: configs that are only `here`, only `there`, or different.
 pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespaces = [namespace(input).to_owned(), input.required("with")?.trim().to_owned()];
-    let (_, rows_max) = paging(input)?;
+    let (_, rows_max) = page_params(input)?;
     let from = input.get("from").map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
         parts.ok_or_else(|| {
@@ -61,13 +61,13 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// A cursor over the config names of one namespace.
-struct Side<'a> {
+struct NameCursor<'a> {
     scan: Scan<'a>,
     remaining: usize,
     current: Option<ConfigKey>,
 }
 
-impl Side<'_> {
+impl NameCursor<'_> {
     fn step(&mut self) {
         self.current = match self.remaining {
             0 => None,
@@ -78,7 +78,12 @@ impl Side<'_> {
 }
 
 impl Comparison {
-    fn side<'n>(&self, names: &'n Names, at: usize, from: Option<&(String, String)>) -> Side<'n> {
+    fn open_cursor<'n>(
+        &self,
+        names: &'n Names,
+        at: usize,
+        from: Option<&(String, String)>,
+    ) -> NameCursor<'n> {
         let namespace = &self.namespaces[at];
         let all = match &self.group {
             Some(group) => names.group_range(namespace, group),
@@ -86,20 +91,21 @@ impl Comparison {
         };
         let locate = |(group, name): &(String, String)| names.data_id_range(namespace, group, name);
         let start = from.map_or(all.start, |from| locate(from).start.clamp(all.start, all.end));
-        let mut side = Side { scan: names.scan(start), remaining: all.end - start, current: None };
+        let mut side =
+            NameCursor { scan: names.scan(start), remaining: all.end - start, current: None };
         side.step();
         side
     }
 
     fn run(&self, from: Option<(String, String)>) -> Value {
         let names = self.tables.names();
-        let [mut left, mut right] = [0, 1].map(|at| self.side(&names, at, from.as_ref()));
+        let [mut left, mut right] = [0, 1].map(|at| self.open_cursor(&names, at, from.as_ref()));
         let (mut rows, mut same, mut next) = (Vec::new(), 0, None);
         for compared in 0.. {
             let (order, key) = match (&left.current, &right.current) {
                 (None, None) => break,
                 (Some(left), Some(right)) => {
-                    let order = parts(left).cmp(&parts(right));
+                    let order = group_and_data_id(left).cmp(&group_and_data_id(right));
                     (order, if order == Ordering::Greater { right } else { left })
                 }
                 (Some(left), None) => (Ordering::Less, left),
@@ -108,10 +114,10 @@ impl Comparison {
             // The cursor reveals a config name, so stop only at a config that the user may read.
             let is_full = compared >= COMPARED_MAX || rows.len() == self.rows_max;
             if is_full && self.reader.may_read_config(key) {
-                next = Some(<[&str; 2]>::from(parts(key)).join("/"));
+                next = Some(<[&str; 2]>::from(group_and_data_id(key)).join("/"));
                 break;
             }
-            match self.difference(parts(key)) {
+            match self.difference(group_and_data_id(key)) {
                 Some(Value::Null) => same += 1,
                 row => rows.extend(row),
             }
@@ -143,7 +149,7 @@ impl Comparison {
         if [&left, &right].into_iter().flatten().any(|entry| !entry.class().is_user()) {
             return None;
         }
-        let [left, right] = [&left, &right].map(|entry| formal(entry.as_deref()));
+        let [left, right] = [&left, &right].map(|entry| formal_variant(entry.as_deref()));
         if is_same(data_id, left, right) {
             return Some(Value::Null);
         }
@@ -156,13 +162,13 @@ impl Comparison {
     }
 }
 
-/// Group and dataId, by which configs of the two namespaces are matched.
-fn parts(key: &ConfigKey) -> (&str, &str) {
+/// The key by which configs of the two namespaces are matched.
+fn group_and_data_id(key: &ConfigKey) -> (&str, &str) {
     let name = key.name();
     (name.group, name.data_id)
 }
 
-fn formal(entry: Option<&Entry>) -> Option<&Variant> {
+fn formal_variant(entry: Option<&Entry>) -> Option<&Variant> {
     entry?.formal.as_ref()
 }
 

@@ -6,11 +6,11 @@
 
 use super::history::query_state;
 use super::reader::ReadAccess;
-use super::search::paging;
+use super::search::page_params;
 use super::{HandlerError, HandlerResult};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
-use crate::http_api::{Api, CallError, unexpected};
+use crate::http_api::{Api, CallError, unexpected_result};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_runtime::executor::for_each;
@@ -33,12 +33,12 @@ const NAMES_MAX: usize = 200_000;
 /// Maximum content bytes searched per response, which takes about 100 ms.
 const CONTENTS_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Matching services that are checked for permission in one turn.
+/// How many matching services are fetched and checked for permission at a time.
 const SERVICES_PER_QUERY: i64 = 2_000;
 
 /// Characters in the snippet of a matching line, and how many of them precede the match.
 const SNIPPET_CHARS: usize = 160;
-const BEFORE_CHARS: usize = 40;
+const CHARS_BEFORE_MATCH: usize = 40;
 
 struct Search {
     tables: Arc<Tables>,
@@ -55,14 +55,14 @@ struct Search {
 pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = input.required("text")?.trim().to_ascii_lowercase();
     let in_contents = input.flag("contents")?.unwrap_or(false);
-    let (_, rows_max) = paging(input)?;
-    let from = input.get("from").map(position).transpose()?;
+    let (_, rows_max) = page_params(input)?;
+    let from = input.get("from").map(parse_cursor).transpose()?;
     check_ready(&api.tables)?;
     let reader = ReadAccess::new(api, input);
     let namespace = input.get("namespaceId").map(|id| id.trim().to_owned());
     let services =
         match from.is_none() && !in_contents && api.function_mode().serves(Module::Naming) {
-            true => services(api, (&reader, namespace.as_deref()), &text, rows_max).await?,
+            true => find_services(api, (&reader, namespace.as_deref()), &text, rows_max).await?,
             false => Vec::new(),
         };
     let _searching = api.searches.acquire()?;
@@ -84,7 +84,7 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// The cursor of a search: namespace, group and dataId. None of them contains a slash.
 type Position = [String; 3];
 
-fn position(text: &str) -> Result<Position, CallError> {
+fn parse_cursor(text: &str) -> Result<Position, CallError> {
     let parts: Vec<String> = text.splitn(3, '/').map(str::to_owned).collect();
     let invalid = |_| {
         CallError::invalid(format!(
@@ -94,9 +94,8 @@ fn position(text: &str) -> Result<Position, CallError> {
     parts.try_into().map_err(invalid)
 }
 
-/// Finds the first readable services that match `text`. Returns more than `rows_max` if the list
-/// must be truncated.
-async fn services(
+/// Finds the first readable services matching `text`; more than `rows_max` signals truncation.
+async fn find_services(
     api: &Api,
     (reader, only_namespace): (&ReadAccess, Option<&str>),
     text: &str,
@@ -126,7 +125,7 @@ async fn services(
             let search = Call::Search { name, case, page_no, page_size: SERVICES_PER_QUERY };
             let (count, services) = match api.call_shard(search).await? {
                 CallResult::Services { count, services } => (count, services),
-                other => return Err(unexpected(&other).into()),
+                other => return Err(unexpected_result(&other).into()),
             };
             results.extend(services.into_iter().filter(|service| {
                 let name = [service.namespace(), service.group(), service.service()];
@@ -161,7 +160,7 @@ impl Search {
                 .map_while(move |_| scan.step().map(|name| name.key()))
                 .filter(|key| self.may_read(key))
         };
-        let count = |range: Range<usize>| match self.reads_all() {
+        let count = |range: Range<usize>| match self.may_read_all() {
             true => range.len(),
             false => readable(range).count(),
         };
@@ -189,7 +188,7 @@ impl Search {
     }
 
     /// Whether the user may read every config that is searched.
-    fn reads_all(&self) -> bool {
+    fn may_read_all(&self) -> bool {
         self.reader
             .may_read(ResourceKind::Config, [self.namespace.as_deref().unwrap_or("*"), "", ""])
     }
@@ -213,7 +212,7 @@ impl Search {
         let column = content[line..at].chars().count();
         row["column"] = (1 + column).into();
         let text = content[line..].lines().next().unwrap_or_default().chars();
-        let snippet = text.skip(column.saturating_sub(BEFORE_CHARS)).take(SNIPPET_CHARS);
+        let snippet = text.skip(column.saturating_sub(CHARS_BEFORE_MATCH)).take(SNIPPET_CHARS);
         row["text"] = snippet.collect::<String>().into();
         row["places"] = (1 + hits.count()).into();
         Some(row)
@@ -253,7 +252,7 @@ mod tests {
 
     #[test]
     fn cursor_requires_three_parts() {
-        assert_eq!(position("public/g/a.b").unwrap(), ["public", "g", "a.b"]);
-        assert!(position("public").is_err());
+        assert_eq!(parse_cursor("public/g/a.b").unwrap(), ["public", "g", "a.b"]);
+        assert!(parse_cursor("public").is_err());
     }
 }

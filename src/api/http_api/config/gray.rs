@@ -1,8 +1,9 @@
 //! Named gray releases, the beta variant (created by `betaIps`), and config details.
 
-use super::write::{explain_comment, publish_request, send_remove};
+use super::write::{map_comment_error, publish_request, send_remove};
 use super::{
-    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, done, render,
+    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, render,
+    true_response,
 };
 use crate::http_api::input::{self, Input};
 use crate::http_api::route::Version;
@@ -29,8 +30,8 @@ fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerErro
     Ok(validate::read::entry(&api.tables, &api.info.config, parts)?)
 }
 
-/// Returns all data of a formal config. A missing config gives an empty response in v1, null for
-/// the console, and otherwise 404. Released CLI versions depend on 404 from the console's route.
+/// Returns all data of a config's main (non-gray) variant. A missing config gives an empty response
+/// in v1, null for the console, and otherwise 404, which released CLIs need on the console's route.
 pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let Some((name, formal)) = entry.as_deref().and_then(render::formal) else {
@@ -44,18 +45,17 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     let json = match input.version {
         Version::V3 => {
-            // `hasBeta` and `grayNames` are nacre extensions; Nacos' console queries the beta of
-            // each config.
+            // nacre adds `hasBeta` and `grayNames`; Nacos' console queries each config's beta.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(render::gray_names);
             let more = json!({ "hasBeta": has_beta, "grayNames": names });
-            render::merge_fields(render::detail(name, formal), more)
+            render::merge_fields(render::detail_info(name, formal), more)
         }
         _ => {
             let tenant = render::tenant(input, name.namespace);
             render::merge_fields(
                 render::info(name, tenant, formal, false),
-                render::advanced_info(formal),
+                render::advanced_info_json(formal),
             )
         }
     };
@@ -67,7 +67,7 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
-    let json = formal.map_or(Value::Null, render::advanced_info);
+    let json = formal.map_or(Value::Null, render::advanced_info_json);
     Ok(response::rest_result(json.to_string().as_bytes()))
 }
 
@@ -86,26 +86,26 @@ pub fn beta(api: &Api, input: &Input<'_>) -> HandlerResult {
             }
             None => Value::Null.into(),
         };
-        let result = data.after(r#"{"code":200,"message":"query beta ok","data":"#).text("}");
+        let result = data.prepend(r#"{"code":200,"message":"query beta ok","data":"#).text("}");
         return Ok(result.into_reply(input.deadline)?);
     }
     if beta.is_none() && input.path.contains("/v3/console/") {
         return Ok(response::result(b"null"));
     }
     let (name, beta) = beta.ok_or_else(config_not_found)?;
-    Ok(render::gray(name, beta)?.into_reply(input.deadline)?)
+    Ok(render::gray_info(name, beta)?.into_reply(input.deadline)?)
 }
 
 /// Removes the beta variant; succeeds if there is none (`config.md` 20).
 pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let mut request = NameParams::from_input(input)?.remove();
+    let mut request = NameParams::from_input(input)?.remove_request();
     request.tag = Some(BETA.into());
     send_remove(api, request, author(input)).await?;
     Ok(match input.version {
         Version::V1 => {
             reply::json(StatusCode::OK, r#"{"code":200,"message":"stop beta ok","data":true}"#)
         }
-        version => done(version),
+        version => true_response(version),
     })
 }
 
@@ -120,7 +120,7 @@ pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
             "Config gray version not found.",
         )
     })?;
-    Ok(render::gray(config, gray)?.into_reply(input.deadline)?)
+    Ok(render::gray_info(config, gray)?.into_reply(input.deadline)?)
 }
 
 /// Creates or replaces a named gray release.
@@ -130,7 +130,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     request.addition.0.retain(|(key, _)| !matches!(key.as_str(), "tag" | "betaIps"));
     let name = gray_name(input)?;
     let expression = input.either("grayMatchRuleExp", "grayRuleExp");
-    let expression = expression.ok_or_else(|| input::missing("grayRuleExp", input.version))?;
+    let expression =
+        expression.ok_or_else(|| input::missing_param("grayRuleExp", input.version))?;
     if api.info.database.is_some() {
         check_column_sizes(name, expression)?;
     }
@@ -146,28 +147,27 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     api.info.plugins.prepare(&api.tables, &mut request).await?;
     let call = ConfigCall::PublishGray { request: Box::new(request), gray, source: author(input) };
     let outcome = commit_result(api.call_shard(Call::Config(call)).await?);
-    outcome.map_err(|error| explain_comment(input, error))?;
-    Ok(done(input.version))
+    outcome.map_err(|error| map_comment_error(input, error))?;
+    Ok(true_response(input.version))
 }
 
 /// Removes a named gray release; succeeds if there is none.
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = entry(api, input)?;
     let name = gray_name(input)?;
-    // Skip the removal if the name matches only a tag, because the command would remove that tag's
-    // variant.
+    // Skip if the name matches only a tag, whose variant the command would otherwise remove.
     let is_only_a_tag = entry.is_some_and(|entry| {
         entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
     });
     if !is_only_a_tag {
-        let mut request = Box::new(NameParams::from_input(input)?.remove());
+        let mut request = Box::new(NameParams::from_input(input)?.remove_request());
         request.tag = Some(name.to_owned().into());
         commit_result(
             api.call_shard(Call::Config(ConfigCall::RemoveGray { request, source: author(input) }))
                 .await?,
         )?;
     }
-    Ok(done(input.version))
+    Ok(true_response(input.version))
 }
 
 fn check_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {

@@ -1,12 +1,12 @@
 //! History of configs: `/v1|v2|v3/…/cs/history` (`http-api.md` 2.4, 5, 7.2).
 
 use super::reader::ReadAccess;
-use super::search::{self, paged, paging};
+use super::search::{self, page_json, page_params};
 use super::{HandlerError, HandlerResult, NameParams, render, required};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, response, unexpected};
+use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_shards::config::class::ConfigClass;
@@ -24,15 +24,14 @@ use std::collections::HashSet;
 /// Rows read at a time to find the change that followed an update.
 const SCAN_PAGE_SIZE: usize = 500;
 
-/// Maximum rows scanned by one request for recent changes, including rows that the user may not
-/// see.
+/// Maximum rows scanned per request for recent changes, including rows hidden from the user.
 const RECENT_ROWS_MAX: usize = 20_000;
 
 /// Response header for a list that is shorter than requested although older rows exist.
-const TRUNCATED: HeaderName = HeaderName::from_static("nacre-truncated");
+const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// v1: one page with `search=accurate`, otherwise one row.
-pub async fn v1(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_or_row_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     match input.get("search") {
         Some("accurate") => list(api, input).await,
         _ => row(api, input).await,
@@ -42,11 +41,11 @@ pub async fn v1(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// One page of a config's history, newest first, without contents.
 pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
-    let (number, size) = paging(input)?;
+    let (number, size) = page_params(input)?;
     match read(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
             let items = rows.iter().map(|row| render::history_row(input, row)).collect();
-            let page = paged(total, number, size, items);
+            let page = page_json(total, number, size, items);
             Ok(response::versioned_json(input.version, page.to_string().into()))
         }
         other => Err(unexpected_state_reply(&other)),
@@ -57,7 +56,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// `opType=D`, the configs that were deleted and not recreated. Nacos has no such list.
 pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = search::namespace(input);
-    let (_, size) = paging(input)?;
+    let (_, size) = page_params(input)?;
     let deleted = match input.get("opType").map(str::trim) {
         None => false,
         Some("D") => true,
@@ -93,20 +92,20 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut rendered = Vec::new();
     for_each(items.iter().take(size), |row| rendered.push(render::history_row(input, row))).await;
     let reply = Value::Array(rendered).into_outcome(input)?;
-    Ok(if is_truncated { reply::with_header(reply, TRUNCATED, "true") } else { reply })
+    Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
 }
 
 /// Returns one history row with its content.
 pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
-    let number = id(input, "nid")?;
+    let number = id_param(input, "nid")?;
     row_response(input, read(api, input, StateQuery::Row { key, number }).await?, number)
 }
 
 /// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
 pub async fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
-    let number = id(input, "nid")?;
+    let number = id_param(input, "nid")?;
     let row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
         StateReply::Row(Some(row)) => row,
         other => return row_response(input, other, number),
@@ -120,7 +119,7 @@ pub async fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
         Operation::Delete => None,
         Operation::Update => state_after(api, &key, &row).await?,
     };
-    let json = render::change(input, &row, before.as_ref(), after.as_ref());
+    let json = render::change_json(input, &row, before.as_ref(), after.as_ref());
     Ok(response::versioned_json(input.version, json.to_string().into()))
 }
 
@@ -160,7 +159,7 @@ async fn state_after(
 
 pub async fn previous(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
-    let id = id(input, "id")?;
+    let id = id_param(input, "id")?;
     row_response(input, read(api, input, StateQuery::Previous { key, id }).await?, id)
 }
 
@@ -189,7 +188,7 @@ fn key(api: &Api, input: &Input<'_>) -> Result<ConfigKey, HandlerError> {
     Ok(ConfigKey::new(name).map_err(CallError::from)?)
 }
 
-fn id(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
+fn id_param(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
     let text = required(input, name, input.get(name))?.trim();
     let number = text.parse::<u64>();
     Ok(number.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?)
@@ -229,7 +228,7 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
             }
             reply => Ok(reply),
         },
-        other => Err(unexpected(&other)),
+        other => Err(unexpected_result(&other)),
     }
 }
 

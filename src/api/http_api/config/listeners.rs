@@ -8,7 +8,7 @@ use crate::http_api::console_api::{WatchKind, cluster_delivery};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, memory, unexpected};
+use crate::http_api::{Api, CallError, memory, unexpected_result};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
@@ -24,8 +24,8 @@ pub async fn config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
-    let listeners = gather(api, input, ListenerQuery::To(name.into())).await?;
-    status(input, "config", listeners)
+    let listeners = collect_listeners(api, input, ListenerQuery::To(name.into())).await?;
+    listeners_response(input, "config", listeners)
 }
 
 /// The connections that listen to a config, and which of them have its newest content.
@@ -44,17 +44,19 @@ pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (requested, mut listeners) = (namespace(input), Map::new());
     // Up to v2, the default namespace is blank in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
-    for_each(gather(api, input, ListenerQuery::Client(ip.to_owned())).await?, |(key, md5)| {
-        // Splitting needs no decoding, because a namespace contains no characters that a group key
-        // escapes.
-        let Some((name, namespace)) = key.rsplit_once('+') else { return };
-        // The route's permission covers one namespace, but `all` returns others, too.
-        if (all || namespace == requested) && may_read(api, input, &key) {
-            listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
-        }
-    })
+    for_each(
+        collect_listeners(api, input, ListenerQuery::Client(ip.to_owned())).await?,
+        |(key, md5)| {
+            // No decoding is needed: a namespace has no characters that a group key escapes.
+            let Some((name, namespace)) = key.rsplit_once('+') else { return };
+            // The route's permission covers one namespace, but `all` returns others, too.
+            if (all || namespace == requested) && may_read(api, input, &key) {
+                listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
+            }
+        },
+    )
     .await;
-    status(input, "ip", listeners)
+    listeners_response(input, "ip", listeners)
 }
 
 fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
@@ -76,7 +78,7 @@ pub enum ListenerQuery {
 }
 
 /// The listeners on all nodes that respond or, without `aggregation`, on this node.
-async fn gather(
+async fn collect_listeners(
     api: &Api,
     input: &Input<'_>,
     query: ListenerQuery,
@@ -115,7 +117,7 @@ pub async fn local_listeners(
                     for_each(found, |(name, md5)| drop(all.insert(name, md5.into()))).await;
                     position = next;
                 }
-                other => return Err(unexpected(&other)),
+                other => return Err(unexpected_result(&other)),
             }
             memory::check_collected(all.len())?;
         }
@@ -123,7 +125,11 @@ pub async fn local_listeners(
     Ok(all)
 }
 
-fn status(input: &Input<'_>, kind: &str, listeners: Map<String, Value>) -> HandlerResult {
+fn listeners_response(
+    input: &Input<'_>,
+    kind: &str,
+    listeners: Map<String, Value>,
+) -> HandlerResult {
     let (head, is_v3) = match input.version {
         Version::V3 => (format!(r#"{{"queryType":"{kind}","listenersStatus":"#), true),
         // The misspelled field name is Nacos'.

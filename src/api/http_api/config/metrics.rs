@@ -4,7 +4,7 @@
 use super::{HandlerError, HandlerResult, NameParams, required};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, response, unexpected};
+use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_shards::key::{ConfigKey, Core, PUBLIC};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
@@ -17,14 +17,13 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// `ClientConfigMetricResponse`.
+/// Nacos' `ClientConfigMetricResponse`.
 #[derive(Deserialize)]
 struct MetricResponse {
     metrics: Option<Map<String, Value>>,
 }
 
-/// Merges the metrics of all clients at an address. If two clients report the same name, one value
-/// is kept.
+/// Merges the metrics of all clients at an address, keeping one value per metric name.
 pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     let client_ip = required(input, "ip", input.get("ip"))?.trim().into();
     let config = match input.get("dataId").is_some_and(|data_id| !is_blank(data_id)) {
@@ -44,7 +43,7 @@ pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
             CallResult::Metrics(replies) => {
                 replies.iter().for_each(|json| merge(&mut metrics, json))
             }
-            other => return Err(unexpected(&other).into()),
+            other => return Err(unexpected_result(&other).into()),
         }
     }
     let json = Value::Object(metrics).to_string();

@@ -8,7 +8,6 @@ use nacre_shards::message::result::CallError;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// Limits on concurrent operations of one kind.
 #[derive(Debug, Clone, Copy)]
 struct Limit {
     per_tenant: usize,
@@ -34,7 +33,7 @@ const IMPORTS_FULL: &str = "Too many concurrent imports, please try again later.
 pub struct Permits {
     holders: Rc<RefCell<Vec<Tenant>>>,
     limit: Limit,
-    full: (&'static str, Counter),
+    rejection: (&'static str, Counter),
     metrics: metrics::Core,
 }
 
@@ -61,7 +60,7 @@ impl Permits {
     }
 
     fn new(limit: Limit, full: (&'static str, Counter), metrics: metrics::Core) -> Self {
-        Self { holders: Rc::default(), limit, full, metrics }
+        Self { holders: Rc::default(), limit, rejection: full, metrics }
     }
 
     pub fn in_use(&self) -> usize {
@@ -80,7 +79,7 @@ impl Permits {
         let mut holders = self.holders.borrow_mut();
         let in_use = holders.iter().filter(|holder| **holder == tenant).count();
         if in_use >= self.limit.per_tenant || holders.len() >= self.limit.per_core {
-            let (message, counter) = self.full;
+            let (message, counter) = self.rejection;
             self.metrics.inc(counter);
             return Err(CallError::busy(message));
         }

@@ -4,7 +4,7 @@
 //! deadline is extended accordingly. Read permission is checked for each config. A denied poll gets
 //! its response after a second.
 
-use super::{HandlerError, HandlerResult, uncached};
+use super::{HandlerError, HandlerResult, with_no_cache};
 use crate::http_api::input::Input;
 use crate::http_api::permissions::origin;
 use crate::http_api::{Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, identity};
@@ -26,15 +26,13 @@ use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
 use nacre_transport::http1::{StatusCode, form, pause, reply};
 
 /// The first `Client-Version` (as digits) whose short polls get an empty response.
-const EMPTY_RESPONSE_FROM: u32 = 204;
-/// The version assumed if the header is missing.
-const UNKNOWN_VERSION: u32 = 200;
+const EMPTY_RESPONSE_VERSION: u32 = 204;
+const DEFAULT_CLIENT_VERSION: u32 = 200;
 
 pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let malformed = || CallError::invalid("invalid probeModify");
     let text = input.get("Listening-Configs").ok_or_else(malformed)?;
-    // Some clients encode the parameter twice. Decoding again is safe, because names contain no
-    // character that would change.
+    // Some clients encode the parameter twice. Decoding a valid name again does not change it.
     let text = form::decode(text.as_bytes()).map_err(|_| malformed())?;
     let mut watched = parse_items(&text, &api.info.config)?;
     drop(text);
@@ -83,7 +81,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut changed = match future::or(pending, revoked).await {
         CallResult::Changed(changed) => changed,
         CallResult::Rejected(error) => return Err(error.into()),
-        other => return Err(super::super::unexpected(&other).into()),
+        other => return Err(super::super::unexpected_result(&other).into()),
     };
     if let Some(claims) = &input.claims {
         // Permissions may have changed while the poll was held. The next poll reports that.
@@ -133,12 +131,12 @@ fn long_poll_response(changed: &[ChangedConfig]) -> Reply {
     if changed.is_empty() {
         return reply::text(StatusCode::OK, "");
     }
-    let mut text = encoded(changed);
+    let mut text = encode_changed(changed);
     text.push('\n');
-    uncached(reply::text(StatusCode::OK, text))
+    with_no_cache(reply::text(StatusCode::OK, text))
 }
 
-fn encoded(changed: &[ChangedConfig]) -> String {
+fn encode_changed(changed: &[ChangedConfig]) -> String {
     let mut text = String::new();
     for changed in changed {
         let name = changed.name();
@@ -149,13 +147,13 @@ fn encoded(changed: &[ChangedConfig]) -> String {
 
 /// The response to a short poll: old clients read it from headers.
 fn short_poll_response(changed: &[ChangedConfig], input: &Input<'_>) -> Reply {
-    let mut reply = uncached(reply::text(StatusCode::OK, ""));
-    if version(input) >= EMPTY_RESPONSE_FROM {
+    let mut reply = with_no_cache(reply::text(StatusCode::OK, ""));
+    if client_version(input) >= EMPTY_RESPONSE_VERSION {
         return reply;
     }
     let old = changed.iter().map(ChangedConfig::name);
     let old: String = old.map(|name| format!("{}:{};", name.data_id, name.group)).collect();
-    let new = encoded(changed);
+    let new = encode_changed(changed);
     for (name, value) in [("probe-modify-response", old), ("probe-modify-response-new", new)] {
         if let Ok(value) = HeaderValue::from_str(&value) {
             reply.headers_mut().insert(HeaderName::from_static(name), value);
@@ -165,8 +163,8 @@ fn short_poll_response(changed: &[ChangedConfig], input: &Input<'_>) -> Reply {
 }
 
 /// `Client-Version` as digits: 2.0.4 is 204.
-fn version(input: &Input<'_>) -> u32 {
+fn client_version(input: &Input<'_>) -> u32 {
     let text = input.headers.get("client-version").and_then(|value| value.to_str().ok());
     let digits: String = text.unwrap_or_default().split('.').collect();
-    digits.parse().unwrap_or(UNKNOWN_VERSION)
+    digits.parse().unwrap_or(DEFAULT_CLIENT_VERSION)
 }

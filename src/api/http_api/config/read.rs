@@ -1,6 +1,6 @@
 //! Returns a config's content, in the variant that applies to the client.
 
-use super::{HandlerResult, NameParams, config_not_found, render, uncached};
+use super::{HandlerResult, NameParams, config_not_found, render, with_no_cache};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -19,9 +19,9 @@ use nacre_transport::http1::{StatusCode, reply};
 
 pub const NOT_FOUND_MESSAGE: &str = "config data not exist";
 
-/// The content: plain in v1, in an envelope in v2. Details are in headers.
+/// Returns a config's content (plain in v1, in an envelope in v2), with its metadata in headers.
 pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let lookup = find(api, input)?;
+    let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
         return Ok(not_found(&lookup, input));
     };
@@ -43,7 +43,7 @@ pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Returns the fields of the gRPC query response in an envelope. A missing config has HTTP status
 /// 200 and an error code.
 pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let lookup = find(api, input)?;
+    let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
         let error = config_not_found();
         return Ok(response::failure(StatusCode::OK, error.code, None));
@@ -78,7 +78,7 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(data.text(content).text(out).in_envelope().into_reply(input.deadline)?)
 }
 
-fn find(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError> {
+fn find_config(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError> {
     let parts = NameParams::from_input(input)?;
     let client_ip = input.source.to_string();
     let params = ReadParams {
@@ -108,7 +108,7 @@ fn not_found(lookup: &ReadResult, input: &Input<'_>) -> Reply {
 }
 
 fn with_content_headers(reply: Reply, lookup: &ReadResult, variant: &Variant) -> Reply {
-    let mut reply = uncached(reply);
+    let mut reply = with_no_cache(reply);
     let details = variant.details();
     set_header(&mut reply, "config-type", details.config_type.as_bytes());
     set_header(&mut reply, "content-md5", &variant.md5.hex());

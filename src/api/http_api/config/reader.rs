@@ -15,7 +15,7 @@ pub struct ReadAccess {
 impl ReadAccess {
     pub fn new(api: &Api, input: &Input<'_>) -> Self {
         let all = api.tables.identities().load();
-        let granted = input.claims.as_ref().map(|claims| all.granted(&claims.user));
+        let granted = input.claims.as_ref().map(|claims| all.permissions_of(&claims.user));
         Self { granted, namespaces: input.namespace_access.clone() }
     }
 

@@ -18,11 +18,10 @@ use nacre_transport::http1::date::iso_date;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
 
-/// Width of Nacos' database column, whose padding appears in responses.
+/// Width of Nacos' `op_type` database column, whose padding appears in responses.
 const OPERATION_WIDTH: usize = 10;
 
-/// The decrypted content as a JSON string without its quotes. Readers share the stored copy, unless
-/// it is encrypted.
+/// The decrypted content as a JSON string without quotes. Copied only if it is encrypted.
 pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallError> {
     if !encryption::uses_encryption(data_id) {
         return Ok(variant.escaped.clone());
@@ -72,7 +71,7 @@ pub fn info(name: ConfigName<'_>, tenant: &str, variant: &Variant, with_content:
 }
 
 /// The fields that v1's `ConfigAllInfo` has in addition to [`info`].
-pub fn advanced_info(variant: &Variant) -> Value {
+pub fn advanced_info_json(variant: &Variant) -> Value {
     let details = variant.details();
     json!({
         "createTime": variant.created_ms,
@@ -88,7 +87,7 @@ pub fn advanced_info(variant: &Variant) -> Value {
 }
 
 /// v3 `ConfigBasicInfo`.
-pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
+pub fn basic_info(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let mut json = json!({
         "id": variant.id.to_string(),
@@ -109,7 +108,7 @@ pub fn basic(name: ConfigName<'_>, variant: &Variant) -> Value {
 }
 
 /// v3 `ConfigDetailInfo`, without its content.
-pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
+pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let more = json!({
         "desc": details.description,
@@ -117,13 +116,12 @@ pub fn detail(name: ConfigName<'_>, variant: &Variant) -> Value {
         "createUser": details.source_user,
         "createIp": details.source_ip,
         "configTags": details.tags,
-        // These fields are nacre extensions, so that a client can preserve them when it
-        // republishes.
+        // nacre extensions, so that a client can preserve these fields when it republishes.
         "use": details.usage,
         "effect": details.effect,
         "schema": details.schema,
     });
-    let mut detail = merge_fields(basic(name, variant), more);
+    let mut detail = merge_fields(basic_info(name, variant), more);
     if encryption::is_opaque_variant(name.data_id, variant) {
         detail["isCiphertext"] = true.into();
     }
@@ -135,7 +133,7 @@ pub fn gray_names(entry: &Entry) -> Vec<&str> {
 }
 
 /// v3 `ConfigGrayInfo`, in an envelope.
-pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
+pub fn gray_info(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
     let rule = gray.rule();
     let rule = json!({
         "type": rule.kind.name(),
@@ -144,7 +142,7 @@ pub fn gray(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
         "priority": rule.priority,
     });
     let more = json!({ "grayName": gray.name, "grayRule": rule.to_string() });
-    let fields = merge_fields(detail(name, &gray.variant), more);
+    let fields = merge_fields(detail_info(name, &gray.variant), more);
     Ok(with_content(fields, name.data_id, &gray.variant)?.in_envelope())
 }
 
@@ -156,7 +154,7 @@ pub fn merge_fields(mut target: Value, extra: Value) -> Value {
     target
 }
 
-/// The name and formal variant of a config, if it has one.
+/// The name and formal (non-gray) variant of a config, if it has one.
 pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
     Some((entry.key.name(), entry.formal.as_ref()?))
 }
@@ -186,7 +184,7 @@ fn is_ciphertext(row: &HistoryRow) -> bool {
 fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     let name = row.key.name();
     let details = row.details.get();
-    let (md5, operation) = (row.md5.hex(), operation(row.operation));
+    let (md5, operation) = (row.md5.hex(), padded_op_type(row.operation));
     let md5 = String::from_utf8_lossy(&md5);
     let publish_type = if row.gray.is_some() { "gray" } else { "formal" };
     let gray_name = row.gray.as_ref().map(|gray| &*gray.name);
@@ -240,9 +238,9 @@ pub struct ConfigState {
     app: String,
     md5: String,
     content: Option<String>,
-    key: String,
+    data_key: String,
     is_ciphertext: bool,
-    extra: String,
+    ext_info: String,
 }
 
 pub fn row_state(row: &HistoryRow) -> ConfigState {
@@ -250,9 +248,9 @@ pub fn row_state(row: &HistoryRow) -> ConfigState {
         app: row.details.get().app_name.to_owned(),
         md5: String::from_utf8_lossy(&row.md5.hex()).into_owned(),
         content: content(row).map(Cow::into_owned),
-        key: row.details.get().encrypted_data_key.to_owned(),
+        data_key: row.details.get().encrypted_data_key.to_owned(),
         is_ciphertext: is_ciphertext(row),
-        extra: row_ext_info(row),
+        ext_info: row_ext_info(row),
     }
 }
 
@@ -269,13 +267,13 @@ pub fn current_state(data_id: &str, variant: &Variant) -> ConfigState {
         app: details.app_name.to_owned(),
         md5: variant.md5.to_hex(),
         content: Some(encryption::plaintext(data_id, variant).into_owned()),
-        key: details.encrypted_data_key.to_owned(),
+        data_key: details.encrypted_data_key.to_owned(),
         is_ciphertext: encryption::is_opaque_variant(data_id, variant),
-        extra: current_ext_info(&details),
+        ext_info: current_ext_info(&details),
     }
 }
 
-pub fn change(
+pub fn change_json(
     input: &Input<'_>,
     row: &HistoryRow,
     before: Option<&ConfigState>,
@@ -288,7 +286,7 @@ pub fn change(
         "dataId": name.data_id,
         "group": name.group,
         "tenant": tenant(input, name.namespace),
-        "opType": operation(row.operation),
+        "opType": padded_op_type(row.operation),
         "publishType": if row.gray.is_some() { "gray" } else { "formal" },
         "grayName": row.gray.as_ref().map(|gray| &*gray.name),
         "appName": row.details.get().app_name,
@@ -296,12 +294,12 @@ pub fn change(
         "srcUser": row.source_user,
         "originalMd5": before.map(|state| &state.md5),
         "originalContent": before.map(|state| &state.content),
-        "originalEncryptedDataKey": before.map(|state| &state.key),
-        "originalExtInfo": before.map(|state| &state.extra),
+        "originalEncryptedDataKey": before.map(|state| &state.data_key),
+        "originalExtInfo": before.map(|state| &state.ext_info),
         "updatedMd5": after.map(|state| &state.md5),
         "updatedContent": after.map(|state| &state.content),
-        "updatedEncryptedDataKey": after.map(|state| &state.key),
-        "updateExtInfo": after.map(|state| &state.extra),
+        "updatedEncryptedDataKey": after.map(|state| &state.data_key),
+        "updateExtInfo": after.map(|state| &state.ext_info),
         "createdTime": iso_date(row.at_ms),
         "lastModifiedTime": iso_date(row.at_ms),
     });
@@ -315,7 +313,7 @@ pub fn change(
     with_comment(change, row)
 }
 
-fn operation(operation: Operation) -> String {
+fn padded_op_type(operation: Operation) -> String {
     format!("{:OPERATION_WIDTH$}", operation.letter())
 }
 

@@ -25,7 +25,7 @@ use std::collections::HashSet;
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Maximum history versions searched for the merge base.
-const VERSIONS_MAX: usize = 500;
+const HISTORY_SEARCH_MAX: usize = 500;
 
 /// Limits on the count and total size of the distinct formal versions read when promoting a gray
 /// release. Beyond either limit, every change in the release is a conflict.
@@ -72,10 +72,10 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     if entry.is_none() || base_md5.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
         let mut versions = history(api, input, &key).await?;
         versions.retain(|row| row.gray.is_none());
-        deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion);
+        deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion_json);
         let base_row = base_md5.and_then(|md5| versions.iter().find(|row| row.md5.eq_hex(md5)));
         if let (Some(base_row), true) = (base_row, entry.is_some()) {
-            base = content_of(api, &key, base_row.number).await?.map(MergeBase::new);
+            base = history_content(api, &key, base_row.number).await?.map(MergeBase::new);
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
@@ -123,7 +123,7 @@ fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
         base.and_then(|base| merge::merge_chunks(&base.text, draft, before, &base.replaced));
     Some(json!({
         "problems": problems,
-        "changes": fits.then(|| changes::between(before, draft)),
+        "changes": fits.then(|| changes::diff_json(before, draft)),
         "merge": merge,
     }))
 }
@@ -175,27 +175,28 @@ async fn base_of_release(
     let text = match changes.next() {
         None => Some(plaintext(entry)),
         Some(row) if row.operation == Operation::Insert => Some(String::new()),
-        Some(row) => content_of(api, &entry.key, row.number).await?,
+        Some(row) => history_content(api, &entry.key, row.number).await?,
     };
     let Some(text) = text else { return Ok(None) };
     let mut seen = HashSet::new();
     let changes =
         changes.filter(|row| row.operation != Operation::Insert && seen.insert(row.md5.0));
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
-    // If the versions are unavailable, an empty one makes every line count as changed.
-    let replaced = contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
+    // If the history is unavailable, use one empty version, so that every line counts as changed.
+    let replaced =
+        history_contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
     Ok(Some(MergeBase { text, replaced }))
 }
 
 /// The contents of history rows; `None` if one is gone, or if they exceed the limits.
-async fn contents(
+async fn history_contents(
     api: &Api,
     key: &ConfigKey,
     numbers: &[u64],
 ) -> Result<Option<Vec<String>>, CallError> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for number in numbers {
-        let Some(content) = content_of(api, key, *number).await? else { return Ok(None) };
+        let Some(content) = history_content(api, key, *number).await? else { return Ok(None) };
         bytes += content.len();
         if all.len() == REPLACED_MAX || bytes > REPLACED_BYTES_MAX {
             return Ok(None);
@@ -211,14 +212,14 @@ async fn history(
     input: &Input<'_>,
     key: &ConfigKey,
 ) -> Result<Vec<HistoryRow>, CallError> {
-    let page = StateQuery::Page { key: key.clone(), number: 1, size: VERSIONS_MAX };
+    let page = StateQuery::Page { key: key.clone(), number: 1, size: HISTORY_SEARCH_MAX };
     Ok(match read(api, input, page).await? {
         StateReply::Page { rows, .. } => rows,
         _ => Vec::new(),
     })
 }
 
-fn deletion(newest: &HistoryRow) -> Value {
+fn deletion_json(newest: &HistoryRow) -> Value {
     if newest.operation != Operation::Delete {
         return Value::Null;
     }
@@ -229,7 +230,11 @@ fn deletion(newest: &HistoryRow) -> Value {
     })
 }
 
-async fn content_of(api: &Api, key: &ConfigKey, number: u64) -> Result<Option<String>, CallError> {
+async fn history_content(
+    api: &Api,
+    key: &ConfigKey,
+    number: u64,
+) -> Result<Option<String>, CallError> {
     let StateReply::Row(Some(row)) =
         query_state(api, StateQuery::Row { key: key.clone(), number }).await?
     else {

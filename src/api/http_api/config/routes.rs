@@ -15,7 +15,7 @@ use nacre_transport::http1::reply::{self, Reply};
 const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 const CONFIG: &str = "dataId! 12/group! 3/groupName! 1/tenant 23/namespaceId";
-const OWNER: &str = "1/group 1/tenant 3/groupName 3/namespaceId";
+const SCOPE_PARAMS: &str = "1/group 1/tenant 3/groupName 3/namespaceId";
 
 /// An administrative operation that reads this node's copy of the configs.
 macro_rules! reader {
@@ -98,7 +98,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy(Delete, "/v2/cs/config", Admin, WRITE)
         .route(Delete, "/v3/admin/cs/config", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config", WRITE_CONSOLE),
-    reader!(write::metadata).takes(&[CONFIG, "desc configTags"]).route(
+    reader!(write::update_metadata).takes(&[CONFIG, "desc configTags"]).route(
         Put,
         "/v3/admin/cs/config/metadata",
         WRITE_ADMIN,
@@ -204,14 +204,14 @@ pub static OPERATIONS: &[Operation] = &[
     config!(metrics::client_metrics)
         .on("/v1/cs/metrics")
         .exceeds_target()
-        .takes(&["ip! dataId", OWNER])
+        .takes(&["ip! dataId", SCOPE_PARAMS])
         .legacy(Get, "/v1/cs/metrics/cluster", Admin, READ)
         .legacy(Get, "/v1/cs/metrics/current", Admin, READ)
         .route(Get, "/v3/admin/cs/metrics/cluster", READ_ADMIN)
         .with_resource("/v3/admin/cs/metrics")
         .route(Get, "/v3/admin/cs/metrics/ip", READ_ADMIN)
         .with_resource("/v3/admin/cs/metrics"),
-    reader!(history::v1).takes(&[CONFIG, "search nid", PAGES]).legacy(
+    reader!(history::list_or_row_v1).takes(&[CONFIG, "search nid", PAGES]).legacy(
         Get,
         "/v1/cs/history",
         Console,
@@ -262,7 +262,7 @@ pub static OPERATIONS: &[Operation] = &[
     reader!(capacity::get_quota)
         .on("/v1/cs/capacity")
         .v1_format(Format::RestResult)
-        .takes(&[OWNER])
+        .takes(&[SCOPE_PARAMS])
         .legacy(Get, "/v1/cs/capacity", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/cs/capacity", READ_ADMIN)
         .with_resource("/v3/admin/cs/capacity"),
@@ -270,7 +270,7 @@ pub static OPERATIONS: &[Operation] = &[
         .on("/v1/cs/capacity")
         .exceeds_target()
         .v1_format(Format::RestResult)
-        .takes(&[OWNER, "quota:i maxSize:i maxAggrCount:i maxAggrSize:i"])
+        .takes(&[SCOPE_PARAMS, "quota:i maxSize:i maxAggrCount:i maxAggrSize:i"])
         .legacy(Post, "/v1/cs/capacity", Admin, NO_PERMISSION)
         .route(Post, "/v3/admin/cs/capacity", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/capacity"),

@@ -4,11 +4,8 @@
 //! name patterns check every name, in steps of a few tenths of a millisecond. Filters on contents
 //! or details run on the core's helper thread. A core runs four searches of a tenant at a time.
 //!
-//! Results are sorted by row id, as in Nacos. Searches by name with more than 4,096 results are
-//! sorted by name instead: this way a page of a million configs is found without reading the
-//! others.
-//!
-//! Permissions are checked for each row that is selected by id.
+//! Results are sorted by row id, as in Nacos, up to [`SORT_BY_ID_MAX`]. Permissions are checked for
+//! each row that is selected by id.
 
 use super::reader::ReadAccess;
 use super::write::send_remove;
@@ -35,14 +32,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Names checked per step of a full name scan, which takes some tenths of a millisecond.
-const STEP_NAMES: usize = 8_192;
+const NAMES_PER_STEP: usize = 8_192;
 
 /// Groups searched per step in the sorted index, which takes some tenths of a millisecond.
-const STEP_GROUPS: usize = 64;
+const GROUPS_PER_STEP: usize = 64;
 
 /// Up to this many results of a search by name are sorted by row id, as in Nacos. More are sorted
 /// by name, so that a page is found without reading the others.
-const ROWS_ORDERED_MAX: usize = 4_096;
+const SORT_BY_ID_MAX: usize = 4_096;
 
 /// Pause between two steps, in which the core serves its clients.
 const STEP_PAUSE: Duration = Duration::from_micros(100);
@@ -50,8 +47,7 @@ const STEP_PAUSE: Duration = Duration::from_micros(100);
 /// Maximum configs of one page, as in Nacos.
 const PAGE_SIZE_MAX: i64 = 500;
 
-/// Maximum content bytes per page. A larger page is rejected with the advice to request a smaller
-/// one.
+/// Maximum content bytes per page. A request for a larger page is rejected.
 const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 const IDS_MAX: usize = 1_000;
@@ -92,7 +88,7 @@ async fn page(
     size: usize,
 ) -> Result<(usize, Vec<Arc<Entry>>), CallError> {
     check_ready(&api.tables)?;
-    let Some((total, results)) = by_names(api, &filter, from, size).await? else {
+    let Some((total, results)) = search_by_name(api, &filter, from, size).await? else {
         let keep = from.saturating_add(size);
         let (total, mut results) = scan_top(api, keep, move |entry| filter.matches(entry)).await?;
         let page = results.split_off(from.min(results.len()));
@@ -115,7 +111,7 @@ async fn page(
 }
 
 /// Searches by name only, with pauses between steps. `None` if the filter needs more than names.
-async fn by_names(
+async fn search_by_name(
     api: &Api,
     filter: &Filter,
     from: usize,
@@ -123,22 +119,22 @@ async fn by_names(
 ) -> Result<Option<(usize, ScanResult)>, CallError> {
     if let Some(mut ranges) = NameRanges::new(filter, &api.tables) {
         let _searching = api.searches.acquire()?;
-        while !ranges.step(STEP_GROUPS) {
+        while !ranges.step(GROUPS_PER_STEP) {
             pause(STEP_PAUSE).await;
         }
         let total = ranges.total();
-        let results = match total > ROWS_ORDERED_MAX {
+        let results = match total > SORT_BY_ID_MAX {
             true => ScanResult::Page(ranges.page(from, size)),
             false => ScanResult::All(ranges.page(0, total)),
         };
         return Ok(Some((total, results)));
     }
     let page = from..from.saturating_add(size);
-    let Some(mut scan) = NameScan::new(filter, &api.tables, ROWS_ORDERED_MAX, page) else {
+    let Some(mut scan) = NameScan::new(filter, &api.tables, SORT_BY_ID_MAX, page) else {
         return Ok(None);
     };
     let _searching = api.searches.acquire()?;
-    while !scan.step(STEP_NAMES) {
+    while !scan.step(NAMES_PER_STEP) {
         pause(STEP_PAUSE).await;
     }
     Ok(Some((scan.total(), scan.into_result())))
@@ -151,7 +147,7 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
             required(input, name, input.form.get(name))?;
         }
     }
-    let (number, size) = paging(input)?;
+    let (number, size) = page_params(input)?;
     let from = (number - 1).saturating_mul(size);
     if input.version == Version::V3 && input.flag("orphanedGrays")? == Some(true) {
         let all = with_orphaned_grays(api, input).await?;
@@ -161,9 +157,9 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
             json!({ "groupName": name.group, "dataId": name.data_id, "grayNames": grays })
         };
         let items = all.iter().skip(from).take(size).map(item).collect();
-        return Ok(paged(all.len(), number, size, items).into_outcome(input)?);
+        return Ok(page_json(all.len(), number, size, items).into_outcome(input)?);
     }
-    let (total, page) = page(api, filter(api, input, exact)?, from, size).await?;
+    let (total, page) = page(api, parse_filter(api, input, exact)?, from, size).await?;
     let with_content = input.version != Version::V3;
     let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
     if with_content && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {
@@ -177,13 +173,12 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
         let (name, formal) = render::formal(&entry)?;
         Some(match with_content {
             true => render::info(name, &tenant, formal, true),
-            // `grayCount` is a nacre extension, with which the console marks configs that have gray
-            // releases.
+            // `grayCount` is a nacre extension: the console marks configs with gray releases.
             false if is_console => render::merge_fields(
-                render::basic(name, formal),
+                render::basic_info(name, formal),
                 json!({ "grayCount": entry.grays.len() }),
             ),
-            false => render::basic(name, formal),
+            false => render::basic_info(name, formal),
         })
     };
     let pages = total.div_ceil(size);
@@ -218,8 +213,7 @@ async fn with_orphaned_grays(
     Ok(all)
 }
 
-/// The JSON of Nacos' `Page`.
-pub fn paged(total: usize, number: usize, size: usize, items: Vec<Value>) -> Value {
+pub fn page_json(total: usize, number: usize, size: usize, items: Vec<Value>) -> Value {
     json!({
         "totalCount": total,
         "pageNumber": number,
@@ -228,8 +222,7 @@ pub fn paged(total: usize, number: usize, size: usize, items: Vec<Value>) -> Val
     })
 }
 
-/// Number and size of the requested page.
-pub fn paging(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
+pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
     let is_required = input.version == Version::V1 && !input.path.contains("/history");
     let integer = |name: &str, default: i64| -> Result<i64, HandlerError> {
         if is_required {
@@ -245,7 +238,7 @@ pub fn paging(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
     Ok((number as usize, size.min(PAGE_SIZE_MAX) as usize))
 }
 
-fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {
+fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::wildcard(text) };
     let list = |name: &str, alias: &str| {
         let raw = input.either(name, alias).unwrap_or_default();
@@ -282,26 +275,23 @@ fn filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError
     if api.is_allowed(input, Action::Read, &all) {
         return Ok(filter.ignoring_case());
     }
-    // Keep the name patterns case-sensitive, because the request was authorized for exactly these
-    // names.
+    // Name patterns stay case-sensitive: the request was authorized for exactly these names.
     let (data_id, group) = (filter.data_id.clone(), filter.group.clone());
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// The filter of an export: the list filter without its content pattern, or the given IDs if there
-/// are any.
+/// The filter of an export: the `ids`, if any, else the list filter without its content pattern.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
-    let mut filter = filter(api, input, false)?;
+    let mut filter = parse_filter(api, input, false)?;
     filter.content = Pattern::default();
-    let ids = ids(input.get("ids").unwrap_or_default())?;
+    let ids = parse_ids(input.get("ids").unwrap_or_default())?;
     if ids.is_empty() {
         return Ok(filter);
     }
     let Filter { namespace, data_id, group, hidden, .. } = filter;
     let all =
         Resource::Item { namespace: &namespace, group: "", kind: ResourceKind::Config, name: "" };
-    // Keep the name patterns unless the caller may read the whole namespace, because authorization
-    // covered only these names.
+    // Authorization covered only the name patterns: keep them unless the namespace is readable.
     let (data_id, group) = match api.is_allowed(input, Action::Read, &all) {
         true => Default::default(),
         false => (data_id, group),
@@ -327,7 +317,7 @@ pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let item = move |entry: Arc<Entry>| {
         let (name, formal) = render::formal(&entry)?;
         Some(match version {
-            Version::V3 => render::basic(name, formal),
+            Version::V3 => render::basic_info(name, formal),
             _ => render::info(name, &tenant, formal, false),
         })
     };
@@ -335,11 +325,10 @@ pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(document.into_reply(input.deadline)?)
 }
 
-/// Removes configs by their row ids. If one of them is not a user config, or the user lacks
-/// permission for it, none is removed.
+/// Removes configs by row id. Removes none unless all are user configs that the caller may write.
 pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = required(input, "ids", input.get("ids"))?;
-    let ids = ids(text)?;
+    let ids = parse_ids(text)?;
     let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
     };
@@ -349,23 +338,23 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(HandlerError::Response(Box::new(denied)));
     }
     for entry in &all {
-        validate::config::user_config(entry.key.name(), "", &api.tables)
+        validate::config::check_user_config(entry.key.name(), "", &api.tables)
             .map_err(CallError::from)?;
     }
     for entry in all {
         let name = entry.key.name();
         let (data_id, group) = (name.data_id, name.group);
         let parts = NameParams { data_id, group, tenant: Some(name.namespace) };
-        send_remove(api, parts.remove(), bulk_author(input)).await?;
+        send_remove(api, parts.remove_request(), bulk_author(input)).await?;
     }
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
-        version => super::done(version),
+        version => super::true_response(version),
     })
 }
 
-/// Parses a list of numbers and sorts it.
-fn ids(text: &str) -> Result<Vec<u64>, CallError> {
+/// Parses a list of row ids and sorts it.
+fn parse_ids(text: &str) -> Result<Vec<u64>, CallError> {
     let number = |text: &str| {
         text.parse::<u64>().map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))
     };

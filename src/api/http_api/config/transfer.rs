@@ -38,28 +38,29 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// Maximum seconds of an import or clone: each config is written to disk before the next.
-const SECONDS_MAX: u16 = 600;
+/// Timeout of an import or clone. It is long because configs are committed one at a time.
+const TIMEOUT_SECONDS: u16 = 600;
 
-/// Maximum configs of one clone request.
-const CLONED_MAX: usize = 1_000;
+const CLONE_ITEMS_MAX: usize = 1_000;
 
 /// How an import or clone handles configs that already exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Policy {
+enum ConflictPolicy {
     /// Stop at the first existing config.
     Abort,
     Skip,
     Overwrite,
 }
 
-impl Policy {
+impl ConflictPolicy {
     fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
-        let Some(value) = input.get("policy").map(str::trim) else { return Ok(Policy::Abort) };
+        let Some(value) = input.get("policy").map(str::trim) else {
+            return Ok(ConflictPolicy::Abort);
+        };
         match &*value.to_ascii_uppercase() {
-            "ABORT" => Ok(Policy::Abort),
-            "SKIP" => Ok(Policy::Skip),
-            "OVERWRITE" => Ok(Policy::Overwrite),
+            "ABORT" => Ok(ConflictPolicy::Abort),
+            "SKIP" => Ok(ConflictPolicy::Skip),
+            "OVERWRITE" => Ok(ConflictPolicy::Overwrite),
             _ => {
                 let text = format!("invalid policy {value}: expected ABORT, SKIP or OVERWRITE");
                 Err(CallError::invalid(text))
@@ -75,7 +76,7 @@ pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> Handl
     let permit = api.exports.acquire()?;
     let matched =
         scan_all(api, move |entry| filter.matches(entry) && entry.class().is_user()).await?;
-    let items = Items { entries: matched.into(), next: 0 };
+    let items = ExportItems { entries: matched.into(), next: 0 };
     let (first, rest) = write_chunk(ArchiveWriter::new(items, form)).await?;
     let (second, rest) = write_chunk(rest).await?;
     let stamp: String = nacre_transport::http1::date::iso_date(api.authenticator.now().unix_ms)
@@ -90,7 +91,7 @@ pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> Handl
         false => {
             let stream = ExportStream {
                 ready: [first, second].into(),
-                rest,
+                writer: rest,
                 tenant: input.tenant(),
                 _permit: permit,
             };
@@ -104,8 +105,8 @@ pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> Handl
 
 /// Generates the next chunk of an archive, and returns it with the writer.
 async fn write_chunk(
-    mut writer: ArchiveWriter<Items>,
-) -> Result<(Vec<u8>, ArchiveWriter<Items>), CallError> {
+    mut writer: ArchiveWriter<ExportItems>,
+) -> Result<(Vec<u8>, ArchiveWriter<ExportItems>), CallError> {
     let next = move || writer.next_chunk().map(|chunk| (chunk, writer));
     jobs::run("export", next).await?.map_err(|error| {
         let text = format!("failed to write the archive: {error}");
@@ -117,7 +118,7 @@ async fn write_chunk(
 struct ExportStream {
     /// Chunks that are generated but not yet sent.
     ready: VecDeque<Vec<u8>>,
-    rest: ArchiveWriter<Items>,
+    writer: ArchiveWriter<ExportItems>,
     tenant: Tenant,
     /// Held until the last chunk is sent or the client disconnects.
     _permit: Permit,
@@ -139,10 +140,10 @@ impl ExportStream {
                     None => {
                         let (chunk, rest) = export
                             .tenant
-                            .scope(pin!(write_chunk(export.rest)))
+                            .scope(pin!(write_chunk(export.writer)))
                             .await
                             .map_err(|rejection| io::Error::other(rejection.text))?;
-                        export.rest = rest;
+                        export.writer = rest;
                         chunk
                     }
                 };
@@ -154,12 +155,12 @@ impl ExportStream {
 
 /// The matching configs, converted into archive items.
 #[derive(Clone)]
-struct Items {
+struct ExportItems {
     entries: Arc<[Arc<Entry>]>,
     next: usize,
 }
 
-impl Iterator for Items {
+impl Iterator for ExportItems {
     type Item = Item;
 
     fn next(&mut self) -> Option<Item> {
@@ -168,13 +169,13 @@ impl Iterator for Items {
             self.next += 1;
             // Gray variants are not exported.
             if let Some(formal) = render::formal(entry) {
-                return Some(item(formal));
+                return Some(archive_item(formal));
             }
         }
     }
 }
 
-fn item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
+fn archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
     let details = formal.details();
     Item {
         data_id: name.data_id.to_owned(),
@@ -188,8 +189,8 @@ fn item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
 }
 
 pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let policy = Policy::from_input(input)?;
-    let target = target(input, "namespace").to_owned();
+    let policy = ConflictPolicy::from_input(input)?;
+    let target = target_namespace(input, "namespace").to_owned();
     if !namespace_exists(api, &target).await? {
         return Ok(failure_reply(input, TransferError::NoNamespace, &target));
     }
@@ -294,19 +295,20 @@ impl CloneItem {
 
 /// Copies configs, under new names if these are given.
 pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let policy = Policy::from_input(input)?;
+    let policy = ConflictPolicy::from_input(input)?;
     let named =
         ["targetNamespaceId", "namespaceId", "tenant"].iter().any(|name| input.get(name).is_some());
     if !named {
         let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
         required(input, name, None)?;
     }
-    let target = target(input, "targetNamespaceId").to_owned();
+    let target = target_namespace(input, "targetNamespaceId").to_owned();
     let selected: Vec<CloneItem> = serde_json::from_slice(input.body).map_err(|reason| {
         CallError::invalid(format!("the body is not a list of configs to clone: {reason}"))
     })?;
-    if selected.is_empty() || selected.len() > CLONED_MAX {
-        let reason = format!("the list has {} configs; expected 1 to {CLONED_MAX}", selected.len());
+    if selected.is_empty() || selected.len() > CLONE_ITEMS_MAX {
+        let reason =
+            format!("the list has {} configs; expected 1 to {CLONE_ITEMS_MAX}", selected.len());
         return Ok(failure_reply(input, TransferError::NothingSelected, &reason));
     }
     if !namespace_exists(api, &target).await? {
@@ -339,8 +341,11 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
     let names = items.iter().map(|(data_id, group, ..)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
     let copies = items.iter().map(|&(data_id, group, (name, formal), cas_md5)| {
-        let copy =
-            Item { data_id: data_id.to_owned(), group: group.to_owned(), ..item((name, formal)) };
+        let copy = Item {
+            data_id: data_id.to_owned(),
+            group: group.to_owned(),
+            ..archive_item((name, formal))
+        };
         (copy, PublishOptions { data_key: data_key(name, formal), cas_md5: cas_md5.clone() })
     });
     Ok(report_response(
@@ -368,7 +373,7 @@ fn non_blank(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.trim().is_empty())
 }
 
-fn target<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
+fn target_namespace<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
     input.get(name).map_or_else(|| namespace(input), str::trim)
 }
 
@@ -407,42 +412,40 @@ async fn publish_all(
     input: &Input<'_>,
     target: &str,
     (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, PublishOptions)>),
-    policy: Policy,
+    policy: ConflictPolicy,
 ) -> Result<Value, HandlerError> {
     for (data_id, group) in &names {
         authorize(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
     }
     if let Some(deadline) = input.deadline {
-        deadline.extend_to(SECONDS_MAX);
+        deadline.extend_to(TIMEOUT_SECONDS);
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
     for ((item, mut options), _) in items.zip(names.by_ref()) {
-        // Yield explicitly: a skipped config awaits nothing, but copying its content may take
-        // milliseconds.
+        // A skipped config awaits nothing, but copying it may take milliseconds, so yield.
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
         let is_present =
             name.is_valid() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
         let mut named = json!({ "dataId": item.data_id, "group": item.group });
-        if let Err(error) = validate::config::user_config(name, &item.tags, &api.tables) {
+        if let Err(error) = validate::config::check_user_config(name, &item.tags, &api.tables) {
             named["reason"] = error.text.into();
             skipped.push(named);
             continue;
         }
-        if is_present && policy == Policy::Skip {
+        if is_present && policy == ConflictPolicy::Skip {
             skipped.push(named);
             continue;
         }
-        if policy != Policy::Overwrite {
-            // Use a CAS, because another writer may create the config before this publish is
-            // applied.
+        if policy != ConflictPolicy::Overwrite {
+            // Use a CAS: another writer may create the config before this publish is applied.
             options.cas_md5 = Some(String::from_utf8_lossy(&Md5::digest("").hex()).into_owned());
         }
         if !is_present && options.cas_md5.as_ref().is_some_and(|md5| !Md5::digest("").eq_hex(md5)) {
             // Fail here, because a CAS accepts any MD5 for a config that does not exist.
             named["reason"] = "the target was deleted after its MD5 was read".into();
-        } else if !is_present || policy != Policy::Abort {
+        } else if !is_present || policy != ConflictPolicy::Abort {
             match publish_item(api, input, target, item, options).await {
                 Ok(()) => {
                     done += 1;
@@ -452,7 +455,7 @@ async fn publish_all(
             }
         }
         failed.push(named);
-        if policy == Policy::Abort {
+        if policy == ConflictPolicy::Abort {
             break;
         }
     }
@@ -501,7 +504,7 @@ async fn publish_item(
         None => retained_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?,
     };
     let parts = NameParams { data_id, group, tenant: Some(target) };
-    let mut request = parts.publish(item.content.clone());
+    let mut request = parts.publish_request(item.content.clone());
     request.cas_md5 = options.cas_md5.map(Into::into);
     let source = input.either("srcUser", "src_user").unwrap_or_default();
     let members = [
@@ -519,8 +522,7 @@ async fn publish_item(
     commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
-/// The reason that nothing was imported or cloned. The HTTP status is 200, with an error code in
-/// the body.
+/// Why nothing was imported or cloned. Reported as HTTP 200 with an error code in the body.
 #[derive(Debug, Clone, Copy)]
 enum TransferError {
     NoNamespace,

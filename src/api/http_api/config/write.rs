@@ -1,8 +1,8 @@
 //! Publishes and removes configs.
 
 use super::{
-    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, done,
-    required,
+    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, required,
+    true_response,
 };
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -34,8 +34,7 @@ const FIELDS: [(&str, &[&str]); 11] = [
     ("comment", &["comment"]),
 ];
 
-/// Publishes the formal config, or a gray variant if the header `betaIps` or the parameter `tag` is
-/// given.
+/// Publishes the config; as a gray variant if the `betaIps` header or `tag` parameter is set.
 pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = publish_request(input)?;
     // A migration copies the stored form, which is plain text if the source had no encryption.
@@ -49,18 +48,18 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
     let shard_reply = api.call_shard(Call::Config(call)).await?;
     match commit_result(shard_reply) {
-        Ok(()) => Ok(done(input.version)),
+        Ok(()) => Ok(true_response(input.version)),
         // In v1 a rejected publish only returns `false`.
         Err(rejection) if input.version == Version::V1 && rejection.reason != ErrorKind::Busy => {
             Ok(reply::json(response::status_of(rejection.reason), "false"))
         }
-        Err(rejection) => Err(explain_comment(input, rejection).into()),
+        Err(rejection) => Err(map_comment_error(input, rejection).into()),
     }
 }
 
 /// Rewrites the rejection if the cluster version is too low for a comment. The status is not 503,
 /// because a retry cannot succeed.
-pub fn explain_comment(input: &Input<'_>, rejection: CallError) -> CallError {
+pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
     let is_too_old = rejection.cause == Some(Unavailable::Write(CommitError::ClusterVersion));
     if input.get("comment").is_none() || !is_too_old {
         return rejection;
@@ -73,9 +72,9 @@ pub fn explain_comment(input: &Input<'_>, rejection: CallError) -> CallError {
 
 pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
     let content = content(input)?;
-    let mut request = NameParams::from_input(input)?.publish(content);
-    request.cas_md5 = input.header("casmd5")?.map(owned);
-    request.addition = addition(input)?;
+    let mut request = NameParams::from_input(input)?.publish_request(content);
+    request.cas_md5 = input.header("casmd5")?.map(owned_text);
+    request.addition = addition_fields(input)?;
     Ok(request)
 }
 
@@ -91,7 +90,7 @@ fn content(input: &Input<'_>) -> Result<String, HandlerError> {
 
 /// Updates the description and tags by republishing the current content with a CAS on its MD5.
 /// Omitted fields are unchanged.
-pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?;
     validate::read::check_ready(&api.tables)?;
     let name = ConfigName {
@@ -104,8 +103,8 @@ pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(config_not_found().into());
     };
     let details = formal.details();
-    let mut request = parts.publish(formal.content().into_owned());
-    request.cas_md5 = Some(owned(&String::from_utf8_lossy(&formal.md5.hex())));
+    let mut request = parts.publish_request(formal.content().into_owned());
+    request.cas_md5 = Some(owned_text(&String::from_utf8_lossy(&formal.md5.hex())));
     let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
     let members = [
         ("type", details.config_type.to_owned()),
@@ -120,40 +119,40 @@ pub async fn metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
     let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
     commit_result(api.call_shard(Call::Config(call)).await?)?;
-    Ok(done(input.version))
+    Ok(true_response(input.version))
 }
 
-fn addition(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
+fn addition_fields(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
     let mut pairs = Vec::new();
     for (member, names) in FIELDS {
         let value = names.iter().find_map(|name| input.get(name));
-        // A blank value clears these two, while an absent one keeps them.
+        // For these two fields, a blank value clears the field and an absent one keeps it.
         let is_clearable = matches!(member, "appName" | "config_tags");
         let blank = || names.iter().find_map(|name| input.form.get(name)).filter(|_| is_clearable);
         if let Some(value) = value.or_else(blank) {
             // A form saved in a file may end with a line break.
             let value = if member == "type" { value.trim() } else { value };
-            pairs.push((Text::from(member), owned(value)));
+            pairs.push((Text::from(member), owned_text(value)));
         }
     }
     // A manually entered list may contain full-width commas, which `Input::header` rejects.
     let addresses = input.headers.get("betaips").map(|it| String::from_utf8_lossy(it.as_bytes()));
     if let Some(addresses) = addresses.as_deref().filter(|it| !it.trim().is_empty()) {
-        pairs.push((Text::from("betaIps"), owned(addresses)));
+        pairs.push((Text::from("betaIps"), owned_text(addresses)));
     }
     Ok(Pairs(pairs))
 }
 
-fn owned(text: &str) -> Text<'static> {
+fn owned_text(text: &str) -> Text<'static> {
     text.to_owned().into()
 }
 
 /// Removes the formal config, or the variant of a tag. Succeeds if there is none.
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let mut request = NameParams::from_input(input)?.remove();
-    request.tag = input.get("tag").map(owned);
+    let mut request = NameParams::from_input(input)?.remove_request();
+    request.tag = input.get("tag").map(owned_text);
     send_remove(api, request, author(input)).await?;
-    Ok(done(input.version))
+    Ok(true_response(input.version))
 }
 
 pub async fn send_remove(

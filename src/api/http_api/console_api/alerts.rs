@@ -6,9 +6,8 @@ use crate::http_api::input::Input;
 use nacre_node::telemetry::counter::Gauge;
 use serde_json::{Value, json};
 
-/// Reports why writes are rejected to every user. Only administrators see the alerts, which contain
-/// addresses and paths.
-pub fn current(api: &Api, input: &Input<'_>) -> Value {
+/// All users see why writes are rejected. Alerts contain addresses and paths, so are admin-only.
+pub fn local_alerts(api: &Api, input: &Input<'_>) -> Value {
     let info = &api.info;
     let (alerts, health) = (info.members.alerts(), info.members.health());
     let is_set = |gauge| info.metrics.gauge(gauge) > 0;

@@ -1,9 +1,8 @@
-//! A long poll for changes of a service: `/v3/console/nacre/changes`. It lets a page show a change
-//! immediately without polling.
+//! `/v3/console/nacre/changes`: a long poll that lets the console show service changes immediately.
 
 use super::{Api, CallError};
 use crate::http_api::input::Input;
-use crate::http_api::{identity, unexpected};
+use crate::http_api::{identity, unexpected_result};
 use futures_lite::future;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
@@ -43,7 +42,7 @@ pub async fn wait_for_change(api: &Api, input: &Input<'_>) -> Result<Value, Call
     match future::or(revoked, future::or(changed, unchanged)).await {
         Some(CallResult::View(view)) => Ok(json!({ "since": view.revision })),
         Some(CallResult::Rejected(rejection)) => Err(rejection),
-        Some(other) => Err(unexpected(&other)),
+        Some(other) => Err(unexpected_result(&other)),
         None => Ok(json!({ "since": since })),
     }
 }

@@ -1,7 +1,7 @@
 //! Connected clients of all nodes, and the details of one: `/v3/console/nacre/clients`.
 
 use super::nodes::{self, NodeQuery, local_address, query_all};
-use super::{Api, CallError, may_read, rows, unexpected_reply};
+use super::{Api, CallError, may_read, reply_rows, unexpected_reply};
 use crate::http_api::client::find::{self, ClientData};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -21,7 +21,6 @@ use nacre_shards::naming::host::Edit;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Maximum clients of one page.
 const PAGE_SIZE_MAX: i64 = 100;
 
 /// Maximum core queries per request; each visits at most 2,048 connections. The response has a
@@ -75,11 +74,13 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
             unreachable.push(address.to_owned());
             continue;
         };
-        clients.extend(rows(&reply).iter().filter(|row| is_visible(api, input, row)).map(|row| {
-            let mut row = row.clone();
-            row["node"] = address.into();
-            row
-        }));
+        clients.extend(reply_rows(&reply).iter().filter(|row| is_visible(api, input, row)).map(
+            |row| {
+                let mut row = row.clone();
+                row["node"] = address.into();
+                row
+            },
+        ));
         if let (Some(core), Some(slot)) = (reply["next"][0].as_u64(), reply["next"][1].as_u64()) {
             next = Some(format!("{core}.{slot}.{address}"));
             break;
@@ -96,7 +97,7 @@ fn is_visible(api: &Api, input: &Input<'_>, row: &Value) -> bool {
         return false;
     }
     let Some(claims) = &input.claims else { return true };
-    let granted = api.authenticator.identities().load().granted(&claims.user);
+    let granted = api.authenticator.identities().load().permissions_of(&claims.user);
     let all_configs =
         Resource::Item { namespace: tenant, group: "", kind: ResourceKind::Config, name: "" };
     granted.is_administrator()
@@ -147,8 +148,7 @@ fn client_json(row: &ClientRow) -> Value {
     })
 }
 
-/// A client's publications, subscriptions and config listeners, filtered by the user's read
-/// permissions.
+/// A client's publications, subscriptions and config listeners that the user may read.
 pub async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
@@ -192,7 +192,7 @@ pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
         // Take a search permit, because this scans all connectionless clients.
         let _walking = api.searches.acquire()?;
         return match find::client(api, id, Version::V3).await {
-            Ok(data) => by_address(id, &data).await,
+            Ok(data) => connectionless_detail(id, &data).await,
             Err(rejection) if rejection.reason == ErrorKind::NotFound => Ok(Value::Null),
             Err(rejection) => Err(rejection),
         };
@@ -215,7 +215,7 @@ pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
         "lastSign": row.active_ms,
         "doesNotRead": row.congested,
     });
-    client["publishes"] = encode_array(published, |row| instance(&row)).await?;
+    client["publishes"] = encode_array(published, |row| instance_json(&row)).await?;
     client["subscribes"] = subscribes.await?;
     client["listens"] = listened_configs(api, &row).await?.into();
     Ok(client)
@@ -235,7 +235,7 @@ async fn encode_array<T>(
     Ok(all.into())
 }
 
-fn instance(row: &PublisherRow) -> Value {
+fn instance_json(row: &PublisherRow) -> Value {
     let key = &row.service;
     json!({
         "namespaceId": key.namespace(), "groupName": key.group(), "serviceName": key.service(),
@@ -244,7 +244,7 @@ fn instance(row: &PublisherRow) -> Value {
 }
 
 /// The details of a connectionless client, which is identified by its address.
-async fn by_address(id: &str, data: &ClientData) -> Result<Value, CallError> {
+async fn connectionless_detail(id: &str, data: &ClientData) -> Result<Value, CallError> {
     let to_json = |row: &AddressRow, instance: Option<&str>| {
         let service = &row.service;
         json!({
@@ -267,7 +267,9 @@ async fn by_address(id: &str, data: &ClientData) -> Result<Value, CallError> {
         "listens": [],
     });
     match data {
-        ClientData::Persistent(rows) => client["publishes"] = encode_array(rows, instance).await?,
+        ClientData::Persistent(rows) => {
+            client["publishes"] = encode_array(rows, instance_json).await?
+        }
         ClientData::Addresses(rows) => {
             let encode = |row: &AddressRow| match &row.role {
                 Role::Publishes { cluster } => to_json(row, Some(cluster)),
@@ -312,8 +314,7 @@ async fn listened_configs(
     Ok(all)
 }
 
-/// Disables or enables all instances of a client. Returns the services that changed, and those that
-/// this user may not change.
+/// Enables or disables all instances of a client. Returns the changed and the denied services.
 pub async fn set_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();

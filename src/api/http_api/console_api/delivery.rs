@@ -1,7 +1,7 @@
 //! Reports which clients, on all nodes, have the latest state of a config or service.
 
 use super::nodes::{NodeQuery, ResourceName, query_all};
-use super::{Api, CallError, polls, response, rows, unexpected_reply};
+use super::{Api, CallError, polls, reply_rows, response, unexpected_reply};
 use crate::http_api::{Outcome, delivery};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,8 @@ pub async fn cluster_delivery(
         replies.replies.iter().filter_map(|(_, all)| all[key].as_u64()).collect()
     };
     let sum = |key| numbers(key).iter().sum::<u64>();
-    let mut clients: Vec<&Value> = replies.replies.iter().flat_map(|(_, all)| rows(all)).collect();
+    let mut clients: Vec<&Value> =
+        replies.replies.iter().flat_map(|(_, all)| reply_rows(all)).collect();
     // Outdated clients come first.
     clients.sort_by_key(|client| client["hasNewest"] == true);
     clients.truncate(ROWS_MAX);
@@ -49,7 +50,8 @@ pub async fn cluster_delivery(
         all["versions"] = replies.replies.iter().map(node).collect();
     }
     if with_polls {
-        all["outdatedPolls"] = polls::outdated(api, name, replies.unreachable.len()).await?;
+        all["outdatedPolls"] =
+            polls::outdated_clients(api, name, replies.unreachable.len()).await?;
     }
     Ok(response::result(all.to_string().as_bytes()))
 }

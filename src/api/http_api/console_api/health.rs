@@ -5,8 +5,8 @@
 mod listing;
 
 use super::nodes::{self, InstanceKey, NodeQuery, NodeResponses, ResourceName};
-use super::{Api, CallError, rows, unexpected_reply};
-use crate::http_api::client::find::ids;
+use super::{Api, CallError, reply_rows, unexpected_reply};
+use crate::http_api::client::find::connection_ids;
 use crate::http_api::input::Input;
 use nacre_shards::health::check::{ProbeOutcome, SkipReason};
 use nacre_shards::key::{ConnKey, ServiceKey};
@@ -17,7 +17,6 @@ use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
-/// Maximum instances of one page.
 const PAGE_SIZE_MAX: i64 = 500;
 
 pub async fn health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
@@ -27,7 +26,7 @@ pub async fn health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallErro
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
         let page = listing::page(api, input, start, items).await?;
-        (page.matches, page.instances, Some(page.counts))
+        (page.match_count, page.instances, Some(page.counts))
     } else {
         let (needs, poller) = (MustExist::Service, None);
         let call = Call::List { name, clusters, healthy_only: false, needs, poller };
@@ -56,8 +55,7 @@ pub async fn health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallErro
     Ok(json!({ "totalCount": count, "rows": rows, "silent": unreachable, "counts": counts }))
 }
 
-/// Merges the nodes' replies into one row per instance. Only one node has the health details of
-/// each instance.
+/// Merges the nodes' replies into one row per instance. Only one node has each instance's details.
 fn merge_replies(
     addresses: &[InstanceKey],
     hosts: &[Value],
@@ -72,7 +70,7 @@ fn merge_replies(
     };
     let mut all: Vec<Value> = addresses.iter().zip(hosts).map(empty_row).collect();
     for (address, reply) in &replies.replies {
-        for detail in rows(reply) {
+        for detail in reply_rows(reply) {
             let at = detail["at"].as_u64().and_then(|at| usize::try_from(at).ok());
             let (Some(Value::Object(row)), Value::Object(detail)) =
                 (at.and_then(|at| all.get_mut(at)), detail)
@@ -125,15 +123,15 @@ pub async fn local_health(
         _ => None,
     };
     let conns: Vec<ConnKey> = sources.iter().filter_map(conn).collect();
-    let clients = ids(api, &conns).await?;
+    let clients = connection_ids(api, &conns).await?;
     let rows: Vec<Value> = sources
         .iter()
-        .filter_map(|(at, liveness)| row(*at, liveness, &addresses[*at], &clients))
+        .filter_map(|(at, liveness)| health_row(*at, liveness, &addresses[*at], &clients))
         .collect();
     Ok(json!({ "rows": rows }))
 }
 
-fn row(
+fn health_row(
     at: usize,
     liveness: &HealthSource,
     address: &InstanceAddr,
@@ -158,8 +156,8 @@ fn row(
             "lastSign": last.map(|(_, at_ms)| at_ms),
             "unhealthySince": unhealthy_ms,
             "reason": match unchecked {
-                Some(reason) => Some(unchecked_text(*reason)),
-                None => last.and_then(|(outcome, _)| failure(outcome)),
+                Some(reason) => Some(skip_reason_text(*reason)),
+                None => last.and_then(|(outcome, _)| failure_reason(outcome)),
             },
         }),
         HealthSource::Unchecked => json!({ "at": at, "livesBy": "nothing" }),
@@ -168,7 +166,7 @@ fn row(
 }
 
 /// The reason that a check failed; `None` if it passed or was inconclusive.
-fn failure(outcome: ProbeOutcome) -> Option<&'static str> {
+fn failure_reason(outcome: ProbeOutcome) -> Option<&'static str> {
     match outcome {
         ProbeOutcome::Passed | ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => None,
         ProbeOutcome::TimedOut => Some("timed out"),
@@ -181,10 +179,10 @@ fn failure(outcome: ProbeOutcome) -> Option<&'static str> {
     }
 }
 
-fn unchecked_text(reason: SkipReason) -> &'static str {
+fn skip_reason_text(reason: SkipReason) -> &'static str {
     match reason {
         SkipReason::Forbidden => "address not allowed",
-        SkipReason::Name => "host name",
-        SkipReason::Checker => "unknown checker",
+        SkipReason::HostName => "host name",
+        SkipReason::InvalidChecker => "unknown checker",
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
-use crate::http_api::unexpected;
+use crate::http_api::unexpected_result;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_lock;
 use nacre_shards::durable::locks::claim::{Claim, Lock, LockKey};
@@ -45,11 +45,11 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
         "totalCount": total,
         "pageNumber": page_no,
         "pagesAvailable": total.div_ceil(count.max(1)),
-        "pageItems": rows.map(|(key, lock)| row(key, lock, now_ms)).collect::<Vec<_>>(),
+        "pageItems": rows.map(|(key, lock)| lock_json(key, lock, now_ms)).collect::<Vec<_>>(),
     }))
 }
 
-fn row(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -> Value {
+fn lock_json(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -> Value {
     let holder = |holder: &Claim| {
         let elapsed_ms = now_ms.saturating_sub(holder.renewed_ms);
         json!({
@@ -74,7 +74,7 @@ fn row(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -> Valu
 async fn lock_call(api: &Api, call: LockCall) -> Result<LockReply, CallError> {
     match api.call_shard(Call::Lock(Box::new(call))).await? {
         CallResult::Lock(reply) => Ok(*reply),
-        other => Err(unexpected(&other)),
+        other => Err(unexpected_result(&other)),
     }
 }
 

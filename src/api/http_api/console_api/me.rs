@@ -17,8 +17,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     let other = input.get("username").map(str::trim).filter(|other| Some(*other) != caller_name);
     let identities = api.authenticator.identities().load_full();
     if let Some(other) = other {
-        // If authentication is disabled, only loopback clients may query other users, as with the
-        // user lists.
+        // Without authentication, only loopback clients may query other users.
         let is_allowed =
             caller.map_or(input.is_local(), |caller| api.authenticator.is_administrator(caller));
         if !is_allowed {
@@ -33,10 +32,10 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     let user = other.or(caller_name);
     // If authentication is disabled, everything is allowed.
     let granted = match other {
-        Some(other) => Some(identities.granted(&other.into())),
-        None => caller.map(|caller| identities.granted(caller)),
+        Some(other) => Some(identities.permissions_of(&other.into())),
+        None => caller.map(|caller| identities.permissions_of(caller)),
     };
-    let all = namespace::all(api).await?;
+    let all = namespace::all_namespaces(api).await?;
     let mut namespaces = Vec::new();
     let is_visible = |id: &str| other.is_some() || input.namespace_access.may_read_in(id);
     for (id, namespace, _) in all.iter().filter(|(id, ..)| is_visible(id)) {
@@ -61,8 +60,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     }))
 }
 
-/// Summarizes the permissions in a namespace. Returns `None` if nothing in it may be read or
-/// written.
+/// Summarizes the permissions in a namespace; `None` if nothing in it is readable or writable.
 fn namespace_access(granted: Option<&UserPermissions>, namespace: &str) -> Option<Value> {
     let Some(granted) = granted else {
         return Some(json!({ "services": "rw", "configs": "rw", "ai": "rw", "some": [] }));

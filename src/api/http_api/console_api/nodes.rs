@@ -62,8 +62,8 @@ pub enum NodeQuery {
     Listeners(ListenerQuery),
     Rules,
     Plugins,
-    /// Applies and persists a rule on the node. Without `point`, it is the connection rule. Blank
-    /// text removes the rule.
+    /// Applies and persists a limit rule (the connection rule without `point`). Blank `text`
+    /// removes it.
     PutRule {
         point: Option<String>,
         text: String,

@@ -16,7 +16,7 @@ const ADDRESSES_MAX: usize = 100;
 /// are omitted, as if they had expired.
 const RECEIPTS_MAX: usize = 65_536;
 
-/// The form of a [`PollReceipt`] that is sent between nodes.
+/// The wire form of a [`PollReceipt`]: one client's long poll counts for one config version.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Receipt {
     ip: String,
@@ -55,7 +55,7 @@ pub async fn local_receipts(
 
 /// The outdated clients of all nodes, and the number of those that are polling again. Null if more
 /// than `unreachable` nodes fail to respond; nodes of earlier releases never respond to this query.
-pub async fn outdated(
+pub async fn outdated_clients(
     api: &Api,
     name: ResourceName,
     unreachable: usize,

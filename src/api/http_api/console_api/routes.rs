@@ -4,82 +4,81 @@
 use super::{alerts, changes, clients, edit_instances, health, locks, me, rules, service_problems};
 use crate::http_api::operation::prelude::*;
 
-pub static OPERATIONS: &[Operation] = &[
-    handler!(me::describe_user).authenticated().exceeds_target().takes(&["username"]).route(
-        Get,
-        "/v3/console/nacre/me",
-        READ_CONSOLE,
-    ),
-    handler!(|api, input| alerts::current(api, input)).authenticated().exceeds_target().route(
-        Get,
-        "/v3/console/nacre/alerts",
-        READ_CONSOLE,
-    ),
-    naming!(health::health_page)
-        .exceeds_target()
-        .takes(&[SERVICE, "clusterName", PAGES, "withInstances:b text healthy:b enabled:b"])
-        .route(Get, "/v3/console/nacre/health", READ_CONSOLE),
-    handler!(|api, _| api.info.metrics.history.to_json()).authenticated().exceeds_target().route(
-        Get,
-        "/v3/console/nacre/history",
-        READ_CONSOLE,
-    ),
-    naming!(changes::wait_for_change).exceeds_target().takes(&[SERVICE, "since"]).route(
-        Get,
-        "/v3/console/nacre/changes",
-        READ_CONSOLE,
-    ),
-    handler!(locks::page).authenticated().exceeds_target().takes(&["search", PAGES]).route(
-        Get,
-        "/v3/console/nacre/locks",
-        READ_CONSOLE,
-    ),
-    naming!(service_problems::namespace_problems)
-        .authenticated()
-        .exceeds_target()
-        .takes(&["namespaceId"])
-        .route(Get, "/v3/console/nacre/troubles", READ_CONSOLE),
-    naming!(edit_instances)
-        .exceeds_target()
-        .takes(&[SERVICE, "instances! weight:n enabled:b metadata removeMetadata"])
-        .route(Put, "/v3/console/nacre/instances", WRITE_CONSOLE),
-    handler!(clients::page)
-        .authenticated()
-        .exceeds_target()
-        .takes(&["text doesNotRead:b from pageSize:i"])
-        .route(Get, "/v3/console/nacre/clients", READ_CONSOLE),
-    handler!(clients::detail).authenticated().exceeds_target().takes(&["clientId!"]).route(
-        Get,
-        "/v3/console/nacre/clients/one",
-        READ_CONSOLE,
-    ),
-    naming!(clients::set_enabled)
-        .target(Target::Config)
-        .authenticated()
-        .exceeds_target()
-        .takes(&["clientId! enabled!:b"])
-        .route(Put, "/v3/console/nacre/clients/one", WRITE_CONSOLE),
-    handler!(|api, _| rules::list(api).await)
-        .on("/v3/console/nacre/limits")
-        .exceeds_target()
-        .route(Get, "/v3/console/nacre/limits", READ_CONSOLE),
-    handler!(rules::set)
-        .on("/v3/console/nacre/limits")
-        .exceeds_target()
-        .takes(&["pointName! maxCount!:i period monitorType"])
-        .route(Put, "/v3/console/nacre/limits", WRITE_CONSOLE),
-    handler!(rules::remove)
-        .on("/v3/console/nacre/limits")
-        .exceeds_target()
-        .takes(&["pointName!"])
-        .route(Delete, "/v3/console/nacre/limits", WRITE_CONSOLE),
-    handler!(rules::set_connections)
-        .on("/v3/console/nacre/limits")
-        .exceeds_target()
-        .takes(&["countLimit:i monitorIpList"])
-        .route(Put, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),
-    handler!(|api, _| rules::remove_connections(api).await)
-        .on("/v3/console/nacre/limits")
-        .exceeds_target()
-        .route(Delete, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),
-];
+pub static OPERATIONS: &[Operation] =
+    &[
+        handler!(me::describe_user).authenticated().exceeds_target().takes(&["username"]).route(
+            Get,
+            "/v3/console/nacre/me",
+            READ_CONSOLE,
+        ),
+        handler!(|api, input| alerts::local_alerts(api, input))
+            .authenticated()
+            .exceeds_target()
+            .route(Get, "/v3/console/nacre/alerts", READ_CONSOLE),
+        naming!(health::health_page)
+            .exceeds_target()
+            .takes(&[SERVICE, "clusterName", PAGES, "withInstances:b text healthy:b enabled:b"])
+            .route(Get, "/v3/console/nacre/health", READ_CONSOLE),
+        handler!(|api, _| api.info.metrics.history.to_json())
+            .authenticated()
+            .exceeds_target()
+            .route(Get, "/v3/console/nacre/history", READ_CONSOLE),
+        naming!(changes::wait_for_change).exceeds_target().takes(&[SERVICE, "since"]).route(
+            Get,
+            "/v3/console/nacre/changes",
+            READ_CONSOLE,
+        ),
+        handler!(locks::page).authenticated().exceeds_target().takes(&["search", PAGES]).route(
+            Get,
+            "/v3/console/nacre/locks",
+            READ_CONSOLE,
+        ),
+        naming!(service_problems::namespace_problems)
+            .authenticated()
+            .exceeds_target()
+            .takes(&["namespaceId"])
+            .route(Get, "/v3/console/nacre/troubles", READ_CONSOLE),
+        naming!(edit_instances)
+            .exceeds_target()
+            .takes(&[SERVICE, "instances! weight:n enabled:b metadata removeMetadata"])
+            .route(Put, "/v3/console/nacre/instances", WRITE_CONSOLE),
+        handler!(clients::page)
+            .authenticated()
+            .exceeds_target()
+            .takes(&["text doesNotRead:b from pageSize:i"])
+            .route(Get, "/v3/console/nacre/clients", READ_CONSOLE),
+        handler!(clients::detail).authenticated().exceeds_target().takes(&["clientId!"]).route(
+            Get,
+            "/v3/console/nacre/clients/one",
+            READ_CONSOLE,
+        ),
+        naming!(clients::set_enabled)
+            .target(Target::Config)
+            .authenticated()
+            .exceeds_target()
+            .takes(&["clientId! enabled!:b"])
+            .route(Put, "/v3/console/nacre/clients/one", WRITE_CONSOLE),
+        handler!(|api, _| rules::list(api).await)
+            .on("/v3/console/nacre/limits")
+            .exceeds_target()
+            .route(Get, "/v3/console/nacre/limits", READ_CONSOLE),
+        handler!(rules::set)
+            .on("/v3/console/nacre/limits")
+            .exceeds_target()
+            .takes(&["pointName! maxCount!:i period monitorType"])
+            .route(Put, "/v3/console/nacre/limits", WRITE_CONSOLE),
+        handler!(rules::remove)
+            .on("/v3/console/nacre/limits")
+            .exceeds_target()
+            .takes(&["pointName!"])
+            .route(Delete, "/v3/console/nacre/limits", WRITE_CONSOLE),
+        handler!(rules::set_connections)
+            .on("/v3/console/nacre/limits")
+            .exceeds_target()
+            .takes(&["countLimit:i monitorIpList"])
+            .route(Put, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),
+        handler!(|api, _| rules::remove_connections(api).await)
+            .on("/v3/console/nacre/limits")
+            .exceeds_target()
+            .route(Delete, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),
+    ];

@@ -1,6 +1,5 @@
-//! Lists and changes the rate and connection limit rules (`plugins::limits`). Each node keeps its
-//! own rule files, so a change is sent to all nodes; the response lists those that did not apply
-//! it.
+//! Lists and changes the rate and connection limit rules (`plugins::limits`). Each node has its own
+//! rule files, so a change goes to all nodes; the response lists those that did not apply it.
 
 use super::nodes::{NodeQuery, local_address, query_all};
 use crate::http_api::input::Input;
@@ -12,7 +11,7 @@ use nacre_runtime::executor::run_blocking;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-const DISABLED: &str =
+const DISABLED_MESSAGE: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
 /// The active rules of each node.
@@ -62,7 +61,7 @@ fn rule_json(status: &RuleStatus) -> Value {
 }
 
 pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let point = point(input)?;
+    let point = parse_point(input)?;
     let max = input.required("maxCount")?;
     let max = max.parse::<u32>().map_err(|_| {
         CallError::invalid(
@@ -78,11 +77,11 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
         }
     }
     let file = json!({ "pointName": point.name(), "pointRule": rule });
-    change(api, Some(point), file.to_string()).await
+    put_cluster_rule(api, Some(point), file.to_string()).await
 }
 
 pub async fn remove(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    change(api, Some(point(input)?), String::new()).await
+    put_cluster_rule(api, Some(parse_point(input)?), String::new()).await
 }
 
 /// Sets the connection rule. Omitted limits are disabled.
@@ -97,14 +96,14 @@ pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Call
     let watched = input.get("monitorIpList").unwrap_or_default();
     let watched: Vec<_> = list::words(watched).collect();
     let file = json!({ "countLimit": max.transpose()?.unwrap_or(-1), "monitorIpList": watched });
-    change(api, None, file.to_string()).await
+    put_cluster_rule(api, None, file.to_string()).await
 }
 
 pub async fn remove_connections(api: &Api) -> Result<Value, CallError> {
-    change(api, None, String::new()).await
+    put_cluster_rule(api, None, String::new()).await
 }
 
-fn point(input: &Input<'_>) -> Result<Point, CallError> {
+fn parse_point(input: &Input<'_>) -> Result<Point, CallError> {
     let name = input.required("pointName")?;
     Point::named(name).ok_or_else(|| {
         let all: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
@@ -116,9 +115,13 @@ fn point(input: &Input<'_>) -> Result<Point, CallError> {
 }
 
 /// Applies the change locally first, so that a rule that this node rejects reaches no other node.
-async fn change(api: &Api, point: Option<Point>, text: String) -> Result<Value, CallError> {
+async fn put_cluster_rule(
+    api: &Api,
+    point: Option<Point>,
+    text: String,
+) -> Result<Value, CallError> {
     if api.info.plugins.rules.is_none() {
-        return Err(CallError::invalid(DISABLED));
+        return Err(CallError::invalid(DISABLED_MESSAGE));
     }
     let query = NodeQuery::PutRule { point: point.map(|it| it.name().to_owned()), text };
     let local = super::query_local(api, &query).await?;
@@ -140,7 +143,7 @@ pub async fn put_local(api: &Api, point: Option<&str>, text: &str) -> Value {
         Some(None) => return json!({ "refused": "unknown rate limit point" }),
     };
     let Some(directory) = api.info.plugins.rules.clone() else {
-        return json!({ "refused": DISABLED });
+        return json!({ "refused": DISABLED_MESSAGE });
     };
     let (limits, text) = (Arc::clone(&api.info.limits), text.to_owned());
     match run_blocking(move || put(&directory, &limits, target, &text)).await {

@@ -1,8 +1,8 @@
 //! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned at most
-//! once per [`CACHE_US`], however many consoles request it.
+//! once per [`CACHE_TTL_US`], however many consoles request it.
 
 use super::nodes::{self, NodeQuery};
-use super::{Api, CallError, may_read, rows, unexpected_reply};
+use super::{Api, CallError, may_read, reply_rows, unexpected_reply};
 use crate::http_api::input::Input;
 use crate::http_api::memory;
 use crate::http_api::top::TopK;
@@ -16,8 +16,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long a scan is cached, microseconds.
-const CACHE_US: u64 = 5_000_000;
+const CACHE_TTL_US: u64 = 5_000_000;
 
 /// Maximum services reported to another node, per namespace and in total. The most severe are kept.
 const REPORTED_PER_NAMESPACE_MAX: usize = 1_000;
@@ -30,14 +29,14 @@ const ROWS_MAX: usize = 100;
 #[derive(Debug, Default)]
 pub struct ProblemCache {
     /// The scan that counts only this node's subscribers.
-    local: ArcSwapOption<Cached>,
+    local: ArcSwapOption<CachedScan>,
     /// The scan that counts the subscribers of all nodes.
-    all: ArcSwapOption<Cached>,
+    cluster: ArcSwapOption<CachedScan>,
 }
 
 #[derive(Debug)]
-struct Cached {
-    until_us: u64,
+struct CachedScan {
+    expires_us: u64,
     scan: Arc<Scan>,
 }
 
@@ -49,23 +48,23 @@ struct Scan {
     is_truncated: bool,
 }
 
-/// Returns the cached scan, or runs a new one if it has expired. Meanwhile, other requests get the
-/// expired one.
-async fn cached(
+/// Returns the cached scan, or rescans if it has expired. Concurrent requests get the stale scan.
+async fn cached_scan(
     api: &Api,
-    cache: &ArcSwapOption<Cached>,
+    cache: &ArcSwapOption<CachedScan>,
     scan: impl Future<Output = Result<Scan, CallError>>,
 ) -> Result<Arc<Scan>, CallError> {
     let now_us = api.metrics.1.elapsed_us();
-    let until_us = now_us + CACHE_US;
+    let until_us = now_us + CACHE_TTL_US;
     if let Some(last) = cache.load_full() {
-        if now_us < last.until_us {
+        if now_us < last.expires_us {
             return Ok(last.scan.clone());
         }
-        cache.store(Some(Arc::new(Cached { until_us, scan: last.scan.clone() })));
+        cache.store(Some(Arc::new(CachedScan { expires_us: until_us, scan: last.scan.clone() })));
     }
     let scan = Arc::new(scan.await?);
-    let replaced = cache.swap(Some(Arc::new(Cached { until_us, scan: scan.clone() })));
+    let replaced =
+        cache.swap(Some(Arc::new(CachedScan { expires_us: until_us, scan: scan.clone() })));
     if let Some(old) = replaced.and_then(Arc::into_inner).and_then(|it| Arc::into_inner(it.scan)) {
         for_each(old.problems, drop).await;
     }
@@ -154,7 +153,7 @@ impl Problem {
 /// Builds the report for another node. Includes only services with local subscribers, because all
 /// nodes have the same instances.
 pub async fn local_report(api: &Api) -> Result<Value, CallError> {
-    let scan = cached(api, &api.info.problems.local, scan_node(api)).await?;
+    let scan = cached_scan(api, &api.info.problems.local, scan_node(api)).await?;
     let (mut namespaces, mut count) = (BTreeMap::new(), 0);
     for_each(&scan.problems, |problem| {
         if problem.subscribers.0 > 0 {
@@ -220,14 +219,14 @@ async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
     let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
     for (_, report) in &responses.replies {
         is_truncated |= report["truncated"] == true;
-        for_each(rows(report).iter().filter_map(Problem::from_json), |problem| {
+        for_each(reply_rows(report).iter().filter_map(Problem::from_json), |problem| {
             let subscribers = problem.subscribers.0;
             let entry = remote.entry(problem.service.clone());
             entry.and_modify(|entry| entry.subscribers.0 += subscribers).or_insert(problem);
         })
         .await;
     }
-    let local = cached(api, &api.info.problems.local, scan_node(api)).await?;
+    let local = cached_scan(api, &api.info.problems.local, scan_node(api)).await?;
     let mut problems = Vec::with_capacity(local.problems.len() + remote.len());
     for_each(local.problems.iter().cloned(), |mut problem| {
         problem.subscribers.0 += remote.remove(&problem.service).map_or(0, |it| it.subscribers.0);
@@ -238,11 +237,10 @@ async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
     Ok(Scan { problems, unreachable: responses.unreachable, is_truncated })
 }
 
-/// The problems of one namespace and the problem counts of the others, filtered by the user's read
-/// permissions.
+/// The problems of one namespace and the counts of the others, limited to readable services.
 pub async fn namespace_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let requested = input.get("namespaceId").unwrap_or(PUBLIC);
-    let scan = cached(api, &api.info.problems.all, scan_cluster(api)).await?;
+    let scan = cached_scan(api, &api.info.problems.cluster, scan_cluster(api)).await?;
     let (mut worst, mut counts) = (TopK::new(ROWS_MAX), BTreeMap::<&str, u64>::new());
     for_each(&scan.problems, |problem| {
         if may_read(api, input, &for_service(&problem.service)) {

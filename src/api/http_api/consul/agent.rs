@@ -12,8 +12,7 @@ const SECTIONS: &str = "acl agent catalog config connect coordinate discovery-ch
                         exported-services health internal kv namespace namespaces operator \
                         partition partitions peering peerings query session snapshot status txn";
 
-/// `GET /v1/agent/self`. Consul's client expects an object of objects, and Prometheus the
-/// datacenter.
+/// `GET /v1/agent/self`. Consul's client expects nested objects; Prometheus reads the datacenter.
 pub fn describe(request: &Request<'_>) -> Outcome {
     let (any_service, local) = (request.service_key("any")?, request.conn.local);
     let (datacenter, ip) = (any_service.namespace(), local.ip().to_canonical().to_string());
@@ -45,8 +44,7 @@ pub fn is_consul_path(path: &str) -> bool {
     SECTIONS.split(' ').any(|name| Some(name) == section)
 }
 
-/// Responds with 501 to an unsupported call. Consul's clients would mistake 404 for a missing key
-/// or service.
+/// Responds with 501, because Consul's clients would mistake 404 for a missing key or service.
 pub fn unsupported() -> Reply {
     let paths: Vec<&str> = super::routes().map(|route| route.path).collect();
     let text = format!("this call of the Consul API is not supported; use {}", paths.join(", "));

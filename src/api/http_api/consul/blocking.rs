@@ -23,8 +23,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Maximum services watched by the blocking queries of one core. Each uses one of the core's shard
-/// calls; at least half of those remain for other requests.
+/// Maximum services watched by blocking queries on one core. Each watch holds a pending shard
+/// call, and at least half of the core's calls must remain for other requests.
 const WATCHES_MAX: usize = 8_192;
 
 /// Consul's default and maximum of `wait`.
@@ -34,7 +34,7 @@ const WAIT_MAX_MS: u64 = 600_000;
 /// Extra time for sending the response after the wait.
 const RESPONSE_SECONDS: u16 = 30;
 
-/// The fixed cost of a response, besides its bytes; see [`TURN_BUDGET`].
+/// Fixed cost of a response in work units, on top of its size; see [`TURN_BUDGET`].
 const RESPONSE_WORK: usize = TURN_BUDGET / 32;
 
 thread_local! {
@@ -111,13 +111,13 @@ pub struct BlockedQuery<'a> {
 }
 
 impl BlockedQuery<'_> {
-    fn left_ms(&self) -> u64 {
+    fn remaining_ms(&self) -> u64 {
         self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
     }
 
     /// Sleeps this long, but not beyond the end of the wait.
     pub async fn sleep(&self, duration_ms: u64) {
-        pause(Duration::from_millis(self.left_ms().min(duration_ms))).await;
+        pause(Duration::from_millis(self.remaining_ms().min(duration_ms))).await;
     }
 
     /// Whether the wait has expired or the node is stopping. Fails if the node's lists have become
@@ -133,7 +133,7 @@ impl BlockedQuery<'_> {
             let may_read = |key| request.check_permission(Action::Read, key);
             self.services.iter().try_for_each(may_read).map_err(denial_rejection)?;
         }
-        Ok(api.info.readiness.get() == State::Stopping || self.left_ms() == 0)
+        Ok(api.info.readiness.get() == State::Stopping || self.remaining_ms() == 0)
     }
 }
 
@@ -170,7 +170,7 @@ pub async fn respond(
     let index = index_of(&documents);
     let mut reply = match bytes < GZIP_BYTES_MIN {
         true => reply::json(StatusCode::OK, chunks.concat()),
-        false => streamed(chunks, documents),
+        false => stream_reply(chunks, documents),
     };
     let headers = reply.headers_mut();
     headers.insert(header::CONTENT_LENGTH, bytes.into());
@@ -187,9 +187,8 @@ pub async fn respond(
     })
 }
 
-/// Streams the chunks. Holds `documents` until the end, because they account for the chunks'
-/// memory.
-fn streamed(chunks: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
+/// Streams the chunks. Keeps `documents` alive, because they account for the chunks' memory.
+fn stream_reply(chunks: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
     let state = (chunks.into_iter(), 0, documents);
     let chunks = stream::unfold(state, |(mut chunks, mut unpaced, documents)| async move {
         let chunk = chunks.next()?;

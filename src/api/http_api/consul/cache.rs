@@ -1,4 +1,4 @@
-//! The documents of one core, by query and revision. Concurrent requests share one build.
+//! Per-core cache of response documents, by query and revision. Concurrent requests share a build.
 
 use super::document::Document;
 use super::entry::Selection;
@@ -14,15 +14,15 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// The cache is emptied when it has grown by this much, or by [`HEAP_SHARE`] if that is less.
+/// The cache is emptied after growing by this much, or by the heap limit / [`HEAP_DIVISOR`] if
+/// less.
 const GROWTH_BYTES_MAX: u64 = 4 << 20;
-const HEAP_SHARE: u64 = 256;
+const HEAP_DIVISOR: u64 = 256;
 
 /// Memory of an entry, besides its document and its tags.
 const ENTRY_BYTES: usize = 2 << 10;
 
-/// Interval at which the cache is emptied.
-const LIFETIME: Duration = Duration::from_secs(60);
+const EVICTION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// See [`Freshness::Eventual`].
 const STALE_FACTOR: u32 = 4;
@@ -48,7 +48,7 @@ pub enum Freshness {
 }
 
 #[derive(Clone)]
-pub struct Cached {
+pub struct CachedDocument {
     pub document: Rc<Document>,
     /// The document includes all changes up to this revision.
     pub revision: u64,
@@ -57,7 +57,7 @@ pub struct Cached {
 
 #[derive(Default)]
 struct Entry {
-    latest: RefCell<Option<Result<Cached, CallError>>>,
+    latest: RefCell<Option<Result<CachedDocument, CallError>>>,
     /// The highest revision that a request has seen.
     needed_revision: Cell<u64>,
     /// The requests that wait for the current build; `None` if no build is running.
@@ -83,7 +83,7 @@ impl Cache {
             return entry.clone();
         }
         if !std::mem::replace(&mut self.has_timer, true) {
-            spawn(expire()).detach();
+            spawn(evict_periodically()).detach();
         }
         let tag_bytes = match key {
             Key::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
@@ -94,7 +94,7 @@ impl Cache {
     }
 
     fn grow(&mut self, bytes: usize) {
-        if self.growth_bytes > GROWTH_BYTES_MAX.min(heap::limit() / HEAP_SHARE) {
+        if self.growth_bytes > GROWTH_BYTES_MAX.min(heap::limit() / HEAP_DIVISOR) {
             self.evict();
         }
         self.growth_bytes += bytes as u64;
@@ -107,15 +107,14 @@ impl Cache {
     }
 }
 
-async fn expire() {
+async fn evict_periodically() {
     loop {
-        sleep(LIFETIME).await;
+        sleep(EVICTION_INTERVAL).await;
         CACHE.with_borrow_mut(Cache::evict);
     }
 }
 
-/// Wakes the waiters when a build ends or is cancelled by a disconnect. After a cancellation, one
-/// of them takes over.
+/// Wakes the waiters when a build ends or is cancelled. If cancelled, a waiter takes over.
 struct BuildGuard<'a>(&'a Entry);
 
 impl Drop for BuildGuard<'_> {
@@ -130,11 +129,11 @@ pub async fn get(
     revision: u64,
     freshness: Freshness,
     build: impl AsyncFnOnce() -> Result<Document, CallError>,
-) -> Result<Cached, CallError> {
+) -> Result<CachedDocument, CallError> {
     let entry = CACHE.with_borrow_mut(|cache| cache.entry(key));
     entry.needed_revision.set(entry.needed_revision.get().max(revision));
     let mut has_waited = false;
-    let is_usable = |cached: &Cached| {
+    let is_usable = |cached: &CachedDocument| {
         cached.revision >= revision
             || freshness == Freshness::Eventual && now() < cached.usable_until
     };
@@ -160,7 +159,7 @@ pub async fn get(
         let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
         CACHE.with_borrow_mut(|cache| cache.grow(entry.bytes.get() - counted));
         let stale_deadline = now() + ((now() - started_at) * STALE_FACTOR).min(STALE_MAX);
-        Cached { document: Rc::new(document), revision, usable_until: stale_deadline }
+        CachedDocument { document: Rc::new(document), revision, usable_until: stale_deadline }
     });
     entry.latest.replace(Some(result.clone()));
     result

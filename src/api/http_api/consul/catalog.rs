@@ -1,7 +1,7 @@
 //! The queries for a whole namespace. They read its instances from the owner cores in pages.
 
 use super::blocking::{self, WaitParams};
-use super::cache::{self, Cached, Freshness, Key};
+use super::cache::{self, CachedDocument, Freshness, Key};
 use super::document::{Document, Rows};
 use super::entry::{self, Format, Instance};
 use super::instance;
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 /// Interval at which a blocking query compares the revision of its namespace.
 const POLL_INTERVAL_MS: u64 = 250;
 
-/// The work for an instance, and for each byte of its metadata; see [`pace`].
+/// Work units per instance and per byte of its metadata; see [`pace`].
 const INSTANCE_WORK: usize = 4 << 10;
 const METADATA_WORK: usize = 32;
 
@@ -47,7 +47,7 @@ async fn respond(request: &Request<'_>, lists_checks: bool) -> Outcome {
         let (mut blocked, digest) = (wait.begin(request, &[])?, cached.document.digest);
         while !blocked.is_finished()? && cached.document.digest == digest {
             blocked.sleep(POLL_INTERVAL_MS).await;
-            if query.state() != state {
+            if query.revisions() != state {
                 (state, cached) = query.read(Freshness::Eventual).await?;
             }
         }
@@ -62,7 +62,7 @@ struct Query<'a> {
 }
 
 /// The inputs of a response: the namespace's revision and the permission epoch.
-type State = (u64, u64);
+type Revisions = (u64, u64);
 
 impl Query<'_> {
     /// Checks the whole namespace with the policy service. A denial or outage is an error, because
@@ -74,16 +74,16 @@ impl Query<'_> {
             api.authenticator.namespace_access(claims.as_deref(), from, &[Action::Read]).await;
         match reach.map_err(denial_rejection)?.may_read_in(self.namespace) {
             true => Ok(()),
-            false => Err(denial_rejection(Denial::Policy)),
+            false => Err(denial_rejection(Denial::PolicyDenied)),
         }
     }
 
-    fn state(&self) -> State {
+    fn revisions(&self) -> Revisions {
         let tables = &self.request.api.tables;
         (tables.namespace_revisions().get(self.namespace), tables.identities().load().epoch())
     }
 
-    async fn read(&self, freshness: Freshness) -> Result<(State, Cached), CallError> {
+    async fn read(&self, freshness: Freshness) -> Result<(Revisions, CachedDocument), CallError> {
         let Self { request, namespace, lists_checks } = *self;
         let identities = request.api.tables.identities().load_full();
         let user = request.claims.as_ref().map(|claims| &claims.user);
@@ -91,11 +91,11 @@ impl Query<'_> {
         let reader = user.map(|user| (user.clone(), identities.epoch()));
         let key = Key::Namespace { namespace: namespace.into(), lists_checks, reader };
         let build = async || {
-            let granted = user.map(|user| identities.granted(user));
+            let granted = user.map(|user| identities.permissions_of(user));
             let listing = Listing { granted, lists_checks, ..Listing::default() };
             scan(request.api, namespace, listing).await
         };
-        let cached = cache::get(&key, self.state().0, freshness, build).await?;
+        let cached = cache::get(&key, self.revisions().0, freshness, build).await?;
         Ok(((cached.revision, identities.epoch()), cached))
     }
 }
@@ -133,7 +133,7 @@ struct Listing {
     granted: Option<UserPermissions>,
     lists_checks: bool,
     rows: Rows,
-    /// The last service with its tags; the next page may have more of its instances.
+    /// The current service and its tags. Its instances may continue on the next page.
     service: Option<(ServiceKey, BTreeSet<String>)>,
     buffer: Vec<u8>,
     /// Work since the last call of [`pace`].
@@ -144,8 +144,7 @@ impl Listing {
     async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), CallError> {
         let may_read =
             |granted: &UserPermissions| granted.decide(Action::Read, &for_service(&service));
-        // Omit services that cannot be queried: Traefik gives up on all services if one query is
-        // rejected.
+        // Omit services that cannot be queried: one rejected query makes Traefik drop them all.
         if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
             || !instance::can_be_queried(&service)
         {

@@ -8,7 +8,7 @@ use nacre_shards::message::result::CallError;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
-/// The size at which a chunk of a document ends.
+/// Target size of a document's chunks.
 pub const CHUNK_BYTES: usize = 128 << 10;
 
 /// Maximum size of a document: about 200,000 checks, or a million names.
@@ -27,8 +27,7 @@ pub struct Document {
     _memory: UnsentBytes,
 }
 
-/// The rows of a document that is being built. They are sorted, because the order of instances
-/// differs between nodes.
+/// The rows of a document being built. Sorted, because instance order differs between nodes.
 #[derive(Default)]
 pub struct Rows {
     rows: BTreeSet<Box<[u8]>>,

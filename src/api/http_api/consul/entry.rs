@@ -27,8 +27,7 @@ pub enum Format {
     Check,
 }
 
-/// Whether listed instances must have a Dapr sidecar. Dapr picks an entry at random, and fails if
-/// it has none.
+/// Whether listed instances need a Dapr sidecar. Dapr fails if its random pick has none.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sidecars {
     Optional,
@@ -43,7 +42,7 @@ pub struct Selection {
     pub format: Format,
     pub sidecars: Sidecars,
     pub passing_only: bool,
-    /// The tags that an instance must all have.
+    /// An instance must have all of these tags.
     pub tags: BTreeSet<String>,
 }
 
@@ -81,7 +80,7 @@ fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
 impl Instance {
     /// Parses an enabled host of a view.
     pub fn from_json(json: &[u8]) -> Result<Option<Self>, CallError> {
-        serde_json::from_slice(json).map(Self::listed).map_err(|_| unexpected_reply())
+        serde_json::from_slice(json).map(Self::if_listable).map_err(|_| unexpected_reply())
     }
 
     pub fn from_host(host: &Host) -> Result<Option<Self>, CallError> {
@@ -91,10 +90,10 @@ impl Instance {
         };
         let (ip, port) = (host.ip().to_owned(), host.port());
         let instance = Self { ip, port, weight: host.weight(), healthy: host.healthy(), metadata };
-        Ok(instance.listed().filter(|_| host.enabled()))
+        Ok(instance.if_listable().filter(|_| host.enabled()))
     }
 
-    fn listed(self) -> Option<Self> {
+    fn if_listable(self) -> Option<Self> {
         (self.weight > 0.0 && !self.ip.is_empty()).then_some(self)
     }
 
@@ -102,8 +101,7 @@ impl Instance {
         self.metadata.contains_key(ID_KEY) || self.metadata.contains_key(DAPR_PORT)
     }
 
-    /// The tags of the instance's Consul registration, or else its metadata as tags, because
-    /// Traefik reads only tags.
+    /// The tags of the Consul registration, or else the metadata as tags: Traefik reads only tags.
     pub fn tags(&self) -> Vec<String> {
         if self.metadata.contains_key(ID_KEY) {
             let tags = self.metadata.get(TAGS_KEY);
@@ -129,9 +127,8 @@ impl Instance {
         let id = &*metadata.remove(ID_KEY).unwrap_or_else(|| format!("{name}-{ip}-{port}"));
         metadata.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
         out.clear();
-        // Dapr reloads a service only if a (Node, ServiceID) appears, disappears or changes its
-        // status. With a digest of the metadata in Node, it also notices a new DAPR_PORT under the
-        // same ID.
+        // Dapr reloads a service only if a (Node, ServiceID) appears, disappears or changes status.
+        // A metadata digest in Node makes it notice a new DAPR_PORT under the same ID too.
         let node = &*if has_sidecar {
             write(out, &(port, &metadata));
             format!("{ip}-{:012x}", instance::digest(out))

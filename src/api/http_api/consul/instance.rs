@@ -17,7 +17,7 @@ pub const RESERVED_PREFIX: &str = "consul.";
 pub const ID_KEY: &str = "consul.id";
 /// Metadata: the tags of the registration, as a JSON array; absent if it has none.
 pub const TAGS_KEY: &str = "consul.tags";
-/// Metadata: the [`owner`] of the registration.
+/// Metadata: the [`owner_id`] of the user who registered the instance.
 pub const OWNER_KEY: &str = "consul.owner";
 /// Metadata: the time of the registration, Unix ms. It gives a repeated registration a new
 /// revision, which restarts the removal timeout and voids the results of earlier probes.
@@ -35,9 +35,8 @@ pub fn truncate_digest(sha256: &[u8]) -> u64 {
     sha256[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
-/// An opaque ID for a user. The name is hashed, because every reader of the service sees the
-/// metadata.
-pub fn owner(user: &str) -> String {
+/// An opaque user ID. The name is hashed, because every reader of the service sees the metadata.
+pub fn owner_id(user: &str) -> String {
     format!("{:012x}", digest(user.as_bytes()))
 }
 
@@ -47,7 +46,7 @@ pub fn is_consul(host: &Host) -> bool {
 }
 
 /// Whether an instance that was registered through the Consul API has this value in its metadata.
-pub fn has_value(host: &Host, key: &str, value: &str) -> bool {
+pub fn has_metadata(host: &Host, key: &str, value: &str) -> bool {
     // Valid IDs and owners need no escaping in JSON, so most instances are rejected unparsed.
     is_consul(host)
         && host.metadata().contains(value)
@@ -79,7 +78,7 @@ pub fn consul_name(key: &ServiceKey) -> &str {
     if key.group() == DEFAULT_GROUP { key.service() } else { key.grouped() }
 }
 
-/// Whether a service's name is valid in a query. With the parameter check off, others may exist.
+/// Whether a service's name is valid in a query. Invalid names exist if validation is disabled.
 pub fn can_be_queried(key: &ServiceKey) -> bool {
     key_of(&name(key), true).is_ok_and(|valid| valid == *key)
 }

@@ -1,4 +1,4 @@
-//! Spreads the work of one core's Consul requests over turns. One change wakes all of a service's
+//! Spreads a core's Consul work over event-loop turns. One change wakes all of a service's
 //! watchers, and the executor runs every ready task before the core reads its sockets again.
 
 use nacre_runtime::executor::{spawn, yield_now};
@@ -8,7 +8,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-/// The work of one turn, about half a millisecond. The unit is the time to send one byte.
+/// Work units per event-loop turn, about 0.5 ms. One unit is the time to send one byte.
 pub const TURN_BUDGET: usize = 512 << 10;
 
 /// A waiting task. It may continue once the queue has dropped its reference.
@@ -16,7 +16,7 @@ type Waiter = Rc<Cell<Option<Waker>>>;
 
 #[derive(Default)]
 struct Pacer {
-    /// Work admitted since the last turn that [`admit_waiters`] began.
+    /// Work admitted since [`admit_waiters`] last reset the budget.
     spent: usize,
     /// Waiting tasks with their work; at most one per connection.
     queue: VecDeque<(usize, Waiter)>,
@@ -27,7 +27,7 @@ thread_local! {
     static PACER: RefCell<Pacer> = RefCell::default();
 }
 
-/// Waits for a turn in which there is time for this much work. First come, first served.
+/// Waits, in FIFO order, for an event-loop turn with budget for `work`.
 pub async fn pace(work: usize) {
     let waiter = PACER.with_borrow_mut(|pacer| {
         if pacer.queue.is_empty() && pacer.spent < TURN_BUDGET {

@@ -7,7 +7,7 @@ use super::entry::{Format, Instance, Selection, Sidecars};
 use super::pace::pace;
 use super::request::Request;
 use super::{catalog, instance};
-use crate::http_api::{Api, Outcome, unexpected};
+use crate::http_api::{Api, Outcome, unexpected_result};
 use futures_lite::future;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -20,7 +20,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Maximum services in one filter.
 const FILTER_SERVICES_MAX: usize = 256;
 
 /// Maximum tags in one query.
@@ -70,7 +69,7 @@ async fn one_service(request: &Request<'_>, name: &str, selection: Selection) ->
 
 /// `GET /v1/health/state/any`. As in Consul, services that the user may not read are omitted: an
 /// error would make Dapr drop its cache of all the others.
-pub async fn state(request: &Request<'_>) -> Outcome {
+pub async fn health_state(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["tag"])?;
     let Some(filter) = request.get("filter") else { return catalog::checks(request).await };
     let names = parse_filter(filter).ok_or_else(|| {
@@ -83,8 +82,7 @@ pub async fn state(request: &Request<'_>) -> Outcome {
     }
     request.service_key("any")?;
     let mut keys = Vec::new();
-    // Skip invalid names, which have no instances: Dapr watches every app ID that was ever
-    // requested.
+    // Skip invalid names instead of failing: Dapr watches every app ID ever requested.
     for key in names.into_iter().filter_map(|name| request.queried_service(name).ok()) {
         match request.authorize(Action::Read, &key).await {
             Ok(()) => keys.push(key),
@@ -163,7 +161,7 @@ async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>,
     match api.shard_client.call_cancellable(call, Call::CancelWatch).await {
         CallResult::View(view) => Ok(view),
         CallResult::Rejected(error) => Err(error),
-        other => Err(unexpected(&other)),
+        other => Err(unexpected_result(&other)),
     }
 }
 

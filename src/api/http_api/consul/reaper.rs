@@ -16,7 +16,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The longest interval between two scans.
 const SCAN_INTERVAL_MAX_MS: u64 = 60_000;
 
 /// Minimum number of scans that must find an instance dead before it is removed.
@@ -86,8 +85,7 @@ async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     dead
 }
 
-/// The probed address. Includes the namespace, so that a registration cannot cause a removal in
-/// another namespace.
+/// The probed address. Includes the namespace, so that namespaces cannot affect each other.
 fn check_address<'a>(
     entry: &'a Entry,
     instance: &'a PersistentInstance,

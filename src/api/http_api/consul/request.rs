@@ -29,8 +29,7 @@ const X_CONSUL_TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 /// Parameters that would change a result in Consul, and so must not be ignored.
 const UNSUPPORTED: [&str; 5] = ["ns", "partition", "peer", "sameness-group", "node-meta"];
 
-/// How long a sidecar's first call waits for the node to start or for a leader. Dapr never repeats
-/// that call.
+/// How long a sidecar's first call waits for startup or a leader. Dapr never retries that call.
 const RETRY_WINDOW_MS: u64 = 30_000;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -130,8 +129,7 @@ impl<'a> Request<'a> {
         is_open
     }
 
-    /// Authenticates the user once the node has started. If `waits` is false, a starting node
-    /// rejects the request immediately.
+    /// Authenticates the user. A starting node waits if `waits` is true, and rejects otherwise.
     pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
         while self.api.info.readiness.get() == State::Starting {
             if !waits || !self.backoff().await {

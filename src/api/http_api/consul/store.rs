@@ -30,7 +30,7 @@ pub const BODY_BYTES_MAX: usize = 64 * 1024;
 const CLUSTER_REUSE_THRESHOLD: usize = 256;
 
 /// Errors that resolve once a leader is elected.
-const TRANSIENT: [Option<Unavailable>; 4] = [
+const TRANSIENT_ERRORS: [Option<Unavailable>; 4] = [
     Some(Unavailable::Write(CommitError::NoLeader)),
     Some(Unavailable::Write(CommitError::Unknown)),
     Some(Unavailable::Write(CommitError::Full)),
@@ -51,7 +51,7 @@ pub async fn register(
     loop {
         let attempt = pin!(write(request, &key, &registration));
         match scope(request.audit.clone(), attempt).await {
-            Err(error) if TRANSIENT.contains(&error.cause) && request.backoff().await => {}
+            Err(error) if TRANSIENT_ERRORS.contains(&error.cause) && request.backoff().await => {}
             result => return result,
         }
     }
@@ -73,7 +73,7 @@ async fn write(
         let text = format!("{address} is already registered in this service through another API");
         return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));
     }
-    let has_id = |host: &Host| instance::has_value(host, ID_KEY, &registration.id);
+    let has_id = |host: &Host| instance::has_metadata(host, ID_KEY, &registration.id);
     // As in Consul, a new instance is critical until its check passes.
     let healthy = registration.is_passing
         || previous.is_some_and(|host| has_id(host) && host.healthy())
@@ -101,8 +101,7 @@ async fn write(
         };
         api.call_write(Call::SetCluster { name: instance::name(key), cluster }).await?;
     }
-    // Remove this sidecar's instance at its previous application port, whose check would keep
-    // passing.
+    // Remove this sidecar's instance at its previous app port, whose check would keep passing.
     for host in entry.instances.iter().map(|it| &it.host) {
         if host.ip() == ip && host.port() != port && has_id(host) {
             api.call_write(instance::deregistration(key, host)).await?;
@@ -122,7 +121,7 @@ pub async fn catch_up(api: &Api) -> Result<(), CallError> {
 fn metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static> {
     let reserved = [
         (ID_KEY, registration.id.clone()),
-        (OWNER_KEY, instance::owner(request.user())),
+        (OWNER_KEY, instance::owner_id(request.user())),
         (REGISTERED_KEY, request.api.metrics.1.unix_ms().to_string()),
     ];
     let tags = Some(&registration.tags).filter(|tags| !tags.is_empty());
@@ -167,22 +166,21 @@ fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
 /// Removes the instance that this user has registered under an ID.
 pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError> {
     let api = request.api;
-    let (any_service, owner) = (request.service_key("any")?, instance::owner(request.user()));
+    let (any_service, owner) = (request.service_key("any")?, instance::owner_id(request.user()));
     catch_up(api).await?;
     let services = instance::services(api).await;
     let mut candidates = Vec::new();
     for entry in services.iter().filter(|entry| entry.key.namespace() == any_service.namespace()) {
         let hosts = entry.instances.iter().map(|it| &it.host);
-        let hosts = hosts.filter(|host| instance::has_value(host, ID_KEY, id));
-        let hosts = hosts.filter(|host| instance::has_value(host, OWNER_KEY, &owner));
+        let hosts = hosts.filter(|host| instance::has_metadata(host, ID_KEY, id));
+        let hosts = hosts.filter(|host| instance::has_metadata(host, OWNER_KEY, &owner));
         candidates.extend(hosts.map(|host| (&entry.key, host)));
     }
     if candidates.is_empty() {
         let text = "unknown service ID: this user has no such registration in this namespace";
         return Err(CallError::new(ErrorKind::NotFound, Code::InstanceNotFound, text));
     }
-    // In Consul, an ID is unique only within a host's agent, so disambiguate by the caller's
-    // address.
+    // A Consul ID is unique only per host, so disambiguate by the caller's address.
     if candidates.len() > 1 {
         candidates.retain(|(_, host)| host.ip().parse::<IpAddr>() == Ok(request.source));
     }

@@ -3,7 +3,7 @@
 use super::{ParamLocation, ParamType, Parameter, RouteInput, route_input};
 use crate::http_api::operation::{Format, Handler};
 use crate::http_api::permissions::is_public;
-use crate::http_api::route::{Action, Label, REST, Route, Scope, Verb, Version};
+use crate::http_api::route::{Action, Label, Route, Scope, Verb, Version, WILDCARD};
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
 
@@ -11,7 +11,7 @@ pub fn document(rows: &[Route], context_path: &str) -> Value {
     let mut paths = Map::new();
     for row in rows {
         // In OpenAPI, a path parameter cannot contain slashes.
-        let path = paths.entry(row.path.replace(REST, "{")).or_insert_with(|| json!({}));
+        let path = paths.entry(row.path.replace(WILDCARD, "{")).or_insert_with(|| json!({}));
         if row.is_at_root() {
             path["servers"] = json!([{ "url": "/" }]);
         }
@@ -31,7 +31,7 @@ pub fn document(rows: &[Route], context_path: &str) -> Value {
         "servers": [{ "url": url }],
         "tags": tags(rows),
         "paths": paths,
-        "components": { "securitySchemes": schemes(), "schemas": schemas() },
+        "components": { "securitySchemes": security_schemes(), "schemas": schemas() },
     })
 }
 
@@ -91,7 +91,7 @@ fn operation(row: &Route, method: &Method) -> Value {
         operation["x-action"] = if action == Action::Read { "read" } else { "write" }.into();
         operation["x-scope"] = scope_name(scope).into();
     }
-    if let Some(switch) = switch(row.label) {
+    if let Some(switch) = switch_name(row.label) {
         operation["x-compatibility"] = switch.into();
     }
     operation
@@ -118,7 +118,7 @@ pub(super) fn scope_name(scope: Scope) -> &'static str {
 }
 
 /// Name of the compatibility switch that turns a route off.
-pub(super) fn switch(label: Label) -> Option<&'static str> {
+pub(super) fn switch_name(label: Label) -> Option<&'static str> {
     match label {
         Label::Open => Some("client"),
         Label::Admin => Some("admin"),
@@ -219,7 +219,7 @@ fn content(format: Format) -> Value {
     }
 }
 
-fn schemes() -> Value {
+fn security_schemes() -> Value {
     json!({
         "accessToken": {
             "type": "apiKey", "in": "header", "name": "accessToken",

@@ -14,8 +14,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy(Post, "/v1/auth/login", Open, NO_PERMISSION)
         .legacy(Post, "/v1/auth/users/login", Open, NO_PERMISSION)
         .route(Post, "/v3/auth/user/login", NO_PERMISSION),
-    // Nacos has the next two under /v1 only, and the second is registered with providers as the
-    // redirect URI.
+    // Nacos has the next two only under /v1; the callback is the providers' redirect URI.
     handler!(|api, _| single_sign_on::begin(api, provider(api)?).await)
         .public()
         .effect(Effect::Login)

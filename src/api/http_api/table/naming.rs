@@ -52,7 +52,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&[ADDRESS, "weight:n enabled:b metadata"])
         .legacy(Patch, "/v1/ns/instance", Admin, WRITE)
         .legacy(Patch, "/v2/ns/instance", Admin, WRITE),
-    naming!(instance::partial)
+    naming!(instance::partial_update)
         .point(Point::NamingInstanceUpdate)
         .takes(&[ADDRESS, INSTANCE])
         .route(Put, "/v3/admin/ns/instance/partial", WRITE_ADMIN),
@@ -110,7 +110,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy(Delete, "/v1/ns/instance/metadata/batch", Admin, WRITE)
         .legacy(Delete, "/v2/ns/instance/metadata/batch", Admin, WRITE)
         .route(Delete, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
-    naming!(instance::health)
+    naming!(instance::set_health)
         .v1_format(Format::Text)
         .takes(&[ADDRESS, "healthy!:b"])
         .legacy(Put, "/v1/ns/health", Admin, WRITE)

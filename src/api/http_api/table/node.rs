@@ -7,9 +7,8 @@ use nacre_node::telemetry::health::Probe::{Liveness, Readiness};
 use nacre_node::telemetry::health::ResponseFormat;
 use nacre_transport::http1::{StatusCode, reply};
 
-/// The reason for the unsupported inner routes. It is never sent, because their label is always
-/// off, which gives 410.
-const NODES: &str = "this version does not support requests between nodes over HTTP";
+/// The error text of the inner routes. Never sent: their switch is always off, which gives 410.
+const INNER_REASON: &str = "this version does not support requests between nodes over HTTP";
 
 pub static OPERATIONS: &[Operation] =
     &[
@@ -94,11 +93,16 @@ pub static OPERATIONS: &[Operation] =
             .v1_format(Format::Text)
             .takes(&["product cluster ips!"])
             .route(Delete, "/v1/as/nodes", NO_PERMISSION),
-        Operation::unsupported(NODES)
+        Operation::unsupported(INNER_REASON)
             .config()
             .legacy(Get, "/v1/cs/communication/configWatchers", Inner, READ_INNER)
             .legacy(Get, "/v1/cs/communication/watcherConfigs", Inner, READ_INNER),
-        Operation::unsupported(NODES).legacy(Post, "/v1/core/cluster/report", Inner, WRITE_INNER),
+        Operation::unsupported(INNER_REASON).legacy(
+            Post,
+            "/v1/core/cluster/report",
+            Inner,
+            WRITE_INNER,
+        ),
         Operation::unsupported("the community registry API is served on nacos.ai.registry.port")
             .route(Get, "/v0/servers", NO_PERMISSION)
             .route(Get, "/v0/servers/{id}", NO_PERMISSION)

@@ -37,7 +37,7 @@ impl Job<'_> {
         let store: StoreStatus = serde_json::from_value(store)
             .map_err(|error| CommandError::cannot_run(format!("invalid store status: {error}")))?;
         let mut series = Series::open(&settings.directory, store.identity)?;
-        self.export(series.backups());
+        self.update_metrics(series.backups());
         if self.is_resuming
             && let Some(newest) = series.backups().last().filter(|newest| !newest.is_stale)
             && let Some(delay) = remaining(settings.interval, newest.made_ms, wall_ms())
@@ -46,10 +46,10 @@ impl Job<'_> {
         }
         self.check_space(store.state_bytes)?;
         let staged = series.staging();
-        let manifest = self.copy(&staged)?;
+        let manifest = self.write_and_verify(&staged)?;
         series.commit(&staged, &manifest)?;
         let pruned = series.prune(settings.keep, || metrics.deleted.inc());
-        self.export(series.backups());
+        self.update_metrics(series.backups());
         pruned.map_err(BackupError::Retention)?;
         if let Some(reason) = manifest.stale {
             return Err(BackupError::Stale(reason));
@@ -68,7 +68,7 @@ impl Job<'_> {
     }
 
     /// Writes a backup to `target` and reads it back.
-    fn copy(&self, target: &Path) -> Result<Manifest, BackupError> {
+    fn write_and_verify(&self, target: &Path) -> Result<Manifest, BackupError> {
         let (data, made_ms) = (&self.schedule.data, wall_ms());
         let mut writer = BackupWriter::for_node(data, target)?;
         let done = self.request(&Request::Backup, &mut writer)?;
@@ -98,7 +98,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    fn export(&self, backups: &[Backup]) {
+    fn update_metrics(&self, backups: &[Backup]) {
         let metrics = &self.schedule.metrics;
         metrics.retained.set(backups.len() as u64);
         let current = backups.iter().rfind(|backup| !backup.is_stale);

@@ -16,9 +16,8 @@ use std::path::{Path, PathBuf};
 /// Holds a backup while it is written or deleted, so that a numbered directory is always complete.
 const STAGING: &str = ".staging";
 
-/// The lock file, held during a run, because a node on a copy of the data directory would use the
-/// same series.
-const LOCK: &str = ".lock";
+/// Locked during a run, because a node on a copy of the data directory would use the same series.
+const LOCK_FILE: &str = ".lock";
 
 /// Cluster and node id, in hexadecimal as in a manifest.
 #[derive(Debug, Clone, Deserialize)]
@@ -69,7 +68,7 @@ impl Series {
     pub fn open(directory: &Path, identity: Identity) -> Result<Self, FileError> {
         let path = directory.join(format!("{}-{}", identity.cluster, identity.node));
         create_directory(&path)?;
-        let lock_path = path.join(LOCK);
+        let lock_path = path.join(LOCK_FILE);
         let lock = File::options().create(true).append(true).open(&lock_path);
         let lock = lock.map_err(FileError::at("create", &lock_path))?;
         lock.try_lock().map_err(io::Error::from).map_err(FileError::at("lock", &lock_path))?;
@@ -95,7 +94,6 @@ impl Series {
         Ok(())
     }
 
-    /// The complete backups, oldest first.
     pub fn backups(&self) -> &[Backup] {
         &self.backups
     }
@@ -164,8 +162,7 @@ fn create_directory(path: &Path) -> Result<(), FileError> {
     created.map_err(FileError::at("create", path))
 }
 
-/// The manifest of a directory that holds a complete backup and nothing else. Symbolic links are
-/// not followed.
+/// The manifest of a directory that holds only a complete backup. Does not follow symbolic links.
 fn read_complete(path: &Path) -> Option<Manifest> {
     let size = |name| fs::symlink_metadata(path.join(name)).ok().filter(fs::Metadata::is_file);
     let is_backup = fs::symlink_metadata(path).ok()?.is_dir()

@@ -8,9 +8,9 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-type Published = nacre_proto::naming::Instance<'static>;
+type NacosInstance = nacre_proto::naming::Instance<'static>;
 
-fn view(revision: u64, instances: &[Published], protect_threshold: Option<f32>) -> Arc<View> {
+fn view(revision: u64, instances: &[NacosInstance], protect_threshold: Option<f32>) -> Arc<View> {
     let service = &ServiceKey::new("public", "g", "s").unwrap();
     let now = Now { tick_ms: 0, unix_ms: 1 };
     let host = |instance| Host::new(instance, service, &mut IdGenerator::new(Core(0)), now);
@@ -21,16 +21,16 @@ fn view(revision: u64, instances: &[Published], protect_threshold: Option<f32>) 
     Arc::new(View::build(&frame, hosts.iter()))
 }
 
-fn at_port(port: i64) -> Published {
-    Published { ip: Some("10.0.0.1".into()), port, ..Published::default() }
+fn instance_at_port(port: i64) -> NacosInstance {
+    NacosInstance { ip: Some("10.0.0.1".into()), port, ..NacosInstance::default() }
 }
 
 /// A random instance. Addresses come from a small set, so duplicates are common, and some strings
 /// look like JSON.
-fn random_instance(random: &mut StdRng) -> Published {
+fn random_instance(random: &mut StdRng) -> NacosInstance {
     let ips = [None, Some(""), Some("10.0.0.1"), Some("é😀"), Some(r#"a","ip":"b,"#)];
     let ids = [None, None, Some(r#"x","ip":"y"#), Some(",")];
-    Published {
+    NacosInstance {
         ip: ips[random.random_range(0..ips.len())].map(Into::into),
         instance_id: ids[random.random_range(0..ids.len())].map(Into::into),
         port: random.random_range(-1..2),
@@ -38,11 +38,11 @@ fn random_instance(random: &mut StdRng) -> Published {
         weight: random.random_range(1..3).into(),
         healthy: random.random_bool(0.5),
         enabled: random.random_bool(0.9),
-        ..Published::default()
+        ..NacosInstance::default()
     }
 }
 
-fn mutate(instances: &mut Vec<Published>, random: &mut StdRng) {
+fn mutate(instances: &mut Vec<NacosInstance>, random: &mut StdRng) {
     let index = random.random_range(0..instances.len().max(1));
     match random.random_range(0..100) {
         0 => instances.clear(),
@@ -50,7 +50,8 @@ fn mutate(instances: &mut Vec<Published>, random: &mut StdRng) {
         5..30 if !instances.is_empty() => drop(instances.swap_remove(index)),
         30..50 if !instances.is_empty() => instances[index].healthy ^= true,
         50..60 if !instances.is_empty() => {
-            let twin = Published { healthy: !instances[index].healthy, ..instances[index].clone() };
+            let twin =
+                NacosInstance { healthy: !instances[index].healthy, ..instances[index].clone() };
             instances.push(twin);
         }
         _ => instances.insert(index, random_instance(random)),
@@ -117,7 +118,8 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
 fn delta_is_encoded_once_and_unused_steps_are_dropped() {
     let (logs, filter) = (DeltaLogs::default(), Filter::all());
     let (mut fast, mut slow) = (logs.subscribe(&filter), logs.subscribe(&filter));
-    let with_port = |port: u64| view(port, &[at_port(0), at_port(port as i64)], None);
+    let with_port =
+        |port: u64| view(port, &[instance_at_port(0), instance_at_port(port as i64)], None);
     let steps = || logs.0.borrow()[&filter].borrow().steps.len();
     let (start, _) = slow.advance(None, &with_port(1));
     let (mut position, first) = fast.advance(Some(&start), &with_port(2));

@@ -18,8 +18,7 @@ pub type Clusters = [Option<ClusterId>; 2];
 pub struct Baseline {
     /// The cluster IDs of the servers for which this baseline is valid.
     pub clusters: Clusters,
-    /// The resource's configs. Empty after a deletion, so that a restore cannot bring the resource
-    /// back.
+    /// The resource's configs. Empty after a deletion, so that a restore cannot revive it.
     pub configs: Parts,
     pub nacos_revision: u64,
 }
@@ -60,7 +59,7 @@ pub fn plan(
         },
     };
     match was_deleted[1 - from] {
-        true => Plan::Conflict(conflicts::early_deletion(1 - from)),
+        true => Plan::Conflict(conflicts::early_deletion_reason(1 - from)),
         false => Plan::CopyFrom(from),
     }
 }
@@ -80,7 +79,7 @@ mod tests {
     use super::*;
     use nacre_shards::config::md5::Md5;
 
-    /// Each word is a config: its first letter the name, the rest its content.
+    /// Builds configs from words: a word's first letter is the name, and the word is the content.
     fn parts(words: &str) -> Parts {
         words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }
@@ -117,7 +116,7 @@ mod tests {
     #[test]
     fn no_deletion_is_undone_without_a_valid_baseline() {
         let conflict = |conflict: Conflict| Plan::Conflict(conflict.to_string());
-        let deleted = |at| Plan::Conflict(conflicts::early_deletion(at));
+        let deleted = |at| Plan::Conflict(conflicts::early_deletion_reason(at));
         for (base, ids, old, new, was_deleted, expected) in [
             (None, [1, 2], "r1", "", [false, false], Plan::CopyFrom(0)),
             (None, [1, 2], "r1", "", [false, true], deleted(1)),

@@ -103,7 +103,7 @@ impl<'a> Snapshot<'a> {
     }
 
     /// Returns the configs of a resource on server `at` that both servers can store.
-    fn shared(&self, at: usize, id: &ResourceId) -> Vec<&Row> {
+    fn portable_configs(&self, at: usize, id: &ResourceId) -> Vec<&Row> {
         let configs = self.resources.get(id).map_or(&[][..], |configs| &configs[at]);
         let is_shared =
             |row: &&Row| self.both_store_records() || !is_internal_group(&row.name.group);
@@ -118,17 +118,17 @@ impl<'a> Snapshot<'a> {
         let part = |Row { name, md5, .. }: &Row| {
             (format!("{} {}", name.group, name.data_id), Digest::from(*md5))
         };
-        [0, 1].map(|at| self.shared(at, id).into_iter().map(part).collect())
+        [0, 1].map(|at| self.portable_configs(at, id).into_iter().map(part).collect())
     }
 
-    fn index(&self, id: &ResourceId) -> Option<&Name> {
+    fn index_name(&self, id: &ResourceId) -> Option<&Name> {
         let configs = self.resources.get(id)?.iter().flatten();
         configs.map(|row| &row.name).find(|name| Stage::new(name) == Stage::Index)
     }
 
     /// The newest history row of the resource's index on the old server, if that is Nacos.
     pub fn nacos_revision(&self, id: &ResourceId) -> Result<u64, HttpError> {
-        let index = self.index(id).filter(|_| !self.sides[0].is_nacre());
+        let index = self.index_name(id).filter(|_| !self.sides[0].is_nacre());
         index.map_or(Ok(0), |name| Ok(self.sides[0].revision(name)?.number))
     }
 
@@ -137,7 +137,7 @@ impl<'a> Snapshot<'a> {
         if let Some(record) = self.record(at, id) {
             return Ok(ai_layout::is_tombstone(record));
         }
-        self.index(id).map_or(Ok(false), |name| Ok(self.sides[at].revision(name)?.is_deletion))
+        self.index_name(id).map_or(Ok(false), |name| Ok(self.sides[at].revision(name)?.is_deletion))
     }
 
     /// Whether the state on a server is older than the baseline, as after a restore or a stale
@@ -156,7 +156,7 @@ impl<'a> Snapshot<'a> {
         if self.record(at, id).is_some() {
             return Ok(false);
         }
-        let Some(index) = self.index(id) else { return Ok(false) };
+        let Some(index) = self.index_name(id) else { return Ok(false) };
         let found = self.sides[at].revision(index)?;
         let is_lost = self.row(at, index).is_none() && !found.is_deletion;
         // Old history rows expire, so their absence proves nothing.
@@ -164,10 +164,14 @@ impl<'a> Snapshot<'a> {
     }
 
     /// The configs that a copy replaces or removes on the target, for the write log.
-    pub fn replaced(&self, from: usize, id: &ResourceId) -> Result<Value, HttpError> {
+    pub fn replaced_configs(&self, from: usize, id: &ResourceId) -> Result<Value, HttpError> {
         let mut replaced = Vec::new();
         for Row { name, md5, .. } in &self.resources[id][1 - from] {
-            if self.shared(from, id).iter().all(|row| (&row.name, &row.md5) != (name, md5)) {
+            if self
+                .portable_configs(from, id)
+                .iter()
+                .all(|row| (&row.name, &row.md5) != (name, md5))
+            {
                 let config = self.sides[1 - from].config(name)?;
                 if config.as_ref().is_none_or(|config| config.md5() != *md5) {
                     return Err(HttpError::no_response(
@@ -183,7 +187,7 @@ impl<'a> Snapshot<'a> {
     /// Copies a resource from server `from` to the other server. The record is written after its
     /// contents, and exists as long as any config in Nacos' layout does.
     pub fn copy(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
-        let (to, desired) = (1 - from, self.shared(from, id));
+        let (to, desired) = (1 - from, self.portable_configs(from, id));
         let (source, target) = (self.sides[from], self.sides[to]);
         let is_record = |row: &Row| Stage::new(&row.name) == Stage::Record;
         let has_record = desired.iter().any(|row| is_record(row));
@@ -192,7 +196,7 @@ impl<'a> Snapshot<'a> {
         let record = extra.iter().find(|row| is_record(row)).copied();
         let tombstone = record.map(|_| self.tombstone(to, id)).transpose()?;
         let remove = |row: &Row| match has_record || record.is_some() {
-            true => target.remove_part(&row.name),
+            true => target.remove_ai_config(&row.name),
             false => target.remove_config(&row.name),
         };
         let stages = |range: std::ops::RangeInclusive<Stage>| {
@@ -200,7 +204,7 @@ impl<'a> Snapshot<'a> {
         };
         stages(Stage::Version..=Stage::Index).try_for_each(remove)?;
         if let Some((row, tombstone)) = record.zip(tombstone) {
-            target.publish_part(&row.name, &tombstone, Some(row.md5))?;
+            target.publish_ai_config(&row.name, &tombstone, Some(row.md5))?;
         }
         for row in desired {
             let existing = self.row(to, &row.name);

@@ -12,7 +12,6 @@ use crate::item::Item;
 use crate::side::Server;
 use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
 
-/// An item as read from the old and the new server.
 pub struct Observed {
     pub item: Item,
     pub id: String,
@@ -24,8 +23,7 @@ pub struct Observed {
     pub baseline: Option<Baseline<Digest>>,
     /// True for an instance on both servers whose service or cluster settings differ between them.
     pub settings_differ: bool,
-    /// The server that must not get this instance, because it is the address of a private MCP
-    /// server and would be public there.
+    /// The server that must not get this instance, which would expose a private MCP server there.
     pub withheld_from: Option<usize>,
 }
 
@@ -80,12 +78,12 @@ impl Observed {
         let mut withheld_from = None;
         for at in (0..2).filter(|at| readings[*at].content.is_some()) {
             if let Item::Instance(name, _) = item
-                && sides[at].withholds(sides[1 - at], name)?
+                && sides[at].must_withhold(sides[1 - at], name)?
             {
                 withheld_from = Some(1 - at);
             }
         }
-        let id = conflicts::id(item, &seen);
+        let id = conflicts::conflict_id(item, &seen);
         Ok(Self {
             item: item.clone(),
             id,

@@ -1,5 +1,4 @@
-//! Plans the action for one item, from [`decide`] and the additional evidence that only the bridge
-//! has.
+//! Plans the action for one item, from [`decide`] and evidence that only the bridge has.
 
 use crate::bridge::access::ItemState;
 use crate::bridge::conflicts;
@@ -70,11 +69,10 @@ pub fn plan(
     let winner = options.mode.winner();
     let target = match is_replayed(Replica::Local) || is_replayed(Replica::Remote) {
         true => Err("an import is running or was interrupted; run it again".to_owned()),
-        false => target(item, readings, observed, evidence),
+        false => write_target(item, readings, observed, evidence),
     };
     let may_overwrite = options.overwrite && !is_replayed(winner);
-    // With `overwrite`, a one-way mode reverts changes on its target, but keeps items that only the
-    // target has.
+    // With `overwrite`, a one-way mode reverts changes on its target, but keeps target-only items.
     let is_reverted =
         |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
     let (target, authority) = match target {
@@ -82,8 +80,7 @@ pub fn plan(
         Err(reason) if !may_overwrite => return Plan::Conflict(reason),
         _ => (winner.other(), WriteReason::Overwrite),
     };
-    // Instances need a second read, because their lists lag behind writes and have no revision that
-    // would reveal the lag.
+    // Instances need a second read: their lists lag behind writes, and no revision reveals that.
     let needs_second_read =
         authority == WriteReason::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && observed.version(target.other()).digest.is_none() {
@@ -96,7 +93,7 @@ pub fn plan(
 }
 
 /// Returns the server to write to, or the reason for the conflict. The two versions must differ.
-fn target(
+fn write_target(
     item: &Item,
     readings: &[ItemState; 2],
     observed: &Observation<Digest>,
@@ -133,7 +130,7 @@ fn target(
             return Err(format!("the {attributes} differs, and the baseline cannot resolve that"));
         }
         Decision::Conflict(Conflict::RolledBack(side)) => {
-            return Err(conflicts::rollback(index(side)));
+            return Err(conflicts::rollback_reason(index(side)));
         }
         Decision::Conflict(conflict) => return Err(conflict.to_string()),
         Decision::InSync => unreachable!("the versions differ"),
@@ -142,7 +139,7 @@ fn target(
     let is_valid =
         entry.is_some_and(|it| is_same_old(it) && it.baseline.cluster == observed.cluster);
     if !is_valid && (evidence.is_imported && entry.is_none() || replaced.revision > Some(0)) {
-        return Err(conflicts::early_deletion(index(target)));
+        return Err(conflicts::early_deletion_reason(index(target)));
     }
     Ok(target)
 }

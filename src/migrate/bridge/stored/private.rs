@@ -47,7 +47,7 @@ impl StoredReconciler<'_> {
                 remote_revision: None,
                 pending: None,
             };
-            self.record_with(item, baseline, Registrations::default());
+            self.set_baseline_with(item, baseline, Registrations::default());
         }
         self.postpone(item, cause, Some(id), now_ms);
         Ok(())

@@ -17,8 +17,7 @@ const PATH: &str = "/distro";
 /// Maximum size of a header list. Requests and responses have only pseudo-headers.
 const HEADER_BYTES_MAX: u32 = 4_096;
 
-/// Sends messages until `next` returns `None`. `next` receives the response to the previous
-/// message.
+/// Sends messages until `next`, which is given the previous response, returns `None`.
 pub async fn send_all(
     io: impl AsyncRead + AsyncWrite + Unpin,
     mut next: impl AsyncFnMut(Option<Bytes>) -> Option<Bytes>,
@@ -111,8 +110,7 @@ mod tests {
     use nacre_runtime::executor::{self, Pollable};
     use std::net::TcpListener;
 
-    /// Sends messages of these sizes over TLS. Returns the sizes that were acknowledged, and the
-    /// receiver's error.
+    /// Sends messages of these sizes over TLS. Returns the acked sizes and the receiver's error.
     fn transfer(sizes: &[usize]) -> (Vec<usize>, LinkError) {
         let secret = Secret::read("a secret of sufficient length").unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -14,7 +14,7 @@ use nacre_storage::raft::network::PeerChannel;
 const ACCEPTED: &[u8] = &[1];
 
 /// The call number of the link request, the only request on its connection.
-const CALL: u32 = 1;
+const LINK_CALL_ID: u32 = 1;
 
 /// Opens a link to the node at `address`, provided that its incarnation is `run`.
 pub(in crate::cluster) async fn connect(
@@ -23,13 +23,12 @@ pub(in crate::cluster) async fn connect(
     run: Run,
     slots: SlotRange,
 ) -> Result<Detached, LinkError> {
-    // Use the bulk channel, because closing a `PeerChannel::Changes` connection would signal this
-    // node's departure.
+    // Use the bulk channel: closing a `Changes` connection would signal this node's departure.
     let (stream, mut reader, hello) = links.open(address, PeerChannel::Bulk).await?;
     if hello.run() != Some(run) {
         return Err(LinkError::Rejected);
     }
-    send(&stream, CALL, &[&[Service::Link as u8], &slots.encode()[..]].concat()).await?;
+    send(&stream, LINK_CALL_ID, &[&[Service::Link as u8], &slots.encode()[..]].concat()).await?;
     if reader.next(&stream).await?.1 != ACCEPTED {
         return Err(LinkError::Rejected);
     }

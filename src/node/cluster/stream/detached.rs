@@ -20,8 +20,7 @@ pub struct Detached {
 }
 
 impl Stream {
-    /// Detaches the connection from this core. `unread` holds decrypted bytes that the next reader
-    /// receives first.
+    /// Detaches the connection from this core. The next reader gets the plaintext `unread` first.
     pub fn detach(self, unread: BytesMut) -> io::Result<Detached> {
         let socket = self.socket.get_ref().try_clone()?;
         Ok(Detached { socket, tls: Box::new(self.tls.into_inner()), unread })
@@ -33,20 +32,20 @@ impl Detached {
     ///
     /// # Errors
     /// The per-user limit of epoll watches is reached.
-    pub fn attach(self) -> io::Result<Io> {
+    pub fn attach(self) -> io::Result<TokioStream> {
         let stream = Stream { socket: Pollable::new(self.socket)?, tls: RefCell::new(*self.tls) };
-        Ok(Io { stream, unread: self.unread })
+        Ok(TokioStream { stream, unread: self.unread })
     }
 }
 
 /// A [`Stream`] that implements tokio's I/O traits. Each poll creates a new `Stream` future, which
 /// works because these futures are stateless and their waker stays registered after a drop.
-pub struct Io {
+pub struct TokioStream {
     stream: Stream,
     unread: BytesMut,
 }
 
-impl AsyncRead for Io {
+impl AsyncRead for TokioStream {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -71,7 +70,7 @@ impl AsyncRead for Io {
     }
 }
 
-impl AsyncWrite for Io {
+impl AsyncWrite for TokioStream {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -80,8 +79,7 @@ impl AsyncWrite for Io {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
 
-    /// Buffers encrypted data without sending it while the TLS buffer has room, so that one flush
-    /// sends several frames.
+    /// Buffers encrypted data while there is capacity, so that one flush sends several frames.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,

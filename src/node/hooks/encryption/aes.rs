@@ -64,8 +64,7 @@ pub fn decrypt(key: &str, content: &str) -> Option<String> {
     String::from_utf8(plain.ok()?).ok()
 }
 
-/// Decodes a key and its initialization vector. The key has 16 or 32 bytes, depending on the Java
-/// version that generated it.
+/// Decodes a key (16 or 32 bytes, depending on the Java version) and its IV.
 fn decode_key(key: &str) -> Option<(Vec<u8>, [u8; IV_BYTES])> {
     let text = STANDARD.decode(key.trim()).ok()?;
     if text.len() > KEY_TEXT_BYTES_MAX {
@@ -81,27 +80,27 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// `00112233445566778899aabbccddeeff` in Base64. `LONG` encodes the same text repeated twice.
-    const SHORT: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
-    const LONG: &str =
+    /// `00112233445566778899aabbccddeeff` in Base64. `LONG_KEY` encodes that text twice.
+    const SHORT_KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
+    const LONG_KEY: &str =
         "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmYwMDExMjIzMzQ0NTU2Njc3ODg5OWFhYmJjY2RkZWVmZg==";
 
     /// Generated with OpenSSL; the Java SDK tests compare with Java's own ciphers.
     #[test]
     fn ciphertexts_match_the_official_plugin() {
         for (key, content, text) in [
-            (SHORT, "nacos", "f8ef547c499454872ed0d4f0818b850c"),
+            (SHORT_KEY, "nacos", "f8ef547c499454872ed0d4f0818b850c"),
             (
-                SHORT,
+                SHORT_KEY,
                 "password: geheim\n",
                 "55037e372df2f03180a6884056516392a4b82779e83f57e0fb690395fbe99c73",
             ),
             (
-                SHORT,
+                SHORT_KEY,
                 "0123456789abcdef",
                 "bedaaabb03d994e8b798a56f0baf780c4b9830aa335f078ae6eacb82756aa71c",
             ),
-            (LONG, "größe: 你好", "ab5d06acfc4645fdfcdf705d08e90d33"),
+            (LONG_KEY, "größe: 你好", "ab5d06acfc4645fdfcdf705d08e90d33"),
         ] {
             assert_eq!(encrypt(key, content).as_deref(), Some(text), "{content}");
             assert_eq!(decrypt(key, text).as_deref(), Some(content));
@@ -116,10 +115,10 @@ mod tests {
             ("", text),
             ("no Base64", text),
             ("MDAxMQ==", text),
-            (SHORT, "not hex"),
-            (SHORT, "f8ef"),
-            (SHORT, "f8e"),
-            (SHORT, "00000000000000000000000000000000"),
+            (SHORT_KEY, "not hex"),
+            (SHORT_KEY, "f8ef"),
+            (SHORT_KEY, "f8e"),
+            (SHORT_KEY, "00000000000000000000000000000000"),
         ] {
             assert_eq!(decrypt(key, content), None, "{key} {content}");
         }

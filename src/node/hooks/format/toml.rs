@@ -11,8 +11,7 @@ const ALL_PROBLEMS_BYTES_MAX: usize = 64 * 1024;
 /// limit allows about 400 KiB of ordinary TOML.
 const COST_MAX: usize = 200_000;
 
-/// Estimates the parsing cost. This is an upper bound, since it also counts characters in strings
-/// and comments.
+/// An upper bound of the parsing cost: characters in strings and comments count too.
 fn cost(content: &str) -> usize {
     let cost = |byte| match byte {
         b'.' | b'[' | b'{' => 8,
@@ -22,8 +21,7 @@ fn cost(content: &str) -> usize {
     content.bytes().map(cost).sum()
 }
 
-/// Returns the problems in the order that the parser finds them. For long content, returns only the
-/// first.
+/// Returns the problems in the parser's order; for long content, only the first.
 pub fn problems(content: &str) -> Vec<Problem> {
     if cost(content) > COST_MAX {
         return vec![Problem::at(content, 0, "the content is too large for a TOML format check")];

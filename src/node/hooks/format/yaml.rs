@@ -21,14 +21,13 @@ use types::{Node, NodeKind};
 const DEPTH_MAX: usize = 50;
 
 /// Maximum nodes that aliases may repeat. Spring Boot expands them all.
-const REPEATED_MAX: u64 = 10_000_000;
+const ALIASED_NODES_MAX: u64 = 10_000_000;
 
 /// Number of nodes parsed between deadline checks. Content with fewer nodes never times out.
-const STEP_NODES: u64 = 65_536;
+const DEADLINE_CHECK_NODES: u64 = 65_536;
 
 const CORE_PREFIX: &str = "tag:yaml.org,2002:";
 
-/// # Errors
 /// Checks YAML content. Returns the first problem, or the position at which the check timed out.
 pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
     let checked = Tokens::new(content).and_then(|tokens| {
@@ -74,17 +73,17 @@ impl Mapping {
 impl<'a> Parser<'a> {
     fn stream(&mut self) -> Result<()> {
         use Kind::{Directive, DocumentEnd, DocumentStart, StreamEnd};
-        if !self.tokens.is(&[Directive, DocumentStart, StreamEnd])? {
+        if !self.tokens.next_is(&[Directive, DocumentStart, StreamEnd])? {
             self.document()?;
         }
         loop {
             while self.tokens.skip(DocumentEnd)? {}
             self.directives()?;
-            if self.tokens.is(&[StreamEnd])? {
+            if self.tokens.next_is(&[StreamEnd])? {
                 return Ok(());
             }
             self.tokens.expect(DocumentStart, "expected --- or the end; check the indentation")?;
-            if !self.tokens.is(&[Directive, DocumentStart, DocumentEnd, StreamEnd])? {
+            if !self.tokens.next_is(&[Directive, DocumentStart, DocumentEnd, StreamEnd])? {
                 self.document()?;
             }
         }
@@ -92,7 +91,7 @@ impl<'a> Parser<'a> {
 
     fn directives(&mut self) -> Result<()> {
         let mut has_version = false;
-        while self.tokens.is(&[Kind::Directive])? {
+        while self.tokens.next_is(&[Kind::Directive])? {
             let token = self.tokens.next()?;
             let mut words = token.source[1..].split(' ').filter(|word| !word.is_empty());
             let [name, first, second] = [(); 3].map(|()| words.next().unwrap_or_default());
@@ -120,8 +119,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses a document. Unlike SnakeYAML, rejects a lone scalar, because nearly any non-YAML text
-    /// parses as one.
+    /// Unlike SnakeYAML, rejects a lone scalar, because nearly any text parses as one.
     fn document(&mut self) -> Result<()> {
         let offset = self.tokens.offset()?;
         let node = self.value(Context::Block)?;
@@ -142,18 +140,18 @@ impl<'a> Parser<'a> {
     }
 
     /// A value, or null if one of `ends` follows.
-    fn optional(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
-        if self.tokens.is(ends)? { Ok(Node::NULL) } else { self.value(context) }
+    fn optional_value(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
+        if self.tokens.next_is(ends)? { Ok(Node::NULL) } else { self.value(context) }
     }
 
     fn node(&mut self, context: Context) -> Result<Node> {
         let offset = self.tokens.offset()?;
         self.nodes += 1;
-        if self.nodes.is_multiple_of(STEP_NODES) && self.deadline.has_passed() {
+        if self.nodes.is_multiple_of(DEADLINE_CHECK_NODES) && self.deadline.has_passed() {
             let reason = "the format check timed out; the rest of the content was not checked";
             return Err(Error::new(offset, reason));
         }
-        if self.tokens.is(&[Kind::Alias])? {
+        if self.tokens.next_is(&[Kind::Alias])? {
             return self.alias();
         }
         if self.depth > DEPTH_MAX {
@@ -174,7 +172,7 @@ impl<'a> Parser<'a> {
             Some(node) => node.with_type(type_name),
             None => match self.tokens.take(Kind::Scalar)? {
                 Some(token) => {
-                    Node::scalar(&scalar::text(token.source), token.is_plain(), type_name)
+                    Node::scalar(&scalar::unquote(token.source), token.is_plain(), type_name)
                 }
                 None if anchor.is_some() || tag.is_some() => Node::scalar("", true, type_name),
                 None => return Err(Error::new(offset, "expected a value")),
@@ -193,8 +191,8 @@ impl<'a> Parser<'a> {
         let reason = match self.anchors.get(&token.source[1..]) {
             None => "undefined alias; quote a value that starts with *".to_owned(),
             Some(None) => "the alias refers to a node that contains it".to_owned(),
-            Some(Some(node)) if self.repeated + node.size > REPEATED_MAX => {
-                format!("aliases repeat more than {REPEATED_MAX} nodes")
+            Some(Some(node)) if self.repeated + node.size > ALIASED_NODES_MAX => {
+                format!("aliases repeat more than {ALIASED_NODES_MAX} nodes")
             }
             Some(Some(node)) => {
                 self.repeated += node.size;
@@ -204,8 +202,7 @@ impl<'a> Parser<'a> {
         Err(Error::new(token.offset, reason))
     }
 
-    /// Returns the standard type that a tag names: `!` for the non-specific tag, and an empty
-    /// string for an unknown tag.
+    /// The standard type that a tag names: `!` for the non-specific tag, empty for an unknown one.
     fn type_name(&self, tag: &'a str) -> &'static str {
         let (handle, suffix) = match tag.strip_prefix("!<").and_then(|it| it.strip_suffix('>')) {
             Some(verbatim) => ("", verbatim),
@@ -221,11 +218,11 @@ impl<'a> Parser<'a> {
         let is_named = |name: &&str| {
             prefix.bytes().chain(suffix.bytes()).eq(CORE_PREFIX.bytes().chain(name.bytes()))
         };
-        types::NAMES.into_iter().find(is_named).unwrap_or_default()
+        types::STANDARD_TAGS.into_iter().find(is_named).unwrap_or_default()
     }
 
     fn collection(&mut self, context: Context) -> Result<Option<Node>> {
-        Ok(Some(if context == Context::Mapping && self.tokens.is(&[Kind::Item])? {
+        Ok(Some(if context == Context::Mapping && self.tokens.next_is(&[Kind::Item])? {
             self.block_list(&[Kind::Item, Kind::Key, Kind::Value, Kind::BlockEnd])?
         } else if context != Context::Flow && self.tokens.skip(Kind::BlockList)? {
             let list = self.block_list(&[Kind::Item, Kind::BlockEnd])?;
@@ -245,7 +242,7 @@ impl<'a> Parser<'a> {
     fn block_list(&mut self, ends: &[Kind]) -> Result<Node> {
         let mut list = Node::collection(NodeKind::EMPTY_LIST);
         while self.tokens.skip(Kind::Item)? {
-            list.add_item(self.optional(Context::Block, ends)?);
+            list.add_item(self.optional_value(Context::Block, ends)?);
         }
         Ok(list)
     }
@@ -261,7 +258,7 @@ impl<'a> Parser<'a> {
 
     fn flow_list(&mut self) -> Result<Node> {
         let mut list = Node::collection(NodeKind::EMPTY_LIST);
-        while !self.tokens.is(&[Kind::ListEnd])? {
+        while !self.tokens.next_is(&[Kind::ListEnd])? {
             if self.tokens.skip(Kind::Key)? {
                 let mut pair = Mapping::new();
                 self.depth += 1;
@@ -281,7 +278,7 @@ impl<'a> Parser<'a> {
 
     fn flow_mapping(&mut self) -> Result<Node> {
         let mut mapping = Mapping::new();
-        while !self.tokens.is(&[Kind::MappingEnd])? {
+        while !self.tokens.next_is(&[Kind::MappingEnd])? {
             if self.tokens.skip(Kind::Key)? {
                 let ends = [Kind::Value, Kind::Comma, Kind::MappingEnd];
                 self.entry(&mut mapping, Context::Flow, &ends)?;
@@ -300,11 +297,11 @@ impl<'a> Parser<'a> {
     /// A key and its value. Either is null if one of `ends` follows.
     fn entry(&mut self, mapping: &mut Mapping, context: Context, ends: &[Kind]) -> Result<()> {
         let position = self.tokens.position()?;
-        let key = if self.tokens.is(ends)? { Node::NULL } else { self.node(context)? };
+        let key = if self.tokens.next_is(ends)? { Node::NULL } else { self.node(context)? };
         // In a block, SnakeYAML accepts a scalar without the colon after an explicit key.
         let has_value = self.tokens.skip(Kind::Value)?
-            || (context == Context::Mapping && self.tokens.is(&[Kind::Scalar])?);
-        let value = if has_value { self.optional(context, ends)? } else { Node::NULL };
+            || (context == Context::Mapping && self.tokens.next_is(&[Kind::Scalar])?);
+        let value = if has_value { self.optional_value(context, ends)? } else { Node::NULL };
         mapping.add(position, key, value)
     }
 }

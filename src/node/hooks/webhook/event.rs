@@ -74,14 +74,14 @@ fn from_command(
     let (succeeded, error, revision) = match write.outcome {
         Ok(Decision::Done { revision }) => (true, None, Some(revision.saturating_sub(later))),
         Ok(Decision::Rejected(rejection)) => {
-            (false, Some(reason(rejection.code, &rejection.text)), None)
+            (false, Some(error_message(rejection.code, &rejection.text)), None)
         }
         Ok(Decision::Lock(_)) => return None,
         Err(error) => (false, Some(error.to_owned()), None),
     };
     let content = change.content.map(|content| truncate_utf16(content, settings.content_units_max));
     let (details, [ip, user]) = (change.details, change.source);
-    let action = action(is_removal, write.purpose);
+    let action = action_name(is_removal, write.purpose);
     let payload = json!({
         "action": action,
         "rs": succeeded,
@@ -147,7 +147,7 @@ fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {
 }
 
 /// Nacos' name for the action.
-fn action(is_removal: bool, purpose: Purpose) -> &'static str {
+fn action_name(is_removal: bool, purpose: Purpose) -> &'static str {
     match (is_removal, purpose) {
         (false, Purpose::Http) => "publishOrUpdateByHttp",
         (true, Purpose::Http) => "removeSingleByHttp",
@@ -158,7 +158,7 @@ fn action(is_removal: bool, purpose: Purpose) -> &'static str {
     }
 }
 
-fn reason(code: Code, text: &str) -> String {
+fn error_message(code: Code, text: &str) -> String {
     if text.is_empty() { code.text().to_owned() } else { text.to_owned() }
 }
 

@@ -13,19 +13,18 @@ const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of the TLS handshake, the request and the response together.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum response body bytes to read. The body is read only so that the receiver's write does not
-/// fail.
+/// Maximum response bytes to read. The body is read only so that the receiver's write succeeds.
 const RESPONSE_BYTES_MAX: u64 = 64 * 1024;
 
-const EXPECTED: &str = "expected a URL such as https://host:port/path";
+const URL_HINT: &str = "expected a URL such as https://host:port/path";
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    #[error("{0}; {EXPECTED}")]
+    #[error("{0}; {URL_HINT}")]
     Url(#[from] UrlError),
-    #[error("unsupported scheme; {EXPECTED}")]
+    #[error("unsupported scheme; {URL_HINT}")]
     Scheme,
-    #[error("credentials in the URL are not supported; {EXPECTED}")]
+    #[error("credentials in the URL are not supported; {URL_HINT}")]
     Credentials,
     #[error("no CA certificate is available to verify the host")]
     NoTrustRoots,
@@ -42,12 +41,12 @@ pub struct Address {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
     Delivered,
-    /// The receiver failed on this event.
+    /// The receiver returned status 500 or a malformed response. Retries are limited.
     Failed(String),
     /// The receiver rejected this event.
     Rejected(u16),
     /// The receiver is unreachable or overloaded.
-    Down(String),
+    Unavailable(String),
 }
 
 impl Address {
@@ -97,11 +96,11 @@ impl Client {
         match result.map_err(|error| RequestError::new(error, IO_TIMEOUT, EXCHANGE_TIMEOUT)) {
             Ok(200..=299) => Outcome::Delivered,
             Ok(500) => Outcome::Failed("HTTP status 500".to_owned()),
-            Ok(status @ (429 | 502..=504)) => Outcome::Down(format!("HTTP status {status}")),
+            Ok(status @ (429 | 502..=504)) => Outcome::Unavailable(format!("HTTP status {status}")),
             Ok(status) => Outcome::Rejected(status),
             // The receiver is up but its response is malformed, so the retries are limited.
             Err(error @ RequestError::Malformed(_)) => Outcome::Failed(error.to_string()),
-            Err(error) => Outcome::Down(error.to_string()),
+            Err(error) => Outcome::Unavailable(error.to_string()),
         }
     }
 

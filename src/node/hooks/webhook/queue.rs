@@ -1,5 +1,4 @@
-//! The non-blocking queue of undelivered events, from the core that applies writes to the webhook
-//! thread.
+//! The non-blocking queue of events from the core that applies writes to the webhook thread.
 
 use super::Settings;
 use super::event::{self, Event, Write};
@@ -21,12 +20,11 @@ use std::thread::Thread;
 const EVENTS_MAX: usize = 65_536;
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The queue uses at most the heap limit divided by this, so that it cannot exhaust a small node's
-/// memory.
+/// The queue uses at most the heap limit divided by this, to protect small nodes.
 const HEAP_LIMIT_DIVISOR: u64 = 16;
 
 /// The file that stores undelivered events across a restart.
-pub const FILE: &str = "webhook.events";
+pub const BACKLOG_FILE: &str = "webhook.events";
 
 #[derive(Debug)]
 pub struct Queue {
@@ -126,12 +124,12 @@ impl MetricSource for Queue {
 /// Loads the undelivered events of the previous run. The file remains until they are sent, so after
 /// a crash some may arrive twice, with the same id.
 pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> Backlog {
-    let read = fs::read(data.join(FILE)).and_then(|bytes| cipher.open(FILE, bytes));
+    let read = fs::read(data.join(BACKLOG_FILE)).and_then(|bytes| cipher.open(BACKLOG_FILE, bytes));
     let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Backlog::new(),
         Err(error) => {
-            tracing::warn!(target: "nacre::plugins::webhook::queue", %error, file = FILE, "failed to read undelivered webhook events");
+            tracing::warn!(target: "nacre::plugins::webhook::queue", %error, file = BACKLOG_FILE, "failed to read undelivered webhook events");
             return Backlog::new();
         }
     };
@@ -144,7 +142,7 @@ pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> Backlog {
 
 /// Deletes the backlog file once its events are delivered.
 pub(super) fn remove_backlog(data: &Path) {
-    let _ = fs::remove_file(data.join(FILE));
+    let _ = fs::remove_file(data.join(BACKLOG_FILE));
 }
 
 /// Saves undelivered events for the next run.
@@ -162,7 +160,7 @@ pub(super) fn save_backlog(
         remove_backlog(data);
         return Ok(0);
     }
-    write_atomic(&data.join(FILE), &cipher.seal(FILE, text.into_bytes())?)?;
+    write_atomic(&data.join(BACKLOG_FILE), &cipher.seal(BACKLOG_FILE, text.into_bytes())?)?;
     Ok(count)
 }
 

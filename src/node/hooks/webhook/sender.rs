@@ -10,12 +10,11 @@ use std::path::Path;
 use std::thread::{current, park, park_timeout};
 use std::time::Duration;
 
-/// Maximum attempts for an event that gets status 500, as in Nacos, so that it cannot block the
-/// others forever.
-const FAILED_TRIES_MAX: u32 = 7;
+/// Maximum attempts for an event that gets status 500, as in Nacos, so that it cannot block others.
+const FAILED_ATTEMPTS_MAX: u32 = 7;
 
 /// Maximum backoff between attempts, in seconds. The earlier delays are 1, 4 and 9, as in Nacos.
-const WAIT_SECONDS_MAX: u64 = 10;
+const BACKOFF_SECONDS_MAX: u64 = 10;
 
 /// Sends events until [`Queue::stop`], then saves the remaining ones in the data directory.
 pub fn run(
@@ -54,8 +53,7 @@ pub fn run(
     }
 }
 
-/// Sends an event, with retries. Returns false if the node stops before the event is delivered or
-/// dropped.
+/// Sends an event, with retries. Returns false if the node stops before it is delivered or dropped.
 fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> bool {
     let Settings { address, format, secret, .. } = &queue.settings;
     let content_type = match format {
@@ -82,7 +80,7 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
             }
             Outcome::Failed(error) => {
                 failures += 1;
-                if failures == FAILED_TRIES_MAX {
+                if failures == FAILED_ATTEMPTS_MAX {
                     tracing::warn!(
                         target: "nacre::plugins::webhook::sender",
                         receiver,
@@ -96,14 +94,14 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
                 }
                 error
             }
-            Outcome::Down(reason) => reason,
+            Outcome::Unavailable(reason) => reason,
         };
         tries += 1;
         queue.failed.inc();
         if tries == 1 {
             tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, error = reason.as_str(), "webhook delivery failed; retrying");
         }
-        backoff(queue, Duration::from_secs((tries * tries).min(WAIT_SECONDS_MAX)), epoch);
+        backoff(queue, Duration::from_secs((tries * tries).min(BACKOFF_SECONDS_MAX)), epoch);
     }
     false
 }

@@ -7,11 +7,9 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::fmt;
 
-/// Minimum secret length in bytes.
 const SECRET_BYTES_MIN: usize = 24;
 
-/// The prefix of a secret; the rest is Base64.
-const PREFIX: &str = "whsec_";
+const SECRET_PREFIX: &str = "whsec_";
 
 /// The secret that this server and the receiver share.
 #[derive(Clone, PartialEq, Eq)]
@@ -27,7 +25,7 @@ impl Secret {
     /// Reads `whsec_` and Base64; the prefix may be absent.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
-        let bytes = STANDARD.decode(text.strip_prefix(PREFIX).unwrap_or(text)).ok()?;
+        let bytes = STANDARD.decode(text.strip_prefix(SECRET_PREFIX).unwrap_or(text)).ok()?;
         (bytes.len() >= SECRET_BYTES_MIN).then_some(Self(bytes))
     }
 

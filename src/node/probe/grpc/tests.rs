@@ -14,7 +14,7 @@ fn frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-fn block(fields: &[(&str, &str)]) -> Vec<u8> {
+fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in fields {
         encode::indexed_literal(&mut block, name.as_bytes(), value.as_bytes());
@@ -23,7 +23,7 @@ fn block(fields: &[(&str, &str)]) -> Vec<u8> {
 }
 
 fn headers(fields: &[(&str, &str)], more: u8) -> Vec<u8> {
-    frame(Kind::Headers, frame::END_HEADERS | more, STREAM, &block(fields))
+    frame(Kind::Headers, frame::END_HEADERS | more, STREAM, &header_block(fields))
 }
 
 fn message(status: ServingStatus) -> Vec<u8> {
@@ -43,7 +43,7 @@ fn response(status: ServingStatus) -> Vec<u8> {
     .concat()
 }
 
-fn failed(http: &str, grpc: &str) -> Vec<u8> {
+fn error_response(http: &str, grpc: &str) -> Vec<u8> {
     headers(&[(":status", http), ("grpc-status", grpc)], frame::END_STREAM)
 }
 
@@ -75,11 +75,11 @@ fn responses_map_to_outcomes() {
         (response(ServingStatus::Serving), ProbeOutcome::Passed),
         (response(ServingStatus::NotServing), ProbeOutcome::BadStatus),
         (response(ServingStatus::Unknown), ProbeOutcome::BadStatus),
-        (failed("200", "12"), ProbeOutcome::Unimplemented),
+        (error_response("200", "12"), ProbeOutcome::Unimplemented),
         (only("404"), ProbeOutcome::Unimplemented),
-        (failed("200", "5"), ProbeOutcome::BadStatus),
-        (failed("200", "14"), ProbeOutcome::BadStatus),
-        (failed("200", "0"), ProbeOutcome::Failed),
+        (error_response("200", "5"), ProbeOutcome::BadStatus),
+        (error_response("200", "14"), ProbeOutcome::BadStatus),
+        (error_response("200", "0"), ProbeOutcome::Failed),
         (only("503"), ProbeOutcome::Failed),
         (frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), ProbeOutcome::Failed),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), ProbeOutcome::Failed),
@@ -99,7 +99,7 @@ fn a_truncated_response_fails() {
 
 #[test]
 fn split_padded_and_hpack_indexed_headers_are_decoded() {
-    let first = block(&[(":status", "200"), ("grpc-status", "12")]);
+    let first = header_block(&[(":status", "200"), ("grpc-status", "12")]);
     let (start, end) = first.split_at(5);
     let padded = [&[3][..], &[0, 0, 0, 0, 16], start, &[0; 3]].concat();
     let flags = frame::PADDED | frame::PRIORITY_FLAG | frame::END_STREAM;

@@ -10,8 +10,7 @@ const NATIVE_PROOF: [u8; 20] = [
     0xeb, 0xe3, 0xdf, 0x2c,
 ];
 
-/// SHA256(secret) xor SHA256(SHA256(SHA256(secret)), nonce), with the nonce of the auth switch
-/// request.
+/// SHA256(secret) xor SHA256(SHA256(SHA256(secret)), nonce), with the auth switch request's nonce.
 const SHA2_PROOF: [u8; 32] = [
     0xd7, 0x21, 0xe1, 0x83, 0xc1, 0xf0, 0x36, 0xa1, 0x96, 0xc1, 0x38, 0x92, 0x01, 0xb8, 0xd5, 0x3f,
     0x38, 0x06, 0x4a, 0x16, 0xf1, 0xd0, 0x92, 0x36, 0x83, 0xab, 0x88, 0x67, 0x63, 0x15, 0x2d, 0x75,
@@ -24,7 +23,7 @@ fn query(command: &str) -> Arc<Query> {
 
 fn packet(number: u8, payload: &[u8]) -> Vec<u8> {
     let mut output = Output { sequence: number, ..Output::default() };
-    output.packet(payload);
+    output.write_packet(payload);
     output.bytes
 }
 
@@ -45,12 +44,12 @@ fn greeting(capabilities: u32, plugin: &str) -> Vec<u8> {
 
 const CAPABILITIES: u32 = LONG_PASSWORD | PROTOCOL_41 | SECURE_CONNECTION | PLUGIN_AUTH;
 
-fn accepted(number: u8) -> Vec<u8> {
+fn ok_packet(number: u8) -> Vec<u8> {
     packet(number, &[0, 0, 0, 2, 0, 0, 0])
 }
 
 /// A result set with two columns and these rows.
-fn rows(rows: &[[&str; 2]]) -> Vec<u8> {
+fn result_set(rows: &[[&str; 2]]) -> Vec<u8> {
     let end = [END, 0, 0, 2, 0];
     let mut packets = vec![vec![2], b"\x03def".to_vec(), b"\x03def".to_vec(), end.to_vec()];
     for row in rows {
@@ -66,7 +65,11 @@ fn rows(rows: &[[&str; 2]]) -> Vec<u8> {
 }
 
 /// Feeds the server's packets in order. Returns the outcome and everything the client sent.
-fn play(query: &Query, parts: &[Vec<u8>], chunk_size: usize) -> (Option<ProbeOutcome>, Vec<u8>) {
+fn run_session(
+    query: &Query,
+    parts: &[Vec<u8>],
+    chunk_size: usize,
+) -> (Option<ProbeOutcome>, Vec<u8>) {
     let mut session = Session::new("127.0.0.1".parse().unwrap(), query);
     let mut out = Vec::new();
     for part in parts {
@@ -82,7 +85,7 @@ fn play(query: &Query, parts: &[Vec<u8>], chunk_size: usize) -> (Option<ProbeOut
 #[test]
 fn encodes_native_password_login() {
     let (outcome, sent) =
-        play(&query("select 1"), &[greeting(CAPABILITIES, "mysql_native_password")], 99);
+        run_session(&query("select 1"), &[greeting(CAPABILITIES, "mysql_native_password")], 99);
     assert_eq!(outcome, None);
     let proof = NATIVE_PROOF;
     let mut expected = vec![1, 0x82, 8, 0, 0, 0, 0, 1, 45];
@@ -96,17 +99,25 @@ fn encodes_native_password_login() {
 #[test]
 fn outcome_is_independent_of_chunking() {
     let error = |number| packet(number, b"\xff\x15\x04#28000Access denied");
-    let logged_in = || vec![greeting(CAPABILITIES, "mysql_native_password"), accepted(2)];
+    let logged_in = || vec![greeting(CAPABILITIES, "mysql_native_password"), ok_packet(2)];
     let with_response = |response: Vec<u8>| [logged_in(), vec![response]].concat();
     let is_read_only = Query::IS_READ_ONLY;
     let cases = [
-        ("select 1", with_response(rows(&[["1", "x"]])), Some(ProbeOutcome::Passed)),
-        ("select 1 where false", with_response(rows(&[])), Some(ProbeOutcome::Passed)),
-        ("do 1", with_response(accepted(1)), Some(ProbeOutcome::Passed)),
+        ("select 1", with_response(result_set(&[["1", "x"]])), Some(ProbeOutcome::Passed)),
+        ("select 1 where false", with_response(result_set(&[])), Some(ProbeOutcome::Passed)),
+        ("do 1", with_response(ok_packet(1)), Some(ProbeOutcome::Passed)),
         ("selekt", with_response(error(1)), Some(ProbeOutcome::DatabaseError)),
-        (is_read_only, with_response(rows(&[["read_only", "OFF"]])), Some(ProbeOutcome::Passed)),
-        (is_read_only, with_response(rows(&[["read_only", "ON"]])), Some(ProbeOutcome::ReadOnly)),
-        (is_read_only, with_response(rows(&[])), Some(ProbeOutcome::Failed)),
+        (
+            is_read_only,
+            with_response(result_set(&[["read_only", "OFF"]])),
+            Some(ProbeOutcome::Passed),
+        ),
+        (
+            is_read_only,
+            with_response(result_set(&[["read_only", "ON"]])),
+            Some(ProbeOutcome::ReadOnly),
+        ),
+        (is_read_only, with_response(result_set(&[])), Some(ProbeOutcome::Failed)),
         ("select 1", vec![greeting(CAPABILITIES, ""), error(2)], Some(ProbeOutcome::DatabaseError)),
         // The server sends an error, such as "too many connections", instead of a greeting.
         ("select 1", vec![error(0)], Some(ProbeOutcome::DatabaseError)),
@@ -119,7 +130,7 @@ fn outcome_is_independent_of_chunking() {
     ];
     for (command, parts, expected) in cases {
         for chunk_size in [1, 7, 10_000] {
-            let (outcome, sent) = play(&query(command), &parts, chunk_size);
+            let (outcome, sent) = run_session(&query(command), &parts, chunk_size);
             assert_eq!(outcome, expected, "{command}, {chunk_size} bytes at a time");
             let quits = sent.ends_with(&packet(0, &[QUIT]));
             assert_eq!(quits, expected.is_some(), "{command}");
@@ -133,19 +144,19 @@ fn auth_switch_never_sends_plaintext_password() {
         let payload = [b"\xfe", plugin.as_bytes(), b"\0ABCDEFGHIJKLMNOPQRST\0"].concat();
         vec![greeting(CAPABILITIES, "mysql_native_password"), packet(2, &payload)]
     };
-    let (outcome, sent) = play(&query("select 1"), &other("caching_sha2_password"), 99);
+    let (outcome, sent) = run_session(&query("select 1"), &other("caching_sha2_password"), 99);
     let proof = SHA2_PROOF;
     assert_eq!((outcome, sent.ends_with(&packet(3, &proof))), (None, true));
     for plugin in ["mysql_clear_password", "mysql_old_password", ""] {
-        let (outcome, sent) = play(&query("select 1"), &other(plugin), 99);
+        let (outcome, sent) = run_session(&query("select 1"), &other(plugin), 99);
         assert_eq!(outcome, Some(ProbeOutcome::DatabaseError), "{plugin}");
         assert!(!sent.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
     }
     // Without TLS the password is never sent.
     let hello = greeting(CAPABILITIES, "caching_sha2_password");
-    let fast_auth = [hello.clone(), packet(2, &[1, 3]), accepted(3), accepted(1)];
-    assert_eq!(play(&query("do 1"), &fast_auth, 99).0, Some(ProbeOutcome::Passed));
-    let (outcome, sent) = play(&query("do 1"), &[hello, packet(2, &[1, 4])], 99);
+    let fast_auth = [hello.clone(), packet(2, &[1, 3]), ok_packet(3), ok_packet(1)];
+    assert_eq!(run_session(&query("do 1"), &fast_auth, 99).0, Some(ProbeOutcome::Passed));
+    let (outcome, sent) = run_session(&query("do 1"), &[hello, packet(2, &[1, 4])], 99);
     assert_eq!(outcome, Some(ProbeOutcome::DatabaseError));
     assert!(!sent.windows(6).any(|bytes| bytes == b"secret"));
 }
@@ -153,28 +164,28 @@ fn auth_switch_never_sends_plaintext_password() {
 #[test]
 fn encryption_begins_before_the_login() {
     let hello = greeting(CAPABILITIES | TLS, "caching_sha2_password");
-    let (outcome, sent) = play(&query("select 1"), std::slice::from_ref(&hello), 10_000);
+    let (outcome, sent) = run_session(&query("select 1"), std::slice::from_ref(&hello), 10_000);
     assert_eq!(outcome, None);
     let ssl_request = packet(1, &login_prefix(CAPABILITIES | TLS));
     // A TLS handshake record follows, and the user name is not in plaintext.
     assert!(sent.starts_with(&ssl_request) && sent[ssl_request.len()..].starts_with(&[22, 3]));
     assert!(!sent.windows(3).any(|bytes| bytes == b"me\0"));
     // Data directly after the greeting counts as injected.
-    let injected = [hello, accepted(3)].concat();
-    assert_eq!(play(&query("select 1"), &[injected], 10_000).0, Some(ProbeOutcome::Failed));
+    let injected = [hello, ok_packet(3)].concat();
+    assert_eq!(run_session(&query("select 1"), &[injected], 10_000).0, Some(ProbeOutcome::Failed));
 }
 
 #[test]
 fn endless_result_set_is_truncated() {
     let row = ["x"; 2];
-    let mut endless = rows(&vec![row; 20_000]);
+    let mut endless = result_set(&vec![row; 20_000]);
     endless.truncate(endless.len() - 9);
-    let parts = [greeting(CAPABILITIES, ""), accepted(2), endless];
-    assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Passed));
+    let parts = [greeting(CAPABILITIES, ""), ok_packet(2), endless];
+    assert_eq!(run_session(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Passed));
     // Reaching the limit before the first row fails the check.
     let name = packet(1, &vec![b'x'; 100_000]);
-    let parts = [greeting(CAPABILITIES, ""), accepted(2), name];
-    assert_eq!(play(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Failed));
+    let parts = [greeting(CAPABILITIES, ""), ok_packet(2), name];
+    assert_eq!(run_session(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Failed));
 }
 
 proptest::proptest! {
@@ -183,9 +194,9 @@ proptest::proptest! {
         stage in 0..3_usize,
         payloads in proptest::collection::vec(proptest::collection::vec(0_u8.., 0..40), 0..12),
     ) {
-        let prefix = [greeting(CAPABILITIES, "caching_sha2_password"), accepted(2), rows(&[])];
+        let prefix = [greeting(CAPABILITIES, "caching_sha2_password"), ok_packet(2), result_set(&[])];
         let mut parts = prefix[..stage].to_vec();
         parts.extend(payloads.iter().map(|payload| packet(0, payload)));
-        let _ = play(&query(Query::IS_READ_ONLY), &parts, 5);
+        let _ = run_session(&query(Query::IS_READ_ONLY), &parts, 5);
     }
 }

@@ -31,7 +31,7 @@ impl LockService {
         loop {
             sleep(TICK).await;
             let previous = std::mem::replace(&mut last_tick, now());
-            if self.read(|locks| locks.table().claims()) == Ok(0) {
+            if self.read(|locks| locks.table().claim_count()) == Ok(0) {
                 break;
             }
             let leader_term = self.leader_term();
@@ -71,7 +71,8 @@ impl LockService {
     /// Notifies the waiter. False if the offer has ended or the waiter is not connected here.
     pub(super) fn push_offer(&self, offer: &Offer, locks: &Locks) -> bool {
         let waiter = self.sessions.borrow().connection(offer.session);
-        let Some(waiter) = waiter.filter(|_| locks.table().key_of(offer.version).is_some()) else {
+        let Some(waiter) = waiter.filter(|_| locks.table().key_by_version(offer.version).is_some())
+        else {
             return false;
         };
         self.notify(

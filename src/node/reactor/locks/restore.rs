@@ -19,7 +19,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl LockService {
     /// This cluster's id in lock commands. Never 0, which marks a state without any acquisition.
-    pub(super) fn cluster(&self) -> Result<u64, LockError> {
+    pub(super) fn cluster_id(&self) -> Result<u64, LockError> {
         Ok(self.replica.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
     }
 
@@ -28,12 +28,11 @@ impl LockService {
     pub(super) fn blocked_seconds(&self) -> Result<Option<u64>, LockError> {
         let header = self.read(|locks| locks.header())?;
         let left_ms = u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
-        let is_inherited = header.longest_lease_ms > 0 && header.cluster != self.cluster()?;
+        let is_inherited = header.longest_lease_ms > 0 && header.cluster != self.cluster_id()?;
         Ok(is_inherited.then_some(left_ms.div_ceil(1_000)))
     }
 
-    /// Unblocks locks on all nodes, including after their restarts. Returns false if locks are not
-    /// blocked.
+    /// Unblocks locks on all nodes, permanently. Returns false if locks are not blocked.
     ///
     /// # Errors
     /// The node is starting, or the command was not committed.
@@ -41,7 +40,7 @@ impl LockService {
         if self.blocked_seconds()?.is_none() {
             return Ok(false);
         }
-        self.propose(LockOperation::Acquire(Acquire::adoption(self.cluster()?))).await?;
+        self.propose(LockOperation::Acquire(Acquire::adoption(self.cluster_id()?))).await?;
         tracing::info!(target: "nacre::locks", "locks are unblocked; the wait has ended");
         Ok(true)
     }

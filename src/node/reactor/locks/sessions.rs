@@ -42,8 +42,7 @@ impl Sessions {
         self.connections.remove(&session).map(|_| session)
     }
 
-    /// Returns the session's waiter, or `None` if the session is not an open connection of this
-    /// node.
+    /// The session's waiter, if the session is an open connection of this node.
     pub fn connection(&self, session: Session) -> Option<Waiter> {
         self.connections.get(&session).copied()
     }

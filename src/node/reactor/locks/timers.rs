@@ -8,8 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// Maximum time that one tick adds to the clock. Any excess was a stall, during which clients could
-/// not renew.
+/// Maximum time that one tick adds. Any excess was a stall, in which clients could not renew.
 const TICK_MAX: Duration = Duration::from_millis(500);
 
 /// Delay before an expiry that was not committed is proposed again.
@@ -38,8 +37,8 @@ impl Timers {
             self.deadlines.push(Reverse((deadline, version)));
             self.next_version = version + 1;
         }
-        if self.deadlines.len() > 2 * locks.claims() {
-            self.deadlines.retain(|Reverse((_, version))| locks.key_of(*version).is_some());
+        if self.deadlines.len() > 2 * locks.claim_count() {
+            self.deadlines.retain(|Reverse((_, version))| locks.key_by_version(*version).is_some());
         }
         let mut expired = Vec::new();
         while let Some(&Reverse((deadline, version))) = self.deadlines.peek()
@@ -47,7 +46,7 @@ impl Timers {
             && expired.len() < EXPIRIES_PER_TICK_MAX
         {
             self.deadlines.pop();
-            if locks.key_of(version).is_some() {
+            if locks.key_by_version(version).is_some() {
                 expired.push(version);
                 self.deadlines.push(Reverse((self.now + RETRY_DELAY, version)));
             }

@@ -123,9 +123,9 @@ fn messages_wake_a_sleeping_core() {
                 if let Some(number) = received {
                     last = number;
                     port.send_reply(to, number).unwrap();
-                    turn.more = true;
+                    turn.has_more = true;
                 }
-                port.wake_written();
+                port.wake_receivers();
                 let slept = parker.park(&mut engine, turn, 0, None, || port.is_idle()).await;
                 sleeps += u32::from(slept);
             }
@@ -174,7 +174,7 @@ fn tasks_run_on_busy_and_idle_cores() {
                 let now_ms = clock.tick().now.tick_ms;
                 assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
                 let mut turn = engine.turn(now_ms, &mut Echo::default());
-                turn.more |= is_busy;
+                turn.has_more |= is_busy;
                 parker.park(&mut engine, turn, now_ms, None, || true).await;
             }
         });

@@ -1,5 +1,5 @@
-//! Limits the bytes that tasks queue in one turn. Tasks that must wait pass in the order in which
-//! they arrived, so that a stream that changes continuously cannot starve the others.
+//! Limits the bytes that tasks queue in one turn (event loop iteration). Waiting tasks pass in
+//! arrival order, so that a stream that changes continuously cannot starve the others.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -40,7 +40,7 @@ impl Default for InboxQueue {
 impl InboxQueue {
     /// Adds a message. It is dropped if the task has dropped its inbox, or after a rejection.
     pub fn put(&self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
-        self.change(|messages| {
+        self.modify_and_wake(|messages| {
             if messages.has_failed {
                 return Ok(());
             }
@@ -51,11 +51,10 @@ impl InboxQueue {
 
     /// Marks the end of the client's messages.
     pub fn end(&self) {
-        self.change(|messages| messages.has_ended = true);
+        self.modify_and_wake(|messages| messages.has_ended = true);
     }
 
-    /// Modifies the queue and wakes the task.
-    fn change<T>(&self, change: impl FnOnce(&mut Messages) -> T) -> Option<T> {
+    fn modify_and_wake<T>(&self, change: impl FnOnce(&mut Messages) -> T) -> Option<T> {
         let mut messages = self.0.borrow_mut();
         let messages_now = messages.as_mut()?;
         let (result, waker) = (change(messages_now), messages_now.waker.take());

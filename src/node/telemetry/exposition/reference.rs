@@ -19,24 +19,26 @@ type MonitorValue = (&'static str, &'static str, f64);
 const EXECUTOR: &str = "grpcSdkServer";
 
 pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
-    scrape.monitor(out)?;
-    scrape.timers(out)?;
-    scrape.exceptions(out)?;
-    scrape.executor(out)?;
+    scrape.write_monitor(out)?;
+    scrape.write_timers(out)?;
+    scrape.write_exceptions(out)?;
+    scrape.write_executor(out)?;
     match scrape.page {
         Page::Clean => Ok(()),
         Page::Full => {
-            scrape.server_requests(out)?;
-            scrape.summaries(out)
+            scrape.write_server_requests(out)?;
+            scrape.write_summaries(out)
         }
     }
 }
 
 impl Scrape {
-    fn monitor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_monitor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Values of Nacos' dashboards, by module and name";
         let mut metric = out.encode_descriptor("nacos_monitor", help, None, MetricType::Gauge)?;
-        for (module, name, value) in self.naming().into_iter().chain(self.others()) {
+        for (module, name, value) in
+            self.naming_values().into_iter().chain(self.non_naming_values())
+        {
             write_gauge(&mut metric, &[("module", module), ("name", name)], value)?;
         }
         for (name, help, old, new) in [
@@ -56,7 +58,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn naming(&self) -> Vec<MonitorValue> {
+    fn naming_values(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let (costs, cost_us, cost_max_us) = self.metrics.push_costs();
@@ -87,7 +89,7 @@ impl Scrape {
         values.map(|(name, value)| ("naming", name, value)).into()
     }
 
-    fn others(&self) -> Vec<MonitorValue> {
+    fn non_naming_values(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let config = [
@@ -123,7 +125,7 @@ impl Scrape {
 
     /// The times of reading, writing, notifying and dumping configs. The dump time is that of
     /// writing the log to disk. The time until listeners acknowledge is not measured.
-    fn timers(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_timers(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Duration of config operations over gRPC";
         let mut metric =
             out.encode_descriptor("nacos_timer_seconds", help, None, MetricType::Histogram)?;
@@ -159,7 +161,7 @@ impl Scrape {
         outcomes.fold((0, 0), |(count, sum), (more, us)| (count + more, sum + us))
     }
 
-    fn exceptions(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_exceptions(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Errors, in Nacos' classes";
         let mut metric =
             out.encode_descriptor("nacos_exception", help, None, MetricType::Counter)?;
@@ -188,7 +190,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn executor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_executor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "The cores, as Nacos' gRPC executor";
         let mut metric =
             out.encode_descriptor("grpc_server_executor", help, None, MetricType::Gauge)?;
@@ -211,7 +213,7 @@ impl Scrape {
     }
 
     /// Writes Nacos' gRPC request timer. Its camel-case labels break Prometheus' naming rules.
-    fn server_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_server_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "grpc_server_requests_seconds";
         let help = "gRPC requests, by type and outcome";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
@@ -245,9 +247,8 @@ impl Scrape {
         Ok(())
     }
 
-    /// Writes Nacos' Raft log counts. The metric name ends in a type name, which breaks Prometheus'
-    /// naming rules.
-    fn summaries(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    /// Writes Nacos' Raft log counts, whose `_summary` suffix breaks Prometheus' naming rules.
+    fn write_summaries(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Log entries applied, and reads from the leader";
         let name = "nacos_monitor_summary";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;

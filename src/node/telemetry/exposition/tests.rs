@@ -25,7 +25,7 @@ fn members() -> Members {
     members
 }
 
-fn filled() -> Arc<Metrics> {
+fn sample_metrics() -> Arc<Metrics> {
     let metrics = Metrics::with_config(
         2,
         MetricsConfig {
@@ -48,11 +48,11 @@ fn filled() -> Arc<Metrics> {
     core.request(Kind::Instance, 0, 40);
     core.request(Kind::Instance, 0, 3);
     core.request(Kind::Instance, 503, 1_000);
-    core.path(0, "GET", 404, 2_000);
+    core.record_http(0, "GET", 404, 2_000);
     core.add(Counter::StoreFsyncMicroseconds, 1_500);
     core.gauge(Gauge::HttpConnections, 3);
     core.set_push_cost(3_000, 2, 2_500);
-    core.busy_us(1_500_000);
+    core.add_busy_us(1_500_000);
     core.set_http2_closed(0, 4);
     metrics.core(1).add(Counter::Accepted, 2);
     metrics
@@ -64,7 +64,7 @@ fn assert_has_line(text: &str, line: &str) {
 
 #[test]
 fn exports_nacos_dashboard_series() {
-    let text = write(&filled(), Format::OpenMetrics, Page::Full);
+    let text = write(&sample_metrics(), Format::OpenMetrics, Page::Full);
     for line in [
         "nacos_monitor{module=\"naming\",name=\"serviceCount\"} 2.0",
         "nacos_monitor{module=\"naming\",name=\"avgPushCost\"} 1.5",
@@ -88,7 +88,7 @@ fn exports_nacos_dashboard_series() {
 
 #[test]
 fn exports_nacre_series() {
-    let text = write(&filled(), Format::OpenMetrics, Page::Clean);
+    let text = write(&sample_metrics(), Format::OpenMetrics, Page::Clean);
     for line in [
         "nacre_connections_accepted_total 7",
         "nacre_connections_closed_total{reason=\"peer_closed\"} 1",
@@ -116,14 +116,13 @@ fn exports_nacre_series() {
     }
 }
 
-/// The checks of `promtool check metrics`: valid names, each type declared once and before its use,
-/// no duplicate series.
+/// As `promtool check metrics`: valid names, each type declared once before use, unique series.
 #[test]
 fn both_formats_are_well_formed() {
     let pages = [Page::Clean, Page::Full];
     let formats = [Format::Classic, Format::OpenMetrics];
     for (format, page) in formats.into_iter().flat_map(|it| pages.map(|page| (it, page))) {
-        let text = write(&filled(), format, page);
+        let text = write(&sample_metrics(), format, page);
         let mut types = HashSet::new();
         let mut series = HashSet::new();
         let mut family = String::new();

@@ -36,8 +36,8 @@ pub struct HostInfo {
     pub ipc_lock: bool,
     /// Transparent huge pages: `always`, `madvise` or `never`.
     pub huge_pages: String,
-    /// Network cards except loopback, and the number of their receive queues.
-    pub cards: Vec<(String, u64)>,
+    /// Physical network interfaces, each with its number of receive queues.
+    pub nics: Vec<(String, u64)>,
     pub numa_nodes: u64,
     /// Number of CPUs that this process may use.
     pub cores: u64,
@@ -63,7 +63,7 @@ impl HostInfo {
         let capabilities = field(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
         host.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
         host.huge_pages = selected_option(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
-        host.cards = cards();
+        host.nics = read_nics();
         host.numa_nodes = count_numbered("/sys/devices/system/node", "node");
         host.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         let available = read("/proc/meminfo");
@@ -100,8 +100,7 @@ fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next())
 }
 
-/// Parses a hard limit from `/proc/self/limits`. The soft limit is ignored, because a node raises
-/// it at startup.
+/// Parses a hard limit from `/proc/self/limits`. A node raises its soft limit at startup.
 fn hard_limit(limits: &str, label: &str) -> u64 {
     let rest = limits.lines().find_map(|line| line.strip_prefix(label));
     match rest.and_then(|rest| rest.split_whitespace().nth(1)) {
@@ -127,8 +126,8 @@ fn count_numbered(dir: &str, prefix: &str) -> u64 {
     entries.filter(|entry| entry.file_name().to_str().is_some_and(is_numbered)).count() as u64
 }
 
-/// Physical network cards: no loopback or virtual interfaces.
-fn cards() -> Vec<(String, u64)> {
+/// Lists physical network interfaces, without loopback and virtual ones.
+fn read_nics() -> Vec<(String, u64)> {
     let mut cards = Vec::new();
     for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {
         let path = entry.path();

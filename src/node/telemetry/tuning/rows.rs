@@ -3,22 +3,20 @@
 use super::{HostInfo, Row, SettingStatus};
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 
-/// The recommended accept backlog per listener: the connections that arrive in 100 ms during a
-/// reconnect storm.
+/// The recommended accept backlog per listener: 100 ms of connections in a reconnect storm.
 const BACKLOG: u64 = 4_096;
 
 /// The recommended `netdev_max_backlog`: 250 ms of packets in both directions, for a million
 /// clients that each send a keep-alive every five seconds.
-const PACKETS: u64 = 100_000;
+const NETDEV_BACKLOG: u64 = 100_000;
 
 /// The server's ports, which no outgoing connection may use.
-const PORTS: [u64; 4] = [7_848, 8_848, 9_848, 9_849];
+const SERVER_PORTS: [u64; 4] = [7_848, 8_848, 9_848, 9_849];
 
 /// File descriptors that the process needs in addition to the io_uring file table.
-const OWN_FILES: u64 = 256;
+const EXTRA_FDS: u64 = 256;
 
-/// The kernel distributes connections to listeners by hash: a core may get this percentage of its
-/// fair share.
+/// Connections are hashed to listeners, so a core may get this percentage of its fair share.
 const UNEVEN_PERCENT: u64 = 110;
 
 /// The maximum size of a ring's table of sockets (kernel: IORING_MAX_FIXED_FILES).
@@ -61,20 +59,20 @@ pub(super) fn all(host: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
         at_least(
             host,
             "net.core.netdev_max_backlog",
-            if clients > 100_000 { PACKETS } else { 1_000 },
+            if clients > 100_000 { NETDEV_BACKLOG } else { 1_000 },
             "limits the per-core queue of loopback and RPS packets; when it is full, packets are \
              dropped and retransmitted after 200 ms or more",
         ),
         tcp_mem(host, clients),
         small_buffers(host, "net.ipv4.tcp_rmem"),
         small_buffers(host, "net.ipv4.tcp_wmem"),
-        reserved(host),
+        reserved_ports(host),
         port_range(host),
         congestion(host),
         rp_filter(host),
         conntrack(host, clients),
         huge_pages(host),
-        queues(host, cores),
+        nic_queues(host, cores),
         busy_poll(host),
         numa_nodes(host),
     ]
@@ -97,11 +95,11 @@ fn row(
     }
 }
 
-fn limit(value: u64) -> String {
+fn format_limit(value: u64) -> String {
     if value == u64::MAX { "unlimited".to_owned() } else { value.to_string() }
 }
 
-fn text(host: &HostInfo, name: &str) -> String {
+fn format_sysctl(host: &HostInfo, name: &str) -> String {
     match host.sysctl(name) {
         None => "unavailable".to_owned(),
         Some("") => "none".to_owned(),
@@ -138,19 +136,19 @@ fn sockets_per_core(clients: u64, cores: u64) -> u64 {
 }
 
 fn nofile(host: &HostInfo, clients: u64, cores: u64) -> Row {
-    let table = sockets_per_core(clients, cores).min(TABLE_MAX) + OWN_FILES;
+    let table = sockets_per_core(clients, cores).min(TABLE_MAX) + EXTRA_FDS;
     let needed = table.clamp(NOFILE_MIN, TABLE_MAX);
     let is_good = host.nofile >= needed;
     Row {
         reason: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
              with a lower limit each core needs several rings and more system calls",
         command: format!("ulimit -n {needed}, or LimitNOFILE={needed} in the unit"),
-        ..row("open files (ulimit -n)", limit(host.nofile), format!(">= {needed}"), is_good)
+        ..row("open files (ulimit -n)", format_limit(host.nofile), format!(">= {needed}"), is_good)
     }
 }
 
 fn memlock(host: &HostInfo, clients: u64, cores: u64) -> Row {
-    let table = host.nofile.saturating_sub(OWN_FILES).clamp(1, TABLE_MAX);
+    let table = host.nofile.saturating_sub(EXTRA_FDS).clamp(1, TABLE_MAX);
     let rings = cores * sockets_per_core(clients, cores).div_ceil(table);
     let needed = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
     let name = "locked memory (ulimit -l)";
@@ -166,7 +164,7 @@ fn memlock(host: &HostInfo, clients: u64, cores: u64) -> Row {
         reason: "io_uring memory counts against this limit; if it is too low, the server falls back \
              to epoll",
         command: format!("LimitMEMLOCK={needed} in the unit, or grant CAP_IPC_LOCK"),
-        ..row(name, limit(host.memlock_bytes), format!(">= {needed}"), is_good)
+        ..row(name, format_limit(host.memlock_bytes), format!(">= {needed}"), is_good)
     }
 }
 
@@ -190,12 +188,16 @@ fn tcp_mem(host: &HostInfo, clients: u64) -> Row {
         reason: "pages for all socket buffers; above the second value the kernel shrinks windows, \
              above the third it drops packets",
         command: format!("sysctl -w {name}=\"{low} {needed} {high}\""),
-        ..row(name, text(host, name), format!("second value >= {needed}"), pressure >= needed)
+        ..row(
+            name,
+            format_sysctl(host, name),
+            format!("second value >= {needed}"),
+            pressure >= needed,
+        )
     }
 }
 
-/// Checks the minimum and the initial size. The maximum does not matter, because an idle connection
-/// has no buffer.
+/// Checks minimum and initial size. The maximum is irrelevant: idle connections have no buffer.
 fn small_buffers(host: &HostInfo, name: &'static str) -> Row {
     let current = host.numbers(name);
     let [min, initial, max] = current[..] else { return unavailable(name) };
@@ -204,42 +206,47 @@ fn small_buffers(host: &HostInfo, name: &'static str) -> Row {
         reason: "the second value is a socket's initial buffer size; a larger one increases the \
              memory per active client",
         command: format!("sysctl -w {name}=\"4096 {} {max}\"", initial.min(131_072)),
-        ..row(name, text(host, name), "first value <= 4096, second <= 131072", is_good)
+        ..row(name, format_sysctl(host, name), "first value <= 4096, second <= 131072", is_good)
     }
 }
 
-fn reserved(host: &HostInfo) -> Row {
+fn reserved_ports(host: &HostInfo) -> Row {
     let name = "net.ipv4.ip_local_reserved_ports";
     let current = host.sysctl(name).unwrap_or_default();
-    let spans: Vec<(u64, u64)> = current.split(',').filter_map(span).collect();
+    let spans: Vec<(u64, u64)> = current.split(',').filter_map(parse_range).collect();
     let is_reserved = |port: &u64| spans.iter().any(|(low, high)| (low..=high).contains(&port));
     let range = host.numbers("net.ipv4.ip_local_port_range");
     let is_outside = |port: &u64| range.len() == 2 && !(range[0]..=range[1]).contains(port);
-    let is_good = PORTS.iter().all(|port| is_reserved(port) || is_outside(port));
-    let all = PORTS.map(|port| port.to_string()).join(",");
+    let is_good = SERVER_PORTS.iter().all(|port| is_reserved(port) || is_outside(port));
+    let all = SERVER_PORTS.map(|port| port.to_string()).join(",");
     let merged = if current.is_empty() { all.clone() } else { format!("{current},{all}") };
     Row {
         reason: "the ephemeral port range contains the server's ports; an outgoing connection may \
              occupy one during a restart",
         command: format!("sysctl -w {name}={merged}"),
-        ..row(name, text(host, name), format!("{all}, if they are in ip_local_port_range"), is_good)
+        ..row(
+            name,
+            format_sysctl(host, name),
+            format!("{all}, if they are in ip_local_port_range"),
+            is_good,
+        )
     }
 }
 
 /// Parses `8848` or `9848-9849`.
-fn span(text: &str) -> Option<(u64, u64)> {
+fn parse_range(text: &str) -> Option<(u64, u64)> {
     let (low, high) = text.trim().split_once('-').unwrap_or((text.trim(), text.trim()));
     Some((low.parse().ok()?, high.parse().ok()?))
 }
 
 fn port_range(host: &HostInfo) -> Row {
     let name = "net.ipv4.ip_local_port_range";
-    info_row(name, text(host, name), "any: only outgoing connections use ephemeral ports")
+    info_row(name, format_sysctl(host, name), "any: only outgoing connections use ephemeral ports")
 }
 
 fn congestion(host: &HostInfo) -> Row {
     let name = "net.ipv4.tcp_congestion_control";
-    let current = text(host, name);
+    let current = format_sysctl(host, name);
     let offered = host.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
     if !offered.split_whitespace().any(|known| known == "cubic") {
         return info_row(name, current, "cubic, which this kernel does not offer");
@@ -269,7 +276,11 @@ fn conntrack(host: &HostInfo, clients: u64) -> Row {
     let (Some(max), Some(used)) =
         (host.number(name), host.number("net.netfilter.nf_conntrack_count"))
     else {
-        return info_row(name, text(host, name), "no change: connection tracking is not loaded");
+        return info_row(
+            name,
+            format_sysctl(host, name),
+            "no change: connection tracking is not loaded",
+        );
     };
     let current = format!("{max} ({used} used)");
     if used == 0 {
@@ -290,11 +301,11 @@ fn huge_pages(host: &HostInfo) -> Row {
     info_row(name, host.huge_pages.clone(), advice)
 }
 
-fn queues(host: &HostInfo, cores: u64) -> Row {
+fn nic_queues(host: &HostInfo, cores: u64) -> Row {
     let name = "NIC receive queues";
     let labels: Vec<_> =
-        host.cards.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
-    let Some((card, _)) = host.cards.iter().find(|(_, queues)| *queues < cores) else {
+        host.nics.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
+    let Some((card, _)) = host.nics.iter().find(|(_, queues)| *queues < cores) else {
         let current =
             if labels.is_empty() { "no network interface".to_owned() } else { labels.join(", ") };
         return info_row(name, current, "one per core, pinned as in tuning/cores");
@@ -311,7 +322,7 @@ fn busy_poll(host: &HostInfo) -> Row {
     let name = "net.core.busy_read";
     info_row(
         name,
-        text(host, name),
+        format_sysctl(host, name),
         "0: busy polling does not help a core that serves many sockets",
     )
 }
@@ -326,7 +337,7 @@ mod tests {
     use super::*;
 
     /// A host with the recommended settings for a million clients.
-    fn tuned() -> HostInfo {
+    fn tuned_host() -> HostInfo {
         let mut host = HostInfo {
             nofile: 1 << 20,
             memlock_bytes: 64 << 20,
@@ -365,7 +376,7 @@ mod tests {
 
     #[test]
     fn tuned_host_needs_no_changes() {
-        for row in all(&tuned(), 1_000_000, 2) {
+        for row in all(&tuned_host(), 1_000_000, 2) {
             assert_ne!(row.status, SettingStatus::Change, "{row:?}");
         }
     }
@@ -384,7 +395,7 @@ mod tests {
             ("net.ipv4.tcp_congestion_control", "bbr", "=cubic"),
             ("net.netfilter.nf_conntrack_max", "262144", "max=1265536"),
         ] {
-            let mut host = tuned();
+            let mut host = tuned_host();
             host.set(name, value);
             let row = find_row(&host, name);
             assert_eq!(row.status, SettingStatus::Change, "{row:?}");
@@ -394,7 +405,7 @@ mod tests {
 
     #[test]
     fn limits_scale_with_clients_and_cores() {
-        let mut host = tuned();
+        let mut host = tuned_host();
         host.nofile = 20_000;
         let row = find_row(&host, "open files (ulimit -n)");
         assert_eq!((row.status, row.recommended.as_str()), (SettingStatus::Change, ">= 550257"));
@@ -409,7 +420,7 @@ mod tests {
 
     #[test]
     fn inapplicable_settings_need_no_change() {
-        let mut host = tuned();
+        let mut host = tuned_host();
         host.set("net.ipv4.ip_local_reserved_ports", "");
         host.set("net.ipv4.ip_local_port_range", "32768 60999");
         assert_eq!(find_row(&host, "net.ipv4.ip_local_reserved_ports").status, SettingStatus::Good);
@@ -419,7 +430,7 @@ mod tests {
         host.set("net.ipv4.tcp_available_congestion_control", "reno bbr");
         host.set("net.ipv4.tcp_congestion_control", "bbr");
         assert_eq!(find_row(&host, "net.ipv4.tcp_congestion_control").status, SettingStatus::Info);
-        host.cards = vec![("eth0".into(), 1)];
+        host.nics = vec![("eth0".into(), 1)];
         let row = find_row(&host, "NIC receive queues");
         assert!(row.command.starts_with("echo 3 > /sys/class/net/eth0"), "{row:?}");
         assert_eq!(

@@ -1,6 +1,5 @@
-//! The histogram in which openraft counts its replication batches, with one bucket for each power
-//! of two and without lookup tables. Has only the functions that openraft calls. Our own metrics
-//! are in `raft::counters`.
+//! A minimal power-of-two histogram without lookup tables, with only the API that openraft uses to
+//! count replication batches. nacre's own metrics are in `raft::counters`.
 
 #![forbid(unsafe_code)]
 
@@ -18,18 +17,15 @@ pub struct Histogram<T = ()> {
 }
 
 impl<T> Histogram<T> {
-    /// Creates an empty histogram.
     #[must_use]
     pub fn new() -> Self {
         Self { counts: Box::new([0; BUCKETS]), unused: PhantomData }
     }
 
-    /// Counts a value once.
     pub fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a value `times` times.
     pub fn record_n(&mut self, value: u64, times: u64) {
         let bits = u64::BITS - value.leading_zeros();
         self.counts[bits as usize] += times;
@@ -77,26 +73,17 @@ impl<T> fmt::Debug for Histogram<T> {
     }
 }
 
-/// Percentiles of a histogram: this share of all values is at most the given value.
+/// Percentiles of a histogram; `p0_1` is the 0.1th and `p99_9` the 99.9th.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PercentileStats {
-    /// Values counted.
     pub samples: u64,
-    /// 0.1 %.
     pub p0_1: u64,
-    /// 1 %.
     pub p1: u64,
-    /// 5 %.
     pub p5: u64,
-    /// 10 %.
     pub p10: u64,
-    /// 50 %, the median.
     pub p50: u64,
-    /// 90 %.
     pub p90: u64,
-    /// 99 %.
     pub p99: u64,
-    /// 99.9 %.
     pub p99_9: u64,
 }
 
@@ -114,13 +101,11 @@ pub struct AsciiChart {
 }
 
 impl AsciiChart {
-    /// Creates an empty chart.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a line.
     #[must_use]
     pub fn add<T>(mut self, name: impl Into<String>, histogram: Histogram<T>) -> Self {
         self.lines.push((name.into(), histogram.percentile_stats()));
@@ -139,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_found_in_their_power_of_two() {
+    fn percentiles_round_up_to_bucket_bound() {
         let mut histogram = Histogram::<()>::new();
         assert_eq!(histogram.percentile_stats().p99, 0);
         for value in [0, 1, 2, 3, u64::MAX] {

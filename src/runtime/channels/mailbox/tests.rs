@@ -12,7 +12,7 @@ fn mesh(cores: usize, sizes: ChannelSizes) -> Vec<Port<u32, u64>> {
     ports(&core_wakers, sizes)
 }
 
-fn drained(port: &mut Port<u32, u64>, budget: usize) -> Vec<(u16, MeshMessage<u32, u64>)> {
+fn drain_messages(port: &mut Port<u32, u64>, budget: usize) -> Vec<(u16, MeshMessage<u32, u64>)> {
     let mut messages = Vec::new();
     port.drain(budget, |from, message| messages.push((from.0, message)));
     messages
@@ -29,7 +29,7 @@ fn messages_between_each_pair_of_cores_keep_their_order() {
         }
     }
     for (to, port) in ports.iter_mut().enumerate() {
-        let messages = drained(port, 100);
+        let messages = drain_messages(port, 100);
         for from in (0..3_u16).filter(|&from| usize::from(from) != to) {
             let theirs: Vec<_> =
                 messages.iter().filter(|(f, _)| *f == from).map(|(_, message)| message).collect();
@@ -54,10 +54,10 @@ fn full_request_channel_does_not_block_replies() {
     assert_eq!(ports[0].send_request(Core(1), 99), Err(99));
     ports[0].send_reply(Core(1), 7).unwrap();
     assert!(!ports[1].is_idle());
-    assert_eq!(drained(&mut ports[1], 1), [(0, MeshMessage::CoreRequest(0))]);
+    assert_eq!(drain_messages(&mut ports[1], 1), [(0, MeshMessage::CoreRequest(0))]);
     ports[0].send_request(Core(1), 4).unwrap();
     assert_eq!(ports[0].send_request(Core(1), 99), Err(99));
-    assert_eq!(drained(&mut ports[1], 9).len(), 5);
+    assert_eq!(drain_messages(&mut ports[1], 9).len(), 5);
 }
 
 #[test]
@@ -65,9 +65,9 @@ fn a_busy_core_does_not_use_the_capacity_of_others() {
     let mut ports = mesh(3, SIZES);
     while ports[1].send_reply(Core(0), 1).is_ok() {}
     ports[2].send_reply(Core(0), 2).unwrap();
-    assert_eq!(drained(&mut ports[0], 1).len(), 1);
+    assert_eq!(drain_messages(&mut ports[0], 1).len(), 1);
     ports[1].send_reply(Core(0), 3).unwrap();
-    let rest = drained(&mut ports[0], 100);
+    let rest = drain_messages(&mut ports[0], 100);
     assert_eq!(rest[5..], [(2, MeshMessage::CoreReply(2)), (1, MeshMessage::CoreReply(3))]);
 }
 
@@ -84,7 +84,7 @@ fn reply_capacity_is_reported_only_for_active_channels() {
     ports[0].send_reply(Core(9), 1).unwrap();
     assert_eq!(capacity(&mut ports[0]), [(9, 5)]);
     assert_eq!(capacity(&mut ports[0]), [(9, 5)]);
-    drained(&mut ports[9], 1);
+    drain_messages(&mut ports[9], 1);
     assert_eq!(capacity(&mut ports[0]), [(9, 6)]);
     assert_eq!(capacity(&mut ports[0]), []);
 }
@@ -96,21 +96,21 @@ fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
     let mut on_event = std::fs::File::from(core_waker.descriptor().unwrap());
     let mut count = [0; 8];
     ports[0].send_request(Core(1), 1).unwrap();
-    ports[0].wake_written();
+    ports[0].wake_receivers();
     assert!(on_event.read(&mut count).is_err(), "awake: no system call was spent on it");
     core_waker.announce_sleep();
-    ports[0].wake_written();
+    ports[0].wake_receivers();
     assert!(on_event.read(&mut count).is_err(), "nothing was written since");
     ports[0].send_request(Core(1), 2).unwrap();
-    ports[0].wake_written();
+    ports[0].wake_receivers();
     ports[0].send_request(Core(1), 3).unwrap();
-    ports[0].wake_written();
+    ports[0].wake_receivers();
     assert_eq!(on_event.read(&mut count).unwrap(), 8);
     assert_eq!(u64::from_ne_bytes(count), 1);
 }
 
 /// Blocks like a core does. Returns false if it was not woken in time.
-fn sleep(core_waker: &CoreWaker) -> bool {
+fn wait_for_wake(core_waker: &CoreWaker) -> bool {
     let mut waits = [PollFd::new(core_waker, PollFlags::IN)];
     let timeout = Timespec { tv_sec: 10, tv_nsec: 0 };
     poll(&mut waits, Some(&timeout)) == Ok(1) && core_waker.clear()
@@ -124,7 +124,7 @@ fn no_wake_up_is_lost() {
     let mut ports = mesh(2, SIZES);
     let (second, mut first) = (ports.pop().unwrap(), ports.pop().unwrap());
     first.send_reply(Core(1), 1).unwrap();
-    first.wake_written();
+    first.wake_receivers();
     let run = |mut port: Port<u32, u64>, to: Core| {
         move || {
             let mut last = 0;
@@ -139,13 +139,13 @@ fn no_wake_up_is_lost() {
                 if let Some(number) = caught {
                     last = number + 1;
                     port.send_reply(to, last).unwrap();
-                    port.wake_written();
+                    port.wake_receivers();
                     continue;
                 }
                 port.core_waker().announce_sleep();
                 if port.is_idle() {
                     sleeps += 1;
-                    assert!(sleep(port.core_waker()), "a wake-up was lost at {last}");
+                    assert!(wait_for_wake(port.core_waker()), "a wake-up was lost at {last}");
                 }
                 port.core_waker().end_sleep();
             }

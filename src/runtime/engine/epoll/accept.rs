@@ -17,8 +17,7 @@ pub(super) fn open_reserve_fd() -> Option<OwnedFd> {
 }
 
 impl Engine {
-    /// Accepts a bounded number of pending connections. The kernel reports the listener again if
-    /// more are pending.
+    /// Accepts a bounded number of connections. If more are pending, epoll reports it again.
     pub(super) fn accept(&mut self, listener: usize, handler: &mut impl Handler) {
         for _ in 0..ACCEPTS_IN_FLIGHT {
             let Some(listener) = self.listeners.get(listener) else { return };
@@ -34,8 +33,7 @@ impl Engine {
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE) if self.reserve_fd.take().is_some() => {
-                    // Use the freed descriptor to accept and close the connection, so that the
-                    // client does not hang in the backlog.
+                    // Use the freed descriptor to reject the client, so that it does not hang.
                     let rejected = acceptfrom_with(&listener.fd, flags);
                     self.sends.counters.rejected += u64::from(rejected.is_ok());
                     drop(rejected);

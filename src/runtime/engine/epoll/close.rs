@@ -1,5 +1,4 @@
-//! Closes connections that the handler has released: send the rest, send FIN, await the peer's FIN,
-//! close.
+//! Closes released connections: sends the rest and FIN, awaits the peer's FIN, then closes.
 
 use super::Engine;
 use crate::engine::Socket;

@@ -11,8 +11,7 @@ use rustix::net::{RecvFlags, recv, sockopt};
 const RECEIVE_BURST_MAX: usize = 4;
 
 impl Engine {
-    /// Reads from a socket up to `RECEIVE_BURST_MAX` times. Remaining input is read in the next
-    /// turn.
+    /// Reads a socket up to `RECEIVE_BURST_MAX` times, and leaves the rest for the next turn.
     pub(super) fn receive(&mut self, socket: Socket, handler: &mut impl Handler) {
         for _ in 0..RECEIVE_BURST_MAX {
             let Some(entry) = self.sends.table.get(socket) else { return };
@@ -21,14 +20,14 @@ impl Engine {
             }
             let is_open = entry.state == State::Open;
             let Some(Some(fd)) = self.descriptors.get(socket.slot as usize) else { return };
-            match recv(fd, &mut self.received[..], RecvFlags::DONTWAIT) {
+            match recv(fd, &mut self.receive_buffer[..], RecvFlags::DONTWAIT) {
                 Ok((0, _)) => return self.receive_ended(socket, None),
                 Ok((length, _)) => {
                     self.sends.counters.receives += 1;
                     self.sends.counters.received_bytes += length as u64;
                     // After the handler has released the connection, input is read and discarded.
                     if is_open {
-                        handler.received(&mut self.sends, socket, &self.received[..length]);
+                        handler.received(&mut self.sends, socket, &self.receive_buffer[..length]);
                     }
                 }
                 Err(Errno::AGAIN) => return,
@@ -52,7 +51,7 @@ impl Engine {
         };
         let peer_finished = cause == CloseCause::PeerClosed;
         match state {
-            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::WhenDrained),
+            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::AfterPeerFin),
             State::Open => self.sends.end(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => {
                 self.sends.set_state(socket, State::DrainingLast);

@@ -7,25 +7,24 @@ use crate::engine::{CloseCause, Socket};
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
-/// Sends up to this size may be reported to the handler late. The handler throttles output only at
-/// a much larger backlog.
+/// Sends up to this size may be reported late: the handler only throttles far larger backlogs.
 const LATE_NOTIFY_BYTES: usize = 4 * 1_024;
 
-/// Maximum capacity of the `listed` vector that is kept for the next turn.
-const LISTED_CAPACITY_MAX: usize = 4_096;
+/// Maximum capacity of the `dirty` vector that is kept for the next turn.
+const DIRTY_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
-    /// Sends the queued bytes of each listed socket that is writable.
-    pub(super) fn send_listed(&mut self) {
-        let mut listed = std::mem::take(&mut self.sends.listed);
+    /// Sends the queued bytes of each dirty socket that is writable.
+    pub(super) fn send_dirty(&mut self) {
+        let mut listed = std::mem::take(&mut self.sends.dirty);
         for socket in listed.drain(..) {
             if let Some(entry) = self.sends.table.get(socket) {
-                entry.listed = false;
+                entry.is_dirty = false;
                 self.start_send(socket);
             }
         }
-        if listed.capacity() <= LISTED_CAPACITY_MAX {
-            self.sends.listed = listed;
+        if listed.capacity() <= DIRTY_CAPACITY_MAX {
+            self.sends.dirty = listed;
         }
     }
 
@@ -68,7 +67,7 @@ impl Engine {
         }
         match state {
             State::Open if written > 0 => {
-                self.is_sent_awaited |= written > LATE_NOTIFY_BYTES;
+                self.is_notify_urgent |= written > LATE_NOTIFY_BYTES;
                 self.sent.push((socket, backlog));
             }
             State::Open => {}

@@ -24,7 +24,7 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let mut clients = Vec::new();
     for size in [1, 4_096, 4_097, 100_000] {
-        let (mut stream, socket) = bed.pair();
+        let (mut stream, socket) = bed.connect_pair();
         let bytes = vec![size as u8; size];
         stream.write_all(&bytes).unwrap();
         stream.shutdown(Shutdown::Write).unwrap();
@@ -33,8 +33,8 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
     bed.run_until("all ended", |_, record| record.live.is_empty());
     bed.run_until("all slots free", |engine, _| engine.occupied() == 0);
     for (mut stream, socket, bytes) in clients {
-        assert_eq!(bed.seen(socket).closed, Some(CloseCause::PeerClosed));
-        assert!(bed.seen(socket).bytes == bytes);
+        assert_eq!(bed.log(socket).closed, Some(CloseCause::PeerClosed));
+        assert!(bed.log(socket).bytes == bytes);
         // Bytes queued before the peer's FIN are still sent, followed by the server's FIN.
         let mut back = Vec::new();
         stream.read_to_end(&mut back).unwrap();
@@ -44,24 +44,24 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
 
 fn peer_reset_is_reported(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    let (stream, socket) = bed.pair();
+    let (stream, socket) = bed.connect_pair();
     reset(stream);
-    bed.run_until("ended", |_, record| record.seen[&socket].closed.is_some());
-    assert_eq!(bed.seen(socket).closed, Some(CloseCause::Reset));
+    bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
+    assert_eq!(bed.log(socket).closed, Some(CloseCause::Reset));
     bed.run_until("free", |engine, _| engine.occupied() == 0);
 }
 
 fn a_reset_while_a_send_is_under_way_ends_once(kind: Kind) {
     let mut bed = Harness::small(kind, 100);
     for _ in 0..50 {
-        let (stream, socket) = bed.pair();
+        let (stream, socket) = bed.connect_pair();
         bed.engine.sends().send(socket, &vec![1; 6_000_000]);
         bed.run_until("under way", |engine, _| engine.sends().table.get(socket).unwrap().sending);
         reset(stream);
-        bed.run_until("ended", |_, record| record.seen[&socket].closed.is_some());
+        bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
         // The kernel reports a reset once, to the send or to the receive. If the send got it, the
         // receive sees an EOF.
-        let cause = bed.seen(socket).closed;
+        let cause = bed.log(socket).closed;
         assert!(matches!(cause, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{cause:?}");
     }
     bed.run_until("all free", |engine, _| engine.occupied() == 0);
@@ -75,10 +75,10 @@ fn graceful_close_delivers_the_last_response(kind: Kind) {
         sends.close(socket, Closing::AfterQueued);
         assert_eq!(sends.send(socket, b"too late"), None);
     }));
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"first").unwrap();
-    bed.run_until("told", |_, record| record.seen[&socket].closed.is_some());
-    assert_eq!(bed.seen(socket).closed, Some(CloseCause::Requested));
+    bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
+    assert_eq!(bed.log(socket).closed, Some(CloseCause::Requested));
     // Bytes that arrive after the close must not cause a reset that destroys the response.
     stream.write_all(&[1; 10_000]).unwrap();
     let client = spawn_peer(move || {
@@ -87,15 +87,15 @@ fn graceful_close_delivers_the_last_response(kind: Kind) {
     });
     bed.run_until("free", |engine, _| engine.occupied() == 0);
     assert!(client.join().unwrap().unwrap() == [9; 500_000]);
-    assert_eq!(bed.seen(socket).bytes, b"first");
+    assert_eq!(bed.log(socket).bytes, b"first");
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 0);
 }
 
 fn ignored_graceful_close_times_out(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     // One peer reads but never closes; the other does not even read.
-    let (stream, socket) = bed.pair();
-    let (_deaf, stalled_socket) = bed.pair();
+    let (stream, socket) = bed.connect_pair();
+    let (_deaf, stalled_socket) = bed.connect_pair();
     bed.engine.sends().send(stalled_socket, &vec![1; 10_000_000]);
     bed.run_until("under way", |engine, _| {
         engine.sends().table.get(stalled_socket).unwrap().sending
@@ -114,14 +114,14 @@ fn ignored_graceful_close_times_out(kind: Kind) {
 
 fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    let (_stream, socket) = bed.pair();
+    let (_stream, socket) = bed.connect_pair();
     bed.engine.sends().close(socket, Closing::AfterQueued);
     bed.run_until("told", |_, record| record.live.is_empty());
     // Nothing else happens: only the timer can end this sleep.
     let start = now();
     while bed.engine.occupied() > 0 {
         let now_ms = bed.now_ms();
-        if !bed.engine.turn(now_ms, &mut bed.record).more && bed.engine.occupied() > 0 {
+        if !bed.engine.turn(now_ms, &mut bed.record).has_more && bed.engine.occupied() > 0 {
             bed.engine.wait(now_ms, Some(Duration::from_secs(60)));
         }
     }
@@ -132,11 +132,11 @@ fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
 fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
     let mut bed = Harness::echo(kind);
     for _ in 0..20 {
-        let (mut stream, socket) = bed.pair();
+        let (mut stream, socket) = bed.connect_pair();
         bed.engine.sends().close(socket, Closing::Immediately);
         bed.engine.sends().close(socket, Closing::AfterQueued);
-        bed.run_until("told", |_, record| record.seen[&socket].closed.is_some());
-        assert_eq!(bed.seen(socket).closed, Some(CloseCause::Requested));
+        bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
+        assert_eq!(bed.log(socket).closed, Some(CloseCause::Requested));
         bed.run_until("free", |engine, _| engine.occupied() == 0);
         assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
     }
@@ -146,7 +146,7 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
     let mut bed = Harness::echo(kind);
     let mut streams = Vec::new();
     for _ in 0..20 {
-        let (mut stream, socket) = bed.pair();
+        let (mut stream, socket) = bed.connect_pair();
         bed.engine.sends().send(socket, &vec![3; 10_000_000]);
         stream.write_all(&[1; 1_000]).unwrap();
         streams.push(stream);

@@ -5,7 +5,7 @@ use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_s
 
 fn large_message_is_echoed_intact(kind: Kind) {
     let mut bed = Harness::echo(kind);
-    let (stream, socket) = bed.pair();
+    let (stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> =
         (0..3_000_000_u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
     let (mut reader, mut writer) = (stream.try_clone().unwrap(), stream);
@@ -19,13 +19,13 @@ fn large_message_is_echoed_intact(kind: Kind) {
     bed.run_until("echoed", |engine, _| engine.sends().counters.sent_bytes == length as u64);
     let _open = writing.join().unwrap().unwrap();
     assert!(reading.join().unwrap().unwrap() == bytes);
-    assert!(bed.seen(socket).bytes == bytes);
+    assert!(bed.log(socket).bytes == bytes);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
 fn writes_of_one_turn_are_coalesced(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     let before = bed.engine.sends().counters().sends;
     for i in 0..1_000_u16 {
         bed.engine.sends().send(socket, &i.to_be_bytes());
@@ -33,7 +33,7 @@ fn writes_of_one_turn_are_coalesced(kind: Kind) {
     assert_eq!(bed.engine.sends().outstanding_bytes(), 2_000);
     bed.run_until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
     assert_eq!(bed.engine.sends().counters().sends - before, 1);
-    assert_eq!(bed.seen(socket).backlog, Some(0));
+    assert_eq!(bed.log(socket).backlog, Some(0));
     let mut back = vec![0; 2_000];
     stream.read_exact(&mut back).unwrap();
     let expected: Vec<u8> = (0..1_000_u16).flat_map(u16::to_be_bytes).collect();
@@ -43,8 +43,8 @@ fn writes_of_one_turn_are_coalesced(kind: Kind) {
 fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     let config = Config { backlog_bytes_max: 1_000_000, ..config_for(kind) };
     let mut bed = Harness::new(&config);
-    let (mut stream, socket) = bed.pair();
-    let (mut other, other_socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
+    let (mut other, other_socket) = bed.connect_pair();
     let chunk = vec![7; 100_000];
     let mut last = 0;
     bed.run_until("ended", |engine, _| match engine.sends().send(socket, &chunk) {
@@ -56,8 +56,8 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
         None => true,
     });
     assert!(last > 800_000, "the bound is in bytes: {last}");
-    bed.run_until("told", |_, record| record.seen[&socket].closed.is_some());
-    assert_eq!(bed.seen(socket).closed, Some(CloseCause::BacklogFull));
+    bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
+    assert_eq!(bed.log(socket).closed, Some(CloseCause::BacklogFull));
     bed.run_until("gone", |engine, _| engine.occupied() == 1);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
     assert_eq!(bed.engine.sends().counters().closed_backlog_full, 1);
@@ -73,7 +73,7 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
 
 fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> = (0..8_000_000_u32).map(|i| (i % 251) as u8).collect();
     bed.engine.sends().send(socket, &bytes);
     // The kernel does not take all of it at once; the rest is the backlog.
@@ -100,7 +100,7 @@ fn slow_reader_starts_no_kernel_worker() {
         // Accepted sockets inherit the small buffer, so the send blocks every few kilobytes.
         set_socket_send_buffer_size(&listener.fd, 4_096).unwrap();
     }
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     set_socket_recv_buffer_size(&stream, 16_384).unwrap();
     let bytes = vec![7; 12_000_000];
     bed.engine.sends().send(socket, &bytes);
@@ -126,15 +126,15 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
     let kind = Kind::IoUring;
     let config = Config { receive_buffers: 4, receive_buffer_bytes: 64, ..config_for(kind) };
     let mut bed = Harness::new(&config);
-    let mut pairs: Vec<_> = (0..50).map(|_| bed.pair()).collect();
+    let mut pairs: Vec<_> = (0..50).map(|_| bed.connect_pair()).collect();
     let bytes: Vec<u8> = (0..5_000_u32).map(|i| (i % 241) as u8).collect();
     for (stream, _) in &mut pairs {
         stream.write_all(&bytes).unwrap();
     }
     bed.run_until("all in", |_, record| {
-        record.seen.values().all(|seen| seen.bytes.len() == bytes.len())
+        record.logs.values().all(|seen| seen.bytes.len() == bytes.len())
     });
-    assert!(bed.record.seen.values().all(|seen| seen.bytes == bytes));
+    assert!(bed.record.logs.values().all(|seen| seen.bytes == bytes));
     assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "the test tests nothing");
 }
 
@@ -145,12 +145,12 @@ fn input_burst_causes_linear_receive_retries() {
     let sockets = 400;
     let config = Config { receive_buffers: 8, ..config_for(Kind::IoUring) };
     let mut bed = Harness::new(&config);
-    let mut pairs: Vec<_> = (0..sockets).map(|_| bed.pair()).collect();
+    let mut pairs: Vec<_> = (0..sockets).map(|_| bed.connect_pair()).collect();
     for round in 1..=3 {
         for (stream, _) in &mut pairs {
             stream.write_all(b"ping").unwrap();
         }
-        bed.run_until("all in", |_, record| record.seen.values().all(|seen| seen.chunks == round));
+        bed.run_until("all in", |_, record| record.logs.values().all(|seen| seen.chunks == round));
     }
     let misses = bed.engine.sends().counters().receive_buffer_misses;
     assert!((1..=3 * 2 * sockets).contains(&misses), "{misses} receives without a buffer");
@@ -159,9 +159,9 @@ fn input_burst_causes_linear_receive_retries() {
 fn quick_acknowledgements_are_taken_by_the_kernel(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     bed.record.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"half a request").unwrap();
-    bed.run_until("heard", |_, record| record.seen[&socket].chunks == 1);
+    bed.run_until("heard", |_, record| record.logs[&socket].chunks == 1);
     bed.run_until("asked", |engine, _| !engine.sends().has_work());
     bed.run_until("answered by the kernel", |_, _| true);
     let counters = *bed.engine.sends().counters();
@@ -180,7 +180,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
             None
         };
     }));
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     stream.set_nodelay(false).unwrap();
     let client = spawn_peer(move || {
         let mut took = Vec::new();
@@ -193,7 +193,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
         }
         (took, stream)
     });
-    bed.run_until("all answered", |_, record| record.seen[&socket].bytes.len() == 2 * rounds);
+    bed.run_until("all answered", |_, record| record.logs[&socket].bytes.len() == 2 * rounds);
     bed.run_until("all sent", |engine, _| engine.sends().outstanding_bytes() == 0);
     let (took, _stream) = client.join().unwrap();
     // The kernel acknowledges the first segments immediately. After those, a delayed

@@ -1,13 +1,13 @@
 //! Slots: bursts, full tables, several rings, reuse.
 
 use super::*;
-use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SPARE_SLOTS_MAX};
+use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SLOT_GAP_MAX};
 
 fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
     let mut bed = Harness::small(kind, 1_000);
     let streams: Vec<_> = (0..400).map(|_| bed.connect()).collect();
     bed.run_until("400 accepted", |_, record| record.order.len() == 400);
-    let mut seen: Vec<_> = bed.record.seen.values().map(|seen| seen.peer.unwrap()).collect();
+    let mut seen: Vec<_> = bed.record.logs.values().map(|seen| seen.peer.unwrap()).collect();
     let mut expected: Vec<_> = streams.iter().map(|s| s.local_addr().unwrap()).collect();
     seen.sort();
     expected.sort();
@@ -16,7 +16,7 @@ fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
 
 fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
-    let mut held: Vec<_> = (0..10).map(|_| bed.pair().0).collect();
+    let mut held: Vec<_> = (0..10).map(|_| bed.connect_pair().0).collect();
     let mut rejected: Vec<_> = (0..100).map(|_| bed.connect()).collect();
     bed.run_until("100 turned away", |engine, _| engine.sends().counters.rejected == 100);
     bed.run_until("their slots free", |engine, _| engine.occupied() == 10);
@@ -27,9 +27,9 @@ fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
     assert_eq!(bed.record.order.len(), 10);
     held.pop();
     bed.run_until("one left", |_, record| record.live.len() == 9);
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"hello").unwrap();
-    bed.run_until("heard", |_, record| record.seen[&socket].bytes == b"hello");
+    bed.run_until("heard", |_, record| record.logs[&socket].bytes == b"hello");
     assert_eq!(bed.engine.connections(), 10);
 }
 
@@ -39,35 +39,35 @@ fn rings_are_added_before_connections_are_rejected() {
     let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     assert_eq!(bed.engine.uring().ring_count(), 1);
-    let mut pairs: Vec<_> = (0..60).map(|_| bed.pair()).collect();
+    let mut pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
     assert_eq!(bed.engine.uring().ring_count(), 3);
     assert_eq!(bed.engine.sends().counters.rejected, 0);
     for (stream, _) in &mut pairs {
         stream.write_all(b"x").unwrap();
     }
-    bed.run_until("all heard", |_, record| record.seen.values().all(|seen| seen.bytes == b"x"));
+    bed.run_until("all heard", |_, record| record.logs.values().all(|seen| seen.bytes == b"x"));
     let _over = bed.connect();
     bed.run_until("turned away", |engine, _| engine.sends().counters.rejected == 1);
     // The first ring has a free slot, but accepts are pending on another one.
     drop(pairs.remove(0));
     bed.run_until("left", |_, record| record.live.len() == 59);
-    let (mut stream, socket) = bed.pair();
+    let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"y").unwrap();
-    bed.run_until("heard", |_, record| record.seen[&socket].bytes == b"y");
+    bed.run_until("heard", |_, record| record.logs[&socket].bytes == b"y");
 }
 
-/// Input on any ring wakes a sleeping core at once, not when its timeout ends.
+/// Input on any ring wakes a sleeping core immediately, not when its timeout ends.
 #[test]
 fn input_on_any_ring_wakes_the_core() {
     let kind = Kind::IoUring;
     let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
-    let pairs: Vec<_> = (0..60).map(|_| bed.pair()).collect();
+    let pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
     assert_eq!(bed.engine.uring().ring_count(), 3);
     for (at, (mut stream, socket)) in pairs.into_iter().enumerate() {
         let writing = spawn_peer(move || stream.write_all(b"x").map(|()| stream));
         let start = now();
-        while bed.seen(socket).bytes.is_empty() {
+        while bed.log(socket).bytes.is_empty() {
             bed.engine.wait(bed.now_ms(), Some(TIMEOUT));
             bed.engine.turn(bed.now_ms(), &mut bed.record);
         }
@@ -88,7 +88,7 @@ fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
         while engine.turn(0, &mut record).events > 0 {}
         writer.write_all(b"x").unwrap();
         engine.wait(0, Some(TIMEOUT));
-        assert!(engine.turn(0, &mut record).tasks, "told which");
+        assert!(engine.turn(0, &mut record).has_task_events, "told which");
         assert_eq!((&tasks).read(&mut [0; 8]).unwrap(), 1);
     }
     assert!(now().duration_since(start) < TIMEOUT, "slept over a wake-up");
@@ -96,16 +96,16 @@ fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
 
 fn connection_churn_keeps_slots_dense(kind: Kind) {
     let mut bed = Harness::small(kind, 20_000);
-    let stays = bed.pair();
+    let stays = bed.connect_pair();
     let mut highest = 0;
     for _ in 0..60 {
-        let crowd: Vec<_> = (0..50).map(|_| bed.pair()).collect();
+        let crowd: Vec<_> = (0..50).map(|_| bed.connect_pair()).collect();
         highest = crowd.iter().map(|(_, socket)| socket.slot).fold(highest, u32::max);
         drop(crowd);
         bed.run_until("left", |_, record| record.live.len() == 1);
     }
     assert!(bed.engine.sends().counters.accepted > 3_000);
-    let bound = 51 + SPARE_SLOTS_MAX + ACCEPTS_IN_FLIGHT as u32;
+    let bound = 51 + SLOT_GAP_MAX + ACCEPTS_IN_FLIGHT as u32;
     assert!(highest <= bound, "{highest}: of 51 connections, after 3,000");
     drop(stays);
 }
@@ -114,7 +114,7 @@ fn slots_are_reused_and_old_sockets_do_nothing(kind: Kind) {
     let mut bed = Harness::small(kind, 2);
     let mut old = Vec::new();
     for round in 0..200_u32 {
-        let (mut stream, socket) = bed.pair();
+        let (mut stream, socket) = bed.connect_pair();
         for &former in &old {
             assert_ne!(former, socket);
             assert_eq!(bed.engine.sends().send(former, b"for somebody else"), None);
@@ -144,12 +144,12 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
     assert_eq!(engine.listen(&[v6]).unwrap(), [v6]);
     let mut bed =
         Harness { engine, record: Recorder::default(), address: v6, start: now(), ahead_ms: 0 };
-    let (stream, socket) = bed.pair();
-    assert_eq!(bed.seen(socket).peer, Some(stream.local_addr().unwrap()));
+    let (stream, socket) = bed.connect_pair();
+    assert_eq!(bed.log(socket).peer, Some(stream.local_addr().unwrap()));
     assert!(stream.local_addr().unwrap().is_ipv6());
     bed.address = v4;
-    let (stream, socket) = bed.pair();
-    assert_eq!(bed.seen(socket).peer, Some(stream.local_addr().unwrap()));
+    let (stream, socket) = bed.connect_pair();
+    assert_eq!(bed.log(socket).peer, Some(stream.local_addr().unwrap()));
     // A second process of the same user must not be able to share the port.
     let error = check_free(v4).unwrap_err().to_string();
     assert!(error.contains("another process"), "{error}");
@@ -157,7 +157,7 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
 
 fn stop_accepting_keeps_existing_connections(kind: Kind) {
     let mut bed = Harness::echo(kind);
-    let (mut stream, _) = bed.pair();
+    let (mut stream, _) = bed.connect_pair();
     bed.engine.stop_accepting();
     bed.run_until("accepts cancelled", |engine, _| !engine.is_accepting());
     assert!(TcpStream::connect(bed.address).is_err());

@@ -1,8 +1,7 @@
-//! Accepts connections: one-shot accepts into slots that the kernel picks, never more than are
-//! free.
+//! Accepts connections: one-shot accepts into kernel-chosen slots, never more than are free.
 //!
 //! Accepts are pending on one ring at a time, the first with free slots. If all are full, they use
-//! the reserved slots, and new connections are closed at once and counted.
+//! the reserved slots, and new connections are counted and closed immediately.
 
 use super::Engine;
 use super::op::{Op, Tag};

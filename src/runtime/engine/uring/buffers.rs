@@ -1,8 +1,5 @@
-//! Receive buffers: one memory region per ring, provided to the kernel through a shared ring of
-//! descriptors.
-//!
-//! A buffer belongs to the kernel until a completion names it, then to us until
-//! [`ReceiveBuffers::recycle`].
+//! Receive buffers: one memory region per ring, shared with the kernel by a descriptor ring.
+//! A buffer is ours from the completion that names it until [`ReceiveBuffers::recycle`].
 
 use io_uring::types::BufRingEntry;
 use std::io;
@@ -11,7 +8,7 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// The buffer group ID; each ring has only one group.
-pub(super) const GROUP: u16 = 0;
+pub(super) const BUFFER_GROUP: u16 = 0;
 
 const PAGE_BYTES: usize = 4_096;
 

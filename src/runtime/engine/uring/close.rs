@@ -1,5 +1,4 @@
-//! Closes connections that the handler has released: send the rest, send FIN, await the peer's FIN,
-//! cancel, close.
+//! Closes released connections: send the rest, send FIN, await the peer's FIN, cancel, close.
 //!
 //! The slot is closed last, when no request of the connection is pending. An earlier close would
 //! not send FIN, because requests hold the socket, and completions of the old and the next
@@ -14,7 +13,7 @@ use io_uring::types::Fixed;
 use std::mem::size_of;
 
 /// The `SO_LINGER` value that makes a close send a reset.
-static RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
+static LINGER_RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
 
 /// Without `IORING_FIXED_FD_NO_CLOEXEC`, so the short-lived descriptor is close-on-exec.
 const INSTALL_FLAGS: u32 = 0;
@@ -24,13 +23,13 @@ impl Engine {
     pub(super) fn advance_closing(&mut self) {
         let mut steps = std::mem::take(&mut self.sends.closing);
         for socket in steps.drain(..) {
-            self.step(socket);
+            self.advance_close(socket);
         }
         debug_assert!(self.sends.closing.is_empty(), "a step makes no steps");
         self.sends.closing = steps;
     }
 
-    fn step(&mut self, socket: Socket) {
+    fn advance_close(&mut self, socket: Socket) {
         let (ring, index) = self.locate(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let drained = !entry.sending && entry.outbox == NO_OUTBOX;
@@ -58,8 +57,7 @@ impl Engine {
         let tag = |op| Tag::new(op, index, socket.generation);
         entry.unbuffered = false;
         if entry.receiving || entry.sending {
-            // Cancel by tag, not by socket: the kernel finds a tag in a hash table, but a socket
-            // only by walking every request of the ring.
+            // Cancel by tag, a hash lookup. Cancelling by socket would scan every request.
             if entry.receiving {
                 ring.cancel(tag(Op::Receive));
             }
@@ -71,7 +69,7 @@ impl Engine {
         entry.state = State::Closing;
         let outbox = std::mem::replace(&mut entry.outbox, NO_OUTBOX);
         if entry.reset {
-            let value = (&raw const RESET).cast();
+            let value = (&raw const LINGER_RESET).cast();
             let (level, name) = (libc::SOL_SOCKET as u32, libc::SO_LINGER as u32);
             let bytes = size_of::<libc::linger>() as u32;
             let option = SetSockOpt::new(Fixed(index), level, name, value, bytes).build();
@@ -85,8 +83,7 @@ impl Engine {
         }
     }
 
-    /// Handles a cancel that found no request. The request has either finished or is being
-    /// processed; in the latter case it is cancelled again.
+    /// Retries a cancel that found no request, unless the request has finished meanwhile.
     pub(super) fn on_cancel_failed(&mut self, ring: usize, tag: Tag) {
         let socket = self.socket(ring, tag);
         if let Some(entry) = self.sends.table.get(socket)
@@ -99,7 +96,7 @@ impl Engine {
 
     pub(super) fn on_install(&mut self, ring: usize, tag: Tag, result: i32) {
         let socket = self.socket(ring, tag);
-        let installed = sys::own(result);
+        let installed = sys::owned_fd(result);
         let Some(entry) = self.sends.table.get(socket) else { return };
         if entry.state != State::Finishing {
             return;

@@ -1,10 +1,10 @@
 //! Receives bytes: one multishot receive per connection, into buffers shared by the ring.
 
 use super::Engine;
-use super::buffers::GROUP;
+use super::buffers::BUFFER_GROUP;
 use super::op::{Op, Tag};
 use crate::engine::Handler;
-use crate::engine::limits::SPARE_UNBUFFERED;
+use crate::engine::limits::UNBUFFERED_CAPACITY_KEPT;
 use crate::engine::sends::CloseMode;
 use crate::engine::table::{CloseCause, Socket, State};
 use io_uring::cqueue;
@@ -13,14 +13,14 @@ use io_uring::types::Fixed;
 use std::mem::size_of;
 
 /// The value of an enabled socket option. Static, because the kernel may read it at any time.
-static ON: i32 = 1;
+static OPTION_ENABLED: i32 = 1;
 
 impl Engine {
     pub(super) fn arm_receive(&mut self, socket: Socket) {
         let (ring, index) = self.locate(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = true;
-        let receive = RecvMulti::new(Fixed(index), GROUP).build();
+        let receive = RecvMulti::new(Fixed(index), BUFFER_GROUP).build();
         // SAFETY: the request points to nothing; its buffers belong to the ring.
         unsafe { self.rings[ring].push(receive, Tag::new(Op::Receive, index, socket.generation)) };
     }
@@ -76,7 +76,7 @@ impl Engine {
         };
         let peer_finished = cause == CloseCause::PeerClosed;
         match state {
-            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::WhenDrained),
+            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::AfterPeerFin),
             State::Open => self.sends.end(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => self.sends.set_state(socket, State::DrainingLast),
             // A descriptor is being created; its completion continues the close.
@@ -102,7 +102,7 @@ impl Engine {
                 }
             }
             if self.rings[ring].unbuffered.is_empty() {
-                self.rings[ring].unbuffered.shrink_to(SPARE_UNBUFFERED);
+                self.rings[ring].unbuffered.shrink_to(UNBUFFERED_CAPACITY_KEPT);
             }
         }
     }
@@ -120,7 +120,7 @@ impl Engine {
             }
             self.sends.counters.quick_acks += 1;
             let (ring, index) = self.locate(socket);
-            let value = (&raw const ON).cast();
+            let value = (&raw const OPTION_ENABLED).cast();
             let (level, name) = (libc::IPPROTO_TCP as u32, libc::TCP_QUICKACK as u32);
             let entry = SetSockOpt::new(Fixed(index), level, name, value, size_of::<i32>() as u32);
             let tag = Tag::new(Op::Option, index, socket.generation);

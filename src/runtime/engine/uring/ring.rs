@@ -1,11 +1,11 @@
 //! One io_uring with its queues, its table of sockets, its receive buffers and its accept slots.
 
-use super::buffers::{GROUP, ReceiveBuffers};
+use super::buffers::{BUFFER_GROUP, ReceiveBuffers};
 use super::op::{Op, Tag};
 use crate::engine::counters::Counters;
 use crate::engine::error::EngineError;
 use crate::engine::limits::{
-    ACCEPTS_IN_FLIGHT, COMPLETIONS_MAX, DROP_WAIT_MS, SPARE_SLOTS_MAX, SUBMISSIONS_MAX,
+    ACCEPTS_IN_FLIGHT, COMPLETIONS_MAX, DROP_WAIT_MS, SLOT_GAP_MAX, SUBMISSIONS_MAX,
 };
 use crate::engine::table::Socket;
 use crate::engine::{listen, sys};
@@ -90,7 +90,7 @@ impl Ring {
             submitter.register_buf_ring_with_flags(
                 buffers.descriptors_address(),
                 buffers.count(),
-                GROUP,
+                BUFFER_GROUP,
                 0,
             )
         }
@@ -149,7 +149,7 @@ impl Ring {
     /// Records that the kernel allocated a slot.
     pub fn occupy(&mut self, index: u32) {
         self.occupied += 1;
-        self.sparse |= index >= self.occupied + SPARE_SLOTS_MAX;
+        self.sparse |= index >= self.occupied + SLOT_GAP_MAX;
     }
 
     /// Keeps the used slots dense by restarting the kernel's search at the lowest free slot. Under
@@ -169,15 +169,13 @@ impl Ring {
         unsafe { self.push_silent(cancel, tag) };
     }
 
-    /// Blocks until a completion arrives or the timeout expires. Submits queued requests in the
-    /// same system call.
+    /// Submits queued requests and waits for a completion or the timeout, in one system call.
     pub fn wait(&mut self, timeout: Option<Duration>, counters: &mut Counters) {
         if !self.overflow.is_empty() {
             return self.enter(counters);
         }
         counters.enters += 1;
-        // Errors (a signal, a full completion queue) only end the wait early; the caller checks
-        // again.
+        // Errors (a signal, a full completion queue) only end the wait early.
         let _ = match timeout {
             None => self.uring.submit_and_wait(1),
             Some(time) => {
@@ -201,8 +199,7 @@ impl Ring {
         !self.uring.completion().is_empty()
     }
 
-    /// Submits queued requests and lets the kernel post due completions. One system call, none if
-    /// there is nothing to do.
+    /// Submits queued requests and runs due completions, in one system call or none if idle.
     pub fn enter(&mut self, counters: &mut Counters) {
         while !self.overflow.is_empty() {
             counters.enters += 1;
@@ -326,7 +323,7 @@ impl Drop for Ring {
             // The kernel may still write to these: leak them rather than corrupt memory.
             return;
         }
-        let _ = self.uring.submitter().unregister_buf_ring(GROUP);
+        let _ = self.uring.submitter().unregister_buf_ring(BUFFER_GROUP);
         // SAFETY: dropped once, here, and not used afterwards; no request is in flight.
         unsafe {
             ManuallyDrop::drop(&mut self.buffers);

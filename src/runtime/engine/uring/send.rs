@@ -8,21 +8,21 @@ use crate::engine::table::{CloseCause, NO_OUTBOX, Socket, State};
 use io_uring::opcode::Send;
 use io_uring::types::Fixed;
 
-/// Maximum capacity of the `listed` vector that is kept for the next turn.
-const LISTED_CAPACITY_MAX: usize = 4_096;
+/// Maximum capacity of the `dirty` vector that is kept for the next turn.
+const DIRTY_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
-    /// Starts a send on each listed socket that has no pending one.
-    pub(super) fn send_listed(&mut self) {
-        let mut listed = std::mem::take(&mut self.sends.listed);
+    /// Starts a send on each dirty socket that has no pending one.
+    pub(super) fn send_dirty(&mut self) {
+        let mut listed = std::mem::take(&mut self.sends.dirty);
         for socket in listed.drain(..) {
             if let Some(entry) = self.sends.table.get(socket) {
-                entry.listed = false;
+                entry.is_dirty = false;
                 self.start_send(socket);
             }
         }
-        if listed.capacity() <= LISTED_CAPACITY_MAX {
-            self.sends.listed = listed;
+        if listed.capacity() <= DIRTY_CAPACITY_MAX {
+            self.sends.dirty = listed;
         }
     }
 
@@ -68,7 +68,7 @@ impl Engine {
             self.sends.outboxes.release(outbox);
             self.sends.table.get(socket).expect("seen above").outbox = NO_OUTBOX;
         } else {
-            self.list(socket);
+            self.mark_dirty(socket);
         }
         match state {
             State::Open => handler.sent(&mut self.sends, socket, backlog),
@@ -76,12 +76,12 @@ impl Engine {
         }
     }
 
-    fn list(&mut self, socket: Socket) {
+    fn mark_dirty(&mut self, socket: Socket) {
         if let Some(entry) = self.sends.table.get(socket)
-            && !entry.listed
+            && !entry.is_dirty
         {
-            entry.listed = true;
-            self.sends.listed.push(socket);
+            entry.is_dirty = true;
+            self.sends.dirty.push(socket);
         }
     }
 

@@ -22,12 +22,12 @@ pub(super) struct Watch {
     armed: bool,
     /// If true, a multishot poll reports each write, so the descriptor need not be read. If false,
     /// a one-shot poll is re-armed after each event and fires while the descriptor is readable.
-    each_write: bool,
+    is_multishot: bool,
 }
 
 impl Watch {
     pub fn new(fd: OwnedFd, each_write: bool) -> Self {
-        Self { fd, armed: false, each_write }
+        Self { fd, armed: false, is_multishot: each_write }
     }
 }
 
@@ -67,14 +67,13 @@ impl Engine {
         [self.sends.next_timeout(), retry].into_iter().flatten().min()
     }
 
-    /// Arms a poll for each watch that has none. A busy core needs this too, or its tasks would not
-    /// run.
+    /// Arms a poll for each watch without one. Busy cores need this too, or tasks would not run.
     pub(super) fn arm_watches(&mut self) {
         for (number, watch) in self.watches.iter_mut().enumerate() {
             let Some(watch) = watch.as_mut().filter(|watch| !watch.armed) else { continue };
             watch.armed = true;
             let fd = Fd(watch.fd.as_raw_fd());
-            let poll = PollAdd::new(fd, libc::POLLIN as u32).multi(watch.each_write).build();
+            let poll = PollAdd::new(fd, libc::POLLIN as u32).multi(watch.is_multishot).build();
             // SAFETY: the request points to nothing.
             unsafe { self.rings[0].push(poll, Tag::new(Op::Watch, number as u32, 0)) };
         }

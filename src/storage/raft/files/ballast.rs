@@ -8,14 +8,13 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-/// The file name in the store's directory.
-const NAME: &str = "ballast";
+const FILE_NAME: &str = "ballast";
 
-/// The file size: enough for a vote, an entry and a checkpoint of a few configs.
-const BYTES: u64 = 4 << 20;
+/// Enough for a vote, an entry and a checkpoint of a few configs.
+const FILE_BYTES: u64 = 4 << 20;
 
 /// The file is created only if at least this many bytes are free.
-const FREE_BYTES_MIN: u64 = 8 * BYTES;
+const FREE_BYTES_MIN: u64 = 8 * FILE_BYTES;
 
 /// Deletes the ballast file if the disk is full, or creates it if there is plenty of space. Called
 /// before the store is opened, under the data directory's lock. On a file system that cannot
@@ -24,14 +23,14 @@ pub fn adjust(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(dir)?;
     let system = statvfs(dir)?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
-    let path = dir.join(NAME);
+    let path = dir.join(FILE_NAME);
     let exists = path.try_exists()?;
-    if exists && free < BYTES {
+    if exists && free < FILE_BYTES {
         return fs::remove_file(path);
     }
     if !exists && free >= FREE_BYTES_MIN {
         let file = File::create(&path)?;
-        if fallocate(&file, FallocateFlags::empty(), 0, BYTES).is_err() {
+        if fallocate(&file, FallocateFlags::empty(), 0, FILE_BYTES).is_err() {
             return fs::remove_file(path);
         }
     }
@@ -46,11 +45,11 @@ mod tests {
     fn adjust_creates_ballast_file_and_is_idempotent() {
         let dir = std::env::temp_dir().join(format!("nacre-ballast-{}", std::process::id()));
         adjust(&dir).unwrap();
-        let size = || fs::metadata(dir.join(NAME)).map(|file| file.len()).ok();
+        let size = || fs::metadata(dir.join(FILE_NAME)).map(|file| file.len()).ok();
         let system = statvfs(&dir).unwrap();
         let has_space = system.f_bavail.saturating_mul(system.f_frsize) > 2 * FREE_BYTES_MIN;
         if has_space && let Some(size) = size() {
-            assert_eq!(size, BYTES);
+            assert_eq!(size, FILE_BYTES);
         }
         adjust(&dir).unwrap();
         fs::remove_dir_all(&dir).unwrap();

@@ -7,14 +7,13 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Records a failed fsync. All files of a node share it: if the disk lost a page of one file, none
-/// of them may be written.
+/// Records a failed fsync. Shared by all files: if one lost a page, none may be written.
 #[derive(Debug, Default)]
-pub struct Health {
+pub struct DiskHealth {
     sync_failed: AtomicBool,
 }
 
-impl Health {
+impl DiskHealth {
     /// Whether an fsync has failed since the start.
     pub fn is_latched(&self) -> bool {
         self.sync_failed.load(Ordering::Acquire)
@@ -30,7 +29,7 @@ impl Health {
 #[derive(Debug)]
 pub struct GuardedFile {
     inner: Box<dyn StorageBackend>,
-    health: Arc<Health>,
+    health: Arc<DiskHealth>,
     counters: Arc<Counters>,
     length: fn(&Counters) -> &Count,
 }
@@ -39,7 +38,7 @@ impl GuardedFile {
     /// `length` selects the gauge that shows the file's length.
     pub fn new(
         inner: Box<dyn StorageBackend>,
-        health: Arc<Health>,
+        health: Arc<DiskHealth>,
         counters: Arc<Counters>,
         length: fn(&Counters) -> &Count,
     ) -> Self {

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Size of the blocks that are kept in memory: redb's page size.
 const BLOCK_BYTES: u64 = 4_096;
 
-/// A copy-on-write view of a file. Its memory grows only with what redb writes during a repair: the
-/// free lists, not the contents.
+/// A copy-on-write view of a file. Only redb's repair writes (its free lists) use memory.
 #[derive(Debug)]
 pub struct Overlay {
     base: Box<dyn StorageBackend>,

@@ -172,7 +172,7 @@ pub fn encrypt(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Resu
     let staging = staging_path(dir);
     remove_staging(dir)?;
     DirBuilder::new().mode(DIRECTORY_MODE).create(&staging)?;
-    let (from, to) = (Directory::existing(dir), Directory::new(&staging)?);
+    let (from, to) = (Directory::open_read_only(dir), Directory::new(&staging)?);
     let to = SealedDirectory::new(to, key_store.key.clone());
     for name in names {
         if from.exists(name)? {

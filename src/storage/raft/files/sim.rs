@@ -64,8 +64,7 @@ struct SimFile {
     durable: Vec<u8>,
     current: Vec<u8>,
     pending: Vec<Op>,
-    /// Pages of a failed fsync: they may be newer in memory than on the disk, and no later fsync
-    /// writes them.
+    /// Pages of a failed fsync: possibly newer in memory than on disk, and never written back.
     unwritten: BTreeSet<usize>,
 }
 
@@ -76,32 +75,31 @@ impl SimFile {
     }
 
     /// Simulates a successful fsync: all pending writes reach the disk.
-    fn write_out(&mut self) {
+    fn complete_sync(&mut self) {
         for op in std::mem::take(&mut self.pending) {
-            tear(&mut self.durable, &op, 100, &mut Seed(0));
+            apply_torn(&mut self.durable, &op, 100, &mut Seed(0));
         }
         debug_assert!(!self.unwritten.is_empty() || self.durable == self.current);
     }
 
     /// Simulates a failed fsync: some writes reach the disk, and the rest are only marked clean.
     /// Length changes always reach it, because the file system handles its metadata itself.
-    fn fail(&mut self, seed: &mut Seed) {
+    fn fail_sync(&mut self, seed: &mut Seed) {
         for op in std::mem::take(&mut self.pending) {
             match &op {
-                Op::SetLen(_) => tear(&mut self.durable, &op, 100, seed),
+                Op::SetLen(_) => apply_torn(&mut self.durable, &op, 100, seed),
                 Op::Write(offset, data) => {
                     let end = offset + data.len();
                     let bytes = self.durable.len().max(end);
                     self.durable.resize(bytes, 0);
-                    tear(&mut self.durable, &op, 50, seed);
+                    apply_torn(&mut self.durable, &op, 50, seed);
                     self.unwritten.extend(pages(*offset, end));
                 }
             }
         }
     }
 
-    /// Marks the pages of a new write as dirty again, including data that an earlier failed fsync
-    /// did not write.
+    /// Marks a write's pages as dirty again, including data that a failed fsync did not write.
     fn mark_dirty(&mut self, offset: usize, end: usize) {
         for page in pages(offset, end) {
             if self.unwritten.remove(&page) {
@@ -163,7 +161,7 @@ impl SimFiles {
     }
 
     /// Counts one mutating call; fails if the power is off.
-    fn call(&self) -> io::Result<()> {
+    fn count_call(&self) -> io::Result<()> {
         self.faults(|faults| {
             match &mut faults.calls_left {
                 Some(0) => return Err(io::Error::other("the power is off")),
@@ -185,7 +183,7 @@ impl SimFiles {
             let file = file.lock().unwrap();
             let mut bytes = file.durable.clone();
             for op in &file.pending {
-                tear(&mut bytes, op, odds, seed);
+                apply_torn(&mut bytes, op, odds, seed);
             }
             files.insert(name.clone(), Arc::new(Mutex::new(SimFile::from_bytes(bytes))));
         }
@@ -234,7 +232,7 @@ impl SimFiles {
     }
 
     /// Removes a file, bypassing the store.
-    pub fn lose(&self, name: &str) {
+    pub fn lose_file(&self, name: &str) {
         self.0.lock().unwrap().files.remove(name);
     }
 
@@ -244,7 +242,7 @@ impl SimFiles {
     }
 }
 
-fn tear(bytes: &mut Vec<u8>, op: &Op, odds: u64, seed: &mut Seed) {
+fn apply_torn(bytes: &mut Vec<u8>, op: &Op, odds: u64, seed: &mut Seed) {
     match op {
         Op::SetLen(len) => {
             if seed.below(100) < odds {
@@ -279,14 +277,14 @@ impl Files for SimFiles {
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        self.call()?;
+        self.count_call()?;
         let file = Arc::new(Mutex::new(SimFile::default()));
         self.0.lock().unwrap().files.insert(name.to_owned(), file.clone());
         Ok(Box::new(Handle { files: self.clone(), file }))
     }
 
     fn publish(&self, from: &str, to: &str) -> io::Result<()> {
-        self.call()?;
+        self.count_call()?;
         let mut sim = self.0.lock().unwrap();
         let file = sim.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
         sim.files.insert(to.to_owned(), file);
@@ -294,8 +292,8 @@ impl Files for SimFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.call()?;
-        self.lose(name);
+        self.count_call()?;
+        self.lose_file(name);
         Ok(())
     }
 
@@ -315,7 +313,7 @@ impl Files for SimFiles {
 
 impl Handle {
     fn check_write(&self, end: u64) -> io::Result<()> {
-        self.files.call()?;
+        self.files.count_call()?;
         let faults = self.files.faults(|faults| faults.clone());
         if let Some(kind) = faults.write {
             return Err(kind.into());
@@ -359,7 +357,7 @@ impl StorageBackend for Handle {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.files.call()?;
+        self.files.count_call()?;
         let faults = self.files.faults(|faults| {
             let current = faults.clone();
             faults.syncs_left = faults.syncs_left.and_then(|left| left.checked_sub(1));
@@ -372,11 +370,11 @@ impl StorageBackend for Handle {
         let mut file = self.file.lock().unwrap();
         let fails = faults.sync.or((faults.syncs_left == Some(0)).then_some(io::ErrorKind::Other));
         if let Some(kind) = fails {
-            file.fail(&mut Seed(faults.calls));
+            file.fail_sync(&mut Seed(faults.calls));
             return Err(kind.into());
         }
         if !faults.sync_lies {
-            file.write_out();
+            file.complete_sync();
         }
         Ok(())
     }

@@ -43,8 +43,7 @@ impl Admission {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Records an invitation. Runs on every member, because any of them may be the leader when the
-    /// node joins.
+    /// Records an invitation. Runs on every member, because any may be the leader at join time.
     pub(super) fn invite(
         &self,
         raft: &OpenRaft<M>,
@@ -92,20 +91,19 @@ impl<M: Machine> Inner<M> {
         let mut replaced =
             self.admission.invited.borrow().get(&address).cloned().unwrap_or_default();
         replaced.retain(|other| *other != node && members.get_node(other).is_some());
-        // Another member recorded at this address has lost its data and is replaced, unless it was
-        // found at another address.
+        // Replace other members recorded at this address, unless they moved: they lost their data.
         let is_lost =
             |other: &u64| *other != node && self.peers.address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
         if replaced.is_empty() {
-            replaced.extend(self.displaced(members));
+            replaced.extend(self.find_displaced(members));
         }
         self.promote(raft, node, replaced).await
     }
 
     /// Finds a member whose address has since been taken over by another member. When addresses are
     /// reused, the node that lost this member's data returns at a different address.
-    fn displaced(&self, members: &Membership) -> Option<u64> {
+    fn find_displaced(&self, members: &Membership) -> Option<u64> {
         let seen = |node: u64| match node == self.identity.node {
             true => Some(now()),
             false => self.peers.last_response(node),
@@ -118,8 +116,7 @@ impl<M: Machine> Inner<M> {
         located().find(is_displaced).map(|(node, _)| node)
     }
 
-    /// Responds with the committed membership that lacks the node, after a quorum has confirmed
-    /// that this member is still the leader.
+    /// Confirms leadership with a quorum, then returns the committed membership without the node.
     async fn confirm_removal(&self, raft: &OpenRaft<M>, node: u64) -> Outcome {
         let confirmed =
             with_timeout(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
@@ -190,11 +187,10 @@ impl<M: Machine> Inner<M> {
         Ok(Response::Done)
     }
 
-    /// Promotes a learner to voter once it has stored every entry that was committed before its
-    /// request.
+    /// Promotes a learner once it has stored every entry committed before its request.
     async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
         let committed = self.applied.last().index();
-        let has_data = |node: u64| Self::matched(raft, node) >= committed;
+        let has_data = |node: u64| Self::matched_index(raft, node) >= committed;
         if !wait_until(self.settings.timing.quorum_timeout(), || has_data(node)).await {
             return Err("the leader is still replicating to this node, or cannot reach it".into());
         }
@@ -272,7 +268,7 @@ impl<M: Machine> Inner<M> {
         changes.push(Change::AddVoterIds(promoted.clone()));
         changes.push(Change::RemoveVoters(removed.clone()));
         if !Self::membership(raft).membership().voter_ids().eq(current) {
-            return Err(CHANGING.to_owned());
+            return Err(CHANGE_IN_PROGRESS.to_owned());
         }
         self.change(raft, Change::Batch(changes)).await?;
         let ids = |nodes: BTreeSet<u64>| nodes.into_iter().map(hex).collect::<Vec<_>>().join(",");
@@ -287,10 +283,9 @@ impl<M: Machine> Inner<M> {
 
     async fn change(&self, raft: &OpenRaft<M>, change: Change) -> Outcome {
         if self.leadership.is_paused() || self.admission.is_changing.replace(true) {
-            return Err(CHANGING.to_owned());
+            return Err(CHANGE_IN_PROGRESS.to_owned());
         }
-        // openraft rejects changes until a quorum has acknowledged a new leader. If that takes too
-        // long, the change below reports it.
+        // openraft rejects changes until a quorum acknowledges a new leader. A timeout fails below.
         let term = raft.metrics().borrow_watched().current_term;
         let is_established = || self.applied.last().is_some_and(|id| term_of(&id) >= term);
         wait_until(self.settings.timing.quorum_timeout(), is_established).await;
@@ -306,8 +301,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Whether a change was interrupted in its joint configuration, which openraft does not leave
-    /// by itself.
+    /// Whether a change was interrupted in joint consensus, which openraft never leaves by itself.
     pub(super) fn has_unfinished_change(&self, raft: &OpenRaft<M>) -> bool {
         let effective = Self::membership(raft);
         !self.admission.is_changing.get()
@@ -334,7 +328,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-const CHANGING: &str = "another membership or leader change is in progress; retry";
+const CHANGE_IN_PROGRESS: &str = "another membership or leader change is in progress; retry";
 
 /// The members that are recorded with this address.
 pub(super) fn nodes_at(members: &Membership, address: &str) -> BTreeSet<u64> {

@@ -63,8 +63,7 @@ impl<M: Machine> Group<M> {
         self.0.applied.max_version.set(version);
     }
 
-    /// The highest cluster version that each of these members agrees to now. Members that do not
-    /// respond are left out.
+    /// The highest cluster version that each responding member of `peers` allows.
     pub async fn query_max_versions(&self, peers: &BTreeMap<u64, String>) -> BTreeMap<u64, u16> {
         let responses = self.query(peers, || Request::MaxVersion).await.into_iter();
         let version = |(node, response)| match response {

@@ -11,8 +11,7 @@ use crate::raft::messages::Request;
 use crate::raft::types::{LogId, term_of};
 
 impl<M: Machine> Inner<M> {
-    /// Returns true if a leader's request must be rejected because its log has forked. After the
-    /// first such request, all are rejected until a restart.
+    /// Whether to reject a leader's request because its log has forked. Stays true until a restart.
     pub(super) fn rejects_as_forked(&self, request: &Request) -> bool {
         let (vote, id, entries) = match request {
             Request::Append(request) => (&request.vote, request.prev_log_id, &request.entries[..]),
@@ -31,8 +30,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Returns true if two entries cannot belong to the same log, given that terms never decrease in a
-/// log.
+/// Whether two entries cannot belong to the same log, in which terms never decrease.
 fn contradicts(one: &LogId, other: &LogId) -> bool {
     (one.index() <= other.index() && term_of(one) > term_of(other))
         || (one.index() >= other.index() && term_of(one) < term_of(other))

@@ -1,5 +1,4 @@
-//! Forwards commands to the leader. They complete once this member has applied them, so the caller
-//! can read its own write here.
+//! Forwards commands to the leader. They complete once applied here, for read-your-writes.
 
 use super::{Inner, OpenRaft};
 use crate::raft::group::ProposeError;
@@ -18,7 +17,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Default)]
 pub(super) struct Leaderless {
     /// The times of the first and the last attempt that found no leader.
-    seen: Cell<Option<(Instant, Instant)>>,
+    attempts: Cell<Option<(Instant, Instant)>>,
 }
 
 impl Leaderless {
@@ -26,16 +25,15 @@ impl Leaderless {
     /// `timeout`. Resets after `timeout` without an attempt.
     fn record_attempt(&self, timeout: Duration) -> bool {
         let now = now();
-        let recent = self.seen.get().filter(|(_, last)| now - *last < timeout);
+        let recent = self.attempts.get().filter(|(_, last)| now - *last < timeout);
         let since = recent.map_or(now, |(since, _)| since);
-        self.seen.set(Some((since, now)));
+        self.attempts.set(Some((since, now)));
         now - since >= timeout
     }
 }
 
 impl<M: Machine> Inner<M> {
-    /// Forwards a batch of commands to the leader. While there is none, waits for an election. If
-    /// this member is elected, it writes the batch itself.
+    /// Forwards a batch to the leader, awaiting an election if needed. If elected, writes it here.
     pub(super) async fn forward_to_leader(
         &self,
         raft: &OpenRaft<M>,
@@ -58,7 +56,7 @@ impl<M: Machine> Inner<M> {
                 None => None,
             };
             if let Some(id) = written {
-                self.leaderless.seen.set(None);
+                self.leaderless.attempts.set(None);
                 return self.await_applied(raft, &awaiting, (id, batch.0.len())).await;
             }
             if self.leaderless.record_attempt(self.settings.timing.leader_timeout()) {
@@ -84,8 +82,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Sends a batch to the leader. Returns the written entry's id, or `None` if nothing was written
-/// and a retry may succeed.
+/// Sends a batch to the leader and returns its entry's ID. `None`: not written, safe to retry.
 async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
     let request = Request::Propose(batch.clone());
     match leader.call(PeerChannel::Control, &request, write_timeout(batch.0.len())).await {

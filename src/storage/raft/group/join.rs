@@ -92,8 +92,7 @@ impl<M: Machine> Group<M> {
         Err(JoinError::NotYet(reason))
     }
 
-    /// Records that this node is a voter of a formed cluster. From now on, a newer membership
-    /// without it means that it was removed.
+    /// Records that this node is a voter. From now on, a newer membership without it is a removal.
     pub fn mark_joined(&self) -> io::Result<()> {
         self.0.is_joining.set(false);
         self.0.has_forming_marker.set(false);

@@ -85,7 +85,7 @@ impl<M: Machine> Inner<M> {
             }
             self.admission.expire(self.applied.membership().membership());
             let raft = raft.filter(OpenRaft::<M>::is_leader);
-            if raft.as_ref().is_none_or(|raft| self.has_majority(raft)) {
+            if raft.as_ref().is_none_or(|raft| self.has_quorum(raft)) {
                 quorum_at = now();
             }
             let Some(raft) = raft else { continue };
@@ -117,7 +117,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Responds to a leader that is choosing its successor.
-    pub(super) fn offer_to_lead(&self) -> Response {
+    pub(super) fn handle_can_lead(&self) -> Response {
         match self.unfit_to_lead() {
             None => Response::Done,
             Some(_) => Response::Rejected(ProposeError::Stopped),
@@ -164,15 +164,14 @@ impl<M: Machine> Inner<M> {
         let target = self.successor(raft, to).await?;
         self.leadership.is_paused.set(true);
         let last = || self.log.ends().0.index();
-        let has_log = || Self::matched(raft, target) >= last();
+        let has_log = || Self::matched_index(raft, target) >= last();
         wait_until(election, || has_log() && self.applied.last().index() >= last()).await;
         if to.is_some() && !has_log() {
             return Err(TransferError::Lagging);
         }
         let term = raft.metrics().borrow_watched().current_term;
         raft.trigger().transfer_leader(target).await.map_err(|_| TransferError::NotElected)?;
-        // Detect the new leader from its incoming requests, because openraft blocks if the disk
-        // hangs.
+        // Detect the new leader by its requests, because openraft blocks if the disk hangs.
         let is_replaced = || self.has_leader_contact_after(term);
         let is_target =
             || to.is_none() || self.leader(raft).is_some_and(|(node, _)| node == target);
@@ -193,7 +192,7 @@ impl<M: Machine> Inner<M> {
         };
         let mut candidates: Vec<u64> = membership.voter_ids().filter(is_candidate).collect();
         candidates.sort_by_key(|node| {
-            Reverse((Self::matched(raft, *node), self.peers.last_response(*node)))
+            Reverse((Self::matched_index(raft, *node), self.peers.last_response(*node)))
         });
         let mut older = None;
         for node in candidates {
@@ -214,7 +213,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// On the leader: the index of the last entry that a member has on disk.
-    pub(super) fn matched(raft: &OpenRaft<M>, node: u64) -> Option<u64> {
+    pub(super) fn matched_index(raft: &OpenRaft<M>, node: u64) -> Option<u64> {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.replication.as_ref()?.get(&node)?.index()

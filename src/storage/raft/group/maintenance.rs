@@ -4,8 +4,8 @@
 use super::{Inner, OpenRaft, State};
 use crate::raft::error::StoreError;
 use crate::raft::limits::{
-    CHECKPOINT_INTERVAL, LOG_KEEP_ALONE_BYTES, LOG_KEEP_BYTES, LOG_KEEP_CATCH_UP_BYTES,
-    LOG_KEEP_ENTRIES, MAINTENANCE_INTERVAL, MEMORY_SHARE_DIVISOR, RELEASE_MEMORY_COMMANDS,
+    CHECKPOINT_INTERVAL, LOG_KEEP_BYTES, LOG_KEEP_CATCH_UP_BYTES, LOG_KEEP_ENTRIES,
+    LOG_KEEP_STANDALONE_BYTES, MAINTENANCE_INTERVAL, MEMORY_SHARE_DIVISOR, RELEASE_MEMORY_COMMANDS,
     REOPEN_FREE_BYTES_MIN,
 };
 use crate::raft::machine::Machine;
@@ -34,7 +34,7 @@ impl<M: Machine> Inner<M> {
             ticks += 1;
             if ticks >= ticks_per_checkpoint {
                 ticks = 0;
-                if self.applied.is_ahead() && self.store.first_error().is_none() {
+                if self.applied.has_unsaved_entries() && self.store.first_error().is_none() {
                     // The next call of `update_state` handles an error.
                     let _ = self.applied.checkpoint_now().await;
                 }
@@ -48,7 +48,8 @@ impl<M: Machine> Inner<M> {
     /// written. `released_at`: the command count at the last release.
     fn release_memory(&self, released_at: &mut u64) {
         let commands = self.store.shared.counters.commands.get();
-        if commands - *released_at >= RELEASE_MEMORY_COMMANDS && !self.applied.is_ahead() {
+        if commands - *released_at >= RELEASE_MEMORY_COMMANDS && !self.applied.has_unsaved_entries()
+        {
             *released_at = commands;
             memory::release_free_pages();
         }
@@ -62,7 +63,7 @@ impl<M: Machine> Inner<M> {
         }
         let free = self.store.shared.counters.free_bytes.get();
         let reserve = self.settings.reserve_bytes;
-        match self.store.first_error().or_else(|| self.stopped_raft()) {
+        match self.store.first_error().or_else(|| self.raft_fatal_error()) {
             Some(StoreError::Full(reason)) => {
                 self.must_reopen.set(true);
                 self.set_state(State::ReadOnly(reason.into()));
@@ -81,9 +82,8 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// The error with which openraft stopped, if it did. It stops by itself only after an error
-    /// that our storage did not report.
-    fn stopped_raft(&self) -> Option<StoreError> {
+    /// The error with which openraft stopped by itself, which our storage has not reported.
+    fn raft_fatal_error(&self) -> Option<StoreError> {
         let raft = self.raft.borrow();
         let metrics = raft.as_ref()?.metrics();
         let running = metrics.borrow_watched().running_state.clone();
@@ -119,11 +119,11 @@ impl<M: Machine> Inner<M> {
             // Ignore errors, because openraft may have stopped already.
             let _ = raft.shutdown().await;
         }
-        let opened = self.applied.while_held(async {
+        let opened = self.applied.without_checkpoints(async {
             self.store.clear_error();
             let head = self.store.state(|file| file.reopen()).await?;
             let opened = self.store.log(|file| file.reopen()).await?;
-            self.applied.reopened(head.applied);
+            self.applied.set_checkpointed(head.applied);
             Ok(opened)
         });
         self.log.reload(opened.await?, self.applied.last())?;
@@ -158,7 +158,8 @@ impl<M: Machine> Inner<M> {
         let checkpointed = raft.metrics().borrow_watched().snapshot.index()?;
         let members = Self::membership(raft);
         let others = || members.nodes().map(|(id, _)| *id).filter(|id| *id != self.identity.node);
-        let keep = if others().next().is_none() { LOG_KEEP_ALONE_BYTES } else { LOG_KEEP_BYTES };
+        let keep =
+            if others().next().is_none() { LOG_KEEP_STANDALONE_BYTES } else { LOG_KEEP_BYTES };
         let share = self.settings.memory_limit / MEMORY_SHARE_DIVISOR;
         let usual = self
             .log
@@ -166,7 +167,7 @@ impl<M: Machine> Inner<M> {
             .max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
         let timeout = self.settings.timing.quorum_timeout();
         let responding = others().filter(|node| self.has_responded(*node, timeout));
-        let upto = match responding.map(|node| Self::matched(raft, node)).min() {
+        let upto = match responding.map(|node| Self::matched_index(raft, node)).min() {
             Some(slowest) if slowest < usual => {
                 slowest.max(self.log.purge_for_bytes(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
             }

@@ -52,7 +52,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// False if this member is the leader and no quorum has responded within the quorum timeout.
-    pub(super) fn has_majority(&self, raft: &OpenRaft<M>) -> bool {
+    pub(super) fn has_quorum(&self, raft: &OpenRaft<M>) -> bool {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let timeout = self.settings.timing.quorum_timeout();
@@ -62,13 +62,12 @@ impl<M: Machine> Inner<M> {
             })
     }
 
-    /// The leader and a client for it, if this member is the leader and has a quorum, or is in
-    /// contact with the leader.
+    /// The leader and a client for it, if it is this member with a quorum, or is in contact.
     pub(super) fn leader(&self, raft: &OpenRaft<M>) -> Option<(u64, Peer)> {
         let metrics = raft.metrics();
         let leader = metrics.borrow_watched().current_leader?;
         let is_live = match leader == self.identity.node {
-            true => self.has_majority(raft),
+            true => self.has_quorum(raft),
             false => self.recent_leader_contact().is_some(),
         };
         let metrics = metrics.borrow_watched();
@@ -76,20 +75,18 @@ impl<M: Machine> Inner<M> {
         is_live.then(|| (leader, self.peers.member(leader, &node.addr)))
     }
 
-    /// Resolves when this leader should abandon a pending write of this size. Never resolves in a
-    /// single-member group.
-    pub(super) async fn majority_lost(&self, raft: &OpenRaft<M>, bytes: usize) {
+    /// Resolves when this leader should abandon a write of this size; never in a group of one.
+    pub(super) async fn quorum_lost(&self, raft: &OpenRaft<M>, bytes: usize) {
         if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
             return pending().await;
         }
         let grace = LEADER_POLL + processing_time(bytes);
-        let lost = absent_for(grace, || self.has_majority(raft));
+        let lost = absent_for(grace, || self.has_quorum(raft));
         // A deposed leader learns the outcome only from its successor, which may not reach it.
         with_timeout(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
     }
 
-    /// Resolves when this member has had no leader for the leader timeout plus the processing time
-    /// of `bytes`.
+    /// Resolves after the leader timeout plus the processing time of `bytes` without a leader.
     pub(super) async fn no_leader(&self, raft: &OpenRaft<M>, bytes: usize) {
         let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
         absent_for(grace, || self.leader(raft).is_some()).await;
@@ -102,8 +99,7 @@ impl<M: Machine> Inner<M> {
         let grace = self.settings.timing.election_min();
         let current = || self.leader(raft).map(|(node, _)| node);
         let unreachable = absent_for(grace + processing_time(bytes), || current() == Some(leader));
-        // Once a successor is known, allow no extra time for the write's size, because later writes
-        // wait behind it.
+        // Once a successor is known, allow no extra time for size: later writes are waiting.
         let replaced = absent_for(grace, || current().is_none_or(|node| node == leader));
         future::or(unreachable, replaced).await;
     }

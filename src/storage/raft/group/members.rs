@@ -47,11 +47,11 @@ impl<M: Machine> Inner<M> {
             return failed("this member has applied entries that the leader's log contradicts");
         }
         match request {
-            Request::Vote(_) | Request::PreVote(_) if !self.is_at(&raft, from, address) => {
+            Request::Vote(_) | Request::PreVote(_) if !self.is_at_address(&raft, from, address) => {
                 failed(format!("member {from:016x} has not been verified at {address}"))
             }
             Request::Join { .. } | Request::Remove { .. } | Request::MoveLeader { .. }
-                if !raft.is_leader() || !self.has_majority(&raft) =>
+                if !raft.is_leader() || !self.has_quorum(&raft) =>
             {
                 Response::NotLeader(self.leader(&raft).map(|(leader, _)| leader))
             }
@@ -88,7 +88,7 @@ impl<M: Machine> Inner<M> {
                 self.remove(&raft, &address).await.unwrap_or_else(failed)
             }
             Request::Revoke { address } => self.revoke(&address),
-            Request::CanLead => self.offer_to_lead(),
+            Request::CanLead => self.handle_can_lead(),
             Request::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
                 Ok(result) => result.map_or_else(failed, |()| Response::Done),
                 Err(fatal) => failed(fatal),
@@ -102,7 +102,7 @@ impl<M: Machine> Inner<M> {
 
     /// Returns false if the member `node` is known to be at another address. The sender may then be
     /// a clone of it, and must not be elected under its id.
-    fn is_at(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
+    fn is_at_address(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
         let members = Self::membership(raft);
         let recorded = members.membership().get_node(&node);
         recorded.is_none_or(|recorded| self.peers.address(node, &recorded.addr) == address)

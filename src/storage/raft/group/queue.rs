@@ -153,8 +153,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Returns the error with which commands are currently rejected, if any, and counts the
-    /// rejection.
+    /// Returns and counts the error with which commands are currently rejected, if any.
     pub(super) fn rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, cause) = match &*self.state.borrow() {
@@ -234,20 +233,19 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Commits and applies a batch. `None`: nothing was written, because this member is not the
-    /// leader or is handing over.
+    /// Commits and applies a batch. `None`: not written, as this member is not the active leader.
     pub(super) async fn write_as_leader(
         &self,
         raft: &OpenRaft<M>,
         batch: Batch,
     ) -> Result<Option<(LogId, Reply)>, ProposeError> {
-        if self.leadership.is_paused() || !self.has_majority(raft) {
+        if self.leadership.is_paused() || !self.has_quorum(raft) {
             return Ok(None);
         }
         let bytes = batch.0.len();
         let written = async { Some(raft.client_write(batch).await) };
         let lost = async {
-            self.majority_lost(raft, bytes).await;
+            self.quorum_lost(raft, bytes).await;
             None
         };
         match future::or(written, lost).await {

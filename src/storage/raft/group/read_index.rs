@@ -18,7 +18,7 @@ impl<M: Machine> Group<M> {
         let linearized = async {
             loop {
                 match self.0.read_index().await {
-                    Some(index) => return self.0.applied.visible(index).await,
+                    Some(index) => return self.0.applied.wait_visible(index).await,
                     // An election may be in progress.
                     None => sleep(LEADER_RETRY).await,
                 }
@@ -33,7 +33,7 @@ impl<M: Machine> Inner<M> {
         let raft = self.raft.borrow().clone()?;
         let (leader, peer) = self.leader(&raft)?;
         if leader == self.identity.node {
-            return confirm(&raft).await;
+            return confirm_read_index(&raft).await;
         }
         let call = async |request| {
             peer.call(PeerChannel::Control, &request, READ_INDEX_TIMEOUT).await.ok()
@@ -41,8 +41,7 @@ impl<M: Machine> Inner<M> {
         let requested = async {
             match call(Request::ReadIndex).await? {
                 Response::ReadIndex(index) => Some(index),
-                // An older leader does not know the request. An empty entry that it commits gives
-                // the same guarantee, at the cost of a write.
+                // An older leader lacks this request. Committing an empty entry is equivalent.
                 Response::Failed(_) => match call(Request::Propose(pack(&[]))).await? {
                     Response::Written(id) => Some(id.index()),
                     _ => None,
@@ -58,13 +57,12 @@ impl<M: Machine> Inner<M> {
     }
 
     pub(super) async fn handle_read_index(&self, raft: &OpenRaft<M>) -> Response {
-        confirm(raft).await.map_or(Response::NotLeader(None), Response::ReadIndex)
+        confirm_read_index(raft).await.map_or(Response::NotLeader(None), Response::ReadIndex)
     }
 }
 
-/// The read index, if a quorum confirms that this member is still the leader. Uses no lease, so it
-/// does not depend on clocks.
-async fn confirm<M: Machine>(raft: &OpenRaft<M>) -> Option<u64> {
+/// The read index, if a quorum confirms this member's leadership. Uses no lease, and so no clocks.
+async fn confirm_read_index<M: Machine>(raft: &OpenRaft<M>) -> Option<u64> {
     let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
     Some(linearizer.read_log_id().index())
 }

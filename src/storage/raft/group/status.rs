@@ -31,7 +31,7 @@ pub enum Role {
     Follower,
     Candidate,
     Learner,
-    /// Not taking part: stopped, or storage has failed.
+    /// Not participating: stopped, or storage has failed.
     None,
 }
 

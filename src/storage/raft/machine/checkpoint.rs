@@ -30,8 +30,7 @@ pub(super) struct Changes {
     membership: StoredMembership,
 }
 
-/// A record's map entry with its spare capacity, and the spare capacity of its buffers. For a small
-/// config this is more than the record itself.
+/// Map entry and unused buffer capacity per record; more than a small config's record itself.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 
 /// The memory of a pending record.
@@ -51,8 +50,7 @@ impl PendingRecords {
         }
     }
 
-    /// The pending value of a record, or `Some(None)` if it was removed; `None` if it has not
-    /// changed.
+    /// A record's pending value: `Some(None)` if it was removed, `None` if it is unchanged.
     pub fn get(&self, table: Table, key: &Bytes) -> Option<Option<Bytes>> {
         self.records.get(&(table, key.clone())).cloned()
     }
@@ -93,21 +91,21 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Returns true if enough commands or bytes are pending to write a checkpoint.
-    pub(super) fn is_due(&self) -> bool {
+    pub(super) fn is_checkpoint_due(&self) -> bool {
         let pending = self.pending.borrow();
         pending.commands >= CHECKPOINT_COMMANDS || pending.bytes >= CHECKPOINT_BYTES
     }
 
     /// Whether anything was applied that is not in the checkpoint.
-    pub fn is_ahead(&self) -> bool {
+    pub fn has_unsaved_entries(&self) -> bool {
         self.last.get() > self.checkpointed.get()
     }
 
     /// Starts a checkpoint in the background. If one is being written, waits only while too many
     /// bytes of records are pending.
     pub(super) async fn checkpoint_or_wait(this: &Rc<Self>) {
-        if !this.writing.get() {
-            this.writing.set(true);
+        if !this.is_checkpointing.get() {
+            this.is_checkpointing.set(true);
             let applied = this.clone();
             executor::spawn(async move {
                 // The store keeps the error, and the group checks it every second. The records stay
@@ -121,8 +119,10 @@ impl<M: Machine> Applied<M> {
             .detach();
             return;
         }
-        let too_much =
-            || this.pending.borrow().bytes >= this.pending_bytes_max.get() && this.writing.get();
+        let too_much = || {
+            this.pending.borrow().bytes >= this.pending_bytes_max.get()
+                && this.is_checkpointing.get()
+        };
         poll_fn(|cx| {
             if !too_much() {
                 return Poll::Ready(());
@@ -135,14 +135,14 @@ impl<M: Machine> Applied<M> {
 
     /// Waits for any checkpoint in progress, then writes one of everything applied.
     pub async fn checkpoint_now(&self) -> Result<(), StoreError> {
-        self.hold().await;
+        self.lock_checkpoints().await;
         self.write_checkpoint().await
     }
 
-    /// Waits until no checkpoint is being written, then blocks new ones until `allow_next`.
-    pub(super) async fn hold(&self) {
+    /// Waits for any checkpoint in progress, then blocks new ones until `unlock_checkpoints`.
+    pub(super) async fn lock_checkpoints(&self) {
         poll_fn(|cx| {
-            if !self.writing.replace(true) {
+            if !self.is_checkpointing.replace(true) {
                 return Poll::Ready(());
             }
             self.checkpoint_waiters.borrow_mut().add(cx);
@@ -152,15 +152,15 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Runs `work` while no checkpoint is being written.
-    pub async fn while_held<T>(&self, work: impl Future<Output = T>) -> T {
-        self.hold().await;
+    pub async fn without_checkpoints<T>(&self, work: impl Future<Output = T>) -> T {
+        self.lock_checkpoints().await;
         let done = work.await;
-        self.allow_next();
+        self.unlock_checkpoints();
         done
     }
 
-    pub(super) fn allow_next(&self) {
-        self.writing.set(false);
+    pub(super) fn unlock_checkpoints(&self) {
+        self.is_checkpointing.set(false);
         self.checkpoint_waiters.borrow_mut().wake();
     }
 
@@ -168,8 +168,7 @@ impl<M: Machine> Applied<M> {
         self.write_changes(self.take_changes()).await.map(drop)
     }
 
-    /// Takes the pending changes. Call it after [`hold`](Self::hold), and pass the result to
-    /// `write_changes`.
+    /// Takes the pending changes for `write_changes`. Call `lock_checkpoints` first.
     pub(super) fn take_changes(&self) -> Changes {
         let (records, commands) = self.pending.borrow_mut().take();
         Changes { records, commands, last: self.last.get(), membership: self.membership() }
@@ -182,8 +181,7 @@ impl<M: Machine> Applied<M> {
             let result = file.checkpoint(&mut records, last, membership);
             Ok((result, records))
         };
-        // If the thread has ended, the records are lost. That is harmless, because nothing is
-        // written any more.
+        // If the thread has ended, the records are lost, but nothing is written any more.
         let (result, records) =
             self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
         match &result {
@@ -193,7 +191,7 @@ impl<M: Machine> Applied<M> {
                 self.pending.borrow_mut().requeue(records, commands);
             }
         }
-        self.allow_next();
+        self.unlock_checkpoints();
         result
     }
 }

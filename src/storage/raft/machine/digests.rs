@@ -58,7 +58,7 @@ impl<M: Machine> Applied<M> {
         if this.digests.in_progress.get() {
             return;
         }
-        this.hold().await;
+        this.lock_checkpoints().await;
         this.digests.in_progress.set(true);
         let (applied, changes) = (this.clone(), this.take_changes());
         executor::spawn(async move {
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_format_of_history_rows_does_not_change_the_digest() {
+    fn digest_ignores_history_row_format() {
         let (mut inline, mut apart) = (Totals::default(), Totals::default());
         inline.add(Table::History as u8, 1, 100);
         apart.add(Table::History as u8, 2, 40);

@@ -7,7 +7,7 @@ use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
 use crate::raft::store::early_open::{Verified, VerifiedWaiter};
 use crate::raft::store::redb_file::Identity;
-use crate::raft::store::state_file::{Cursor, Head, RecordBatch};
+use crate::raft::store::state_file::{CheckpointMeta, Cursor, RecordBatch};
 use crate::raft::types::{SnapshotMeta, Types};
 use futures_lite::future::zip;
 use nacre_runtime::process::memory;
@@ -27,7 +27,7 @@ pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Stor
 #[derive(Debug)]
 pub struct Opened {
     pub identity: Identity,
-    pub head: Head,
+    pub head: CheckpointMeta,
     /// True if the checkpoint's records are already loaded into the machine.
     pub is_loaded: bool,
 }
@@ -40,7 +40,7 @@ pub async fn open<M: Machine>(
     fresh: Identity,
     may_create: bool,
 ) -> Result<Opened, StoreError> {
-    if !store.opens_early() {
+    if !store.has_early_reader() {
         let opened = store.state(move |file| file.open(fresh, may_create, None)).await;
         return opened.map(|(identity, head)| Opened { identity, head, is_loaded: false });
     }
@@ -48,7 +48,7 @@ pub async fn open<M: Machine>(
     let opening = store.state(move |file| file.open(fresh, may_create, Some(verified)));
     let (opened, read) = zip(opening, read_early(store, machine, waiter)).await;
     // The early read must end before anything is written to the file.
-    store.end_early().await;
+    store.close_early_reader().await;
     let (identity, head) = opened?;
     let is_loaded = read.is_ok_and(|early| early == head);
     if is_loaded {
@@ -64,7 +64,7 @@ async fn read_early<M: Machine>(
     store: &Store,
     machine: &mut M,
     waiter: VerifiedWaiter,
-) -> Result<Head, StoreError> {
+) -> Result<CheckpointMeta, StoreError> {
     let head = store.early(move |file| file.open(waiter)).await?;
     let read = |cursor, totals| store.early(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
@@ -73,9 +73,8 @@ async fn read_early<M: Machine>(
 
 /// Completes loading, after the whole checkpoint has been read.
 pub fn finish(machine: &mut impl Machine) {
-    machine.loaded();
-    // Release the chunks' memory explicitly, because they were allocated on one thread and freed on
-    // another.
+    machine.finish_load();
+    // The chunks were allocated and freed on different threads, so release their pages explicitly.
     memory::release_free_pages();
 }
 
@@ -116,26 +115,23 @@ fn load_records(
 
 impl<M: Machine> Applied<M> {
     /// Replaces the state by a snapshot, first on disk in one transaction, then in memory. Vote and
-    /// log are not changed.
-    ///
-    /// # Errors
-    /// Disk errors or an invalid chunk, in which case the old state is kept. After an unsupported
-    /// record the snapshot stays on disk, where a newer binary finds it.
+    /// log are not changed. After a disk error or an invalid chunk, the old state is kept. After an
+    /// unsupported record the snapshot stays on disk, where a newer binary finds it.
     pub(super) async fn install(
         &self,
         meta: &SnapshotMeta,
         snapshot: SnapshotStream,
     ) -> Result<(), StoreError> {
-        self.hold().await;
-        let result = self.install_held(meta, snapshot).await;
-        self.allow_next();
+        self.lock_checkpoints().await;
+        let result = self.install_locked(meta, snapshot).await;
+        self.unlock_checkpoints();
         if let Err(error @ StoreError::Unsupported(_)) = &result {
             self.store.record_error(error);
         }
         result
     }
 
-    async fn install_held(
+    async fn install_locked(
         &self,
         meta: &SnapshotMeta,
         mut snapshot: SnapshotStream,
@@ -159,7 +155,7 @@ impl<M: Machine> Applied<M> {
         self.last.set(last);
         *self.membership.borrow_mut() = membership;
         self.reload().await?;
-        self.outputs.settled(last);
+        self.outputs.set_visible(last);
         Ok(())
     }
 

@@ -10,8 +10,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-/// Maximum entries whose outputs are retained. The outcome of an older entry is reported as
-/// unknown.
+/// Maximum entries whose outputs are retained. Older outcomes are reported as unknown.
 const ENTRIES_MAX: usize = 1_024;
 
 /// The outputs of the most recently applied entries, retained only while there are waiters.
@@ -20,7 +19,7 @@ pub struct RecentOutputs<A> {
     waiters: Cell<usize>,
     outputs: RefCell<VecDeque<(LogId, Vec<A>)>>,
     /// The last entry whose result readers can see.
-    settled: Cell<Option<LogId>>,
+    last_visible: Cell<Option<LogId>>,
     wakers: RefCell<WakerSet>,
 }
 
@@ -29,7 +28,7 @@ impl<A> Default for RecentOutputs<A> {
         Self {
             waiters: Cell::new(0),
             outputs: RefCell::default(),
-            settled: Cell::new(None),
+            last_visible: Cell::new(None),
             wakers: RefCell::default(),
         }
     }
@@ -50,15 +49,15 @@ impl<A: Clone> RecentOutputs<A> {
     }
 
     /// Records that readers see every entry up to `last`, and wakes the waiters.
-    pub fn settled(&self, last: Option<LogId>) {
-        self.settled.set(last);
+    pub fn set_visible(&self, last: Option<LogId>) {
+        self.last_visible.set(last);
         self.wakers.borrow_mut().wake();
     }
 
     /// Waits until readers see the entry with this index.
-    pub async fn visible(&self, index: u64) {
+    pub async fn wait_visible(&self, index: u64) {
         poll_fn(|cx| {
-            if self.settled.get().index() >= Some(index) {
+            if self.last_visible.get().index() >= Some(index) {
                 return Poll::Ready(());
             }
             self.wakers.borrow_mut().add(cx);
@@ -81,7 +80,7 @@ impl<A: Clone> OutputGuard<A> {
     /// Waits until the entry is applied and visible, and returns its outputs. `None` if they are
     /// unknown because this member received the entry as part of a snapshot.
     pub async fn outputs(&self, id: &LogId) -> Option<Vec<A>> {
-        self.0.visible(id.index()).await;
+        self.0.wait_visible(id.index()).await;
         let recent = self.0.outputs.borrow();
         recent.iter().find(|(entry, _)| entry == id).map(|(_, outputs)| outputs.clone())
     }

@@ -20,7 +20,7 @@ struct Shared<T> {
 }
 
 impl<T> Shared<T> {
-    fn changed(&self) {
+    fn notify_changed(&self) {
         self.version.set(self.version.get() + 1);
         self.waiters.borrow_mut().wake();
     }
@@ -32,7 +32,7 @@ pub struct LocalWatchSender<T>(Rc<Shared<T>>);
 #[derive(Debug)]
 pub struct LocalWatchReceiver<T> {
     shared: Rc<Shared<T>>,
-    seen: u64,
+    seen_version: u64,
 }
 
 impl Watch for LocalWatch {
@@ -48,7 +48,7 @@ impl Watch for LocalWatch {
             receivers: Cell::new(1),
             waiters: RefCell::default(),
         });
-        (LocalWatchSender(shared.clone()), LocalWatchReceiver { shared, seen: 0 })
+        (LocalWatchSender(shared.clone()), LocalWatchReceiver { shared, seen_version: 0 })
     }
 }
 
@@ -58,7 +58,7 @@ impl<T> WatchSender<LocalWatch, T> for LocalWatchSender<T> {
             return Err(SendError(value));
         }
         let old = self.0.value.replace(value);
-        self.0.changed();
+        self.0.notify_changed();
         drop(old);
         Ok(())
     }
@@ -69,7 +69,7 @@ impl<T> WatchSender<LocalWatch, T> for LocalWatchSender<T> {
     {
         let modified = modify(&mut self.0.value.borrow_mut());
         if modified {
-            self.0.changed();
+            self.0.notify_changed();
         }
         modified
     }
@@ -80,7 +80,7 @@ impl<T> WatchSender<LocalWatch, T> for LocalWatchSender<T> {
 
     fn subscribe(&self) -> LocalWatchReceiver<T> {
         self.0.receivers.set(self.0.receivers.get() + 1);
-        LocalWatchReceiver { shared: self.0.clone(), seen: self.0.version.get() }
+        LocalWatchReceiver { shared: self.0.clone(), seen_version: self.0.version.get() }
     }
 }
 
@@ -104,8 +104,8 @@ impl<T> WatchReceiver<LocalWatch, T> for LocalWatchReceiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         poll_fn(|cx| {
             let version = self.shared.version.get();
-            if version != self.seen {
-                self.seen = version;
+            if version != self.seen_version {
+                self.seen_version = version;
                 return Poll::Ready(Ok(()));
             }
             if self.shared.senders.get() == 0 {
@@ -122,7 +122,7 @@ impl<T> WatchReceiver<LocalWatch, T> for LocalWatchReceiver<T> {
     }
 
     fn borrow_and_update(&mut self) -> Ref<'_, T> {
-        self.seen = self.shared.version.get();
+        self.seen_version = self.shared.version.get();
         self.shared.value.borrow()
     }
 }
@@ -130,7 +130,7 @@ impl<T> WatchReceiver<LocalWatch, T> for LocalWatchReceiver<T> {
 impl<T> Clone for LocalWatchReceiver<T> {
     fn clone(&self) -> Self {
         self.shared.receivers.set(self.shared.receivers.get() + 1);
-        Self { shared: self.shared.clone(), seen: self.seen }
+        Self { shared: self.shared.clone(), seen_version: self.seen_version }
     }
 }
 

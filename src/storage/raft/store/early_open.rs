@@ -8,7 +8,7 @@
 
 use super::StoreContext;
 use super::redb_file::{FileError, META};
-use super::state_file::{self, Cursor, Head, RecordBatch, read_head};
+use super::state_file::{self, CheckpointMeta, Cursor, RecordBatch, read_head};
 use super::worker::WorkerState;
 use crate::raft::encoding::Totals;
 use crate::raft::error::StoreError;
@@ -69,7 +69,7 @@ impl Verified {
 /// file is never modified.
 pub struct EarlyOpen {
     files: Arc<dyn Files>,
-    open: Option<Database>,
+    database: Option<Database>,
     closed: Arc<AtomicBool>,
 }
 
@@ -81,16 +81,12 @@ impl fmt::Debug for EarlyOpen {
 
 impl EarlyOpen {
     pub fn new(shared: &StoreContext) -> Self {
-        Self { files: shared.files.clone(), open: None, closed: Arc::default() }
+        Self { files: shared.files.clone(), database: None, closed: Arc::default() }
     }
 
     /// Waits for the page verification, then opens the file if it needs no repair, i.e. if its last
-    /// commit was a checkpoint.
-    ///
-    /// # Errors
-    /// The file cannot be read early. The error is always [`StoreError::Rejected`] and is not
-    /// fatal.
-    pub fn open(&mut self, waiter: VerifiedWaiter) -> Result<Head, StoreError> {
+    /// commit was a checkpoint. Errors are always [`StoreError::Rejected`], and not fatal.
+    pub fn open(&mut self, waiter: VerifiedWaiter) -> Result<CheckpointMeta, StoreError> {
         waiter.signal.recv().map_err(|_| rejected("page verification failed"))?;
         let file = self.files.open(state_file::NAME).map_err(rejected)?;
         let overlay = Overlay::new(file).map_err(rejected)?;
@@ -98,7 +94,7 @@ impl EarlyOpen {
         builder.set_cache_size(STORE_CACHE_BYTES);
         builder.set_repair_callback(RepairSession::abort);
         let backend = ClosableOverlay { overlay, closed: self.closed.clone() };
-        self.open = Some(builder.create_with_backend(backend).map_err(rejected)?);
+        self.database = Some(builder.create_with_backend(backend).map_err(rejected)?);
         self.read(|txn| read_head(&txn.open_table(META)?))
     }
 
@@ -114,7 +110,7 @@ impl EarlyOpen {
     pub fn close(&mut self) {
         // Without this, redb would write a final commit that nothing needs.
         self.closed.store(true, Ordering::Release);
-        self.open = None;
+        self.database = None;
         memory::release_free_pages();
     }
 
@@ -122,7 +118,7 @@ impl EarlyOpen {
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, FileError>,
     ) -> Result<T, StoreError> {
-        let database = self.open.as_ref().ok_or_else(|| rejected("the file is not open"))?;
+        let database = self.database.as_ref().ok_or_else(|| rejected("the file is not open"))?;
         let txn = database.begin_read().map_err(rejected)?;
         work(&txn).map_err(|error| rejected(format!("{error:?}")))
     }

@@ -63,13 +63,13 @@ pub struct LogFile {
     /// `None` after a write has failed, because the end of the file is unknown then.
     open: Option<OpenLog>,
     /// Bytes read or appended since unused memory was last returned to the system.
-    handled_bytes: usize,
+    bytes_since_release: usize,
 }
 
 impl LogFile {
     pub fn new(shared: &StoreContext) -> Self {
         let first_error = FirstError::new(shared, NAME);
-        Self { shared: shared.clone(), first_error, open: None, handled_bytes: 0 }
+        Self { shared: shared.clone(), first_error, open: None, bytes_since_release: 0 }
     }
 
     /// Whether a log exists, of this or an earlier version.
@@ -77,11 +77,8 @@ impl LogFile {
         Ok(files.exists(NAME)? || files.exists(legacy::NAME)?)
     }
 
-    /// Opens the file, or creates it with `new_identity` if it does not exist. A missing log is an
-    /// error if a checkpoint exists (`has_state`), because the log was then lost.
-    ///
-    /// # Errors
-    /// Disk errors; another format; a gap between entries; a wrong checksum.
+    /// Opens the file, or creates it with `new_identity`. Fails on an unknown format, a gap, a bad
+    /// checksum, or if the log is missing although a checkpoint exists (`has_state`).
     pub fn open(
         &mut self,
         new_identity: Identity,
@@ -121,7 +118,7 @@ impl LogFile {
         // The buffers used for reading are freed now. The entries are freed later by their users,
         // so the next idle maintenance returns memory once more.
         memory::release_free_pages();
-        self.handled_bytes = RELEASE_MEMORY_LOG_BYTES;
+        self.bytes_since_release = RELEASE_MEMORY_LOG_BYTES;
         Ok(opened)
     }
 
@@ -139,8 +136,7 @@ impl LogFile {
             replay::read(&file, &head, &mut |problem| Err(FileError::Invalid(problem)))?;
         let end = head.slot_offset(replayed.slot_count);
         if file.len()? > end {
-            // A slot whose creation was interrupted. Remove it, so that its contents do not
-            // reappear in the next new slot.
+            // Remove a partly created slot, so that its contents do not reappear in a new one.
             file.set_len(end)?;
             file.sync_data()?;
         }
@@ -190,7 +186,7 @@ impl LogFile {
 
     /// Appends entries and syncs them to disk.
     pub fn append(&mut self, entries: &[StoredEntry]) -> Result<(), StoreError> {
-        self.handled_bytes += entries.iter().map(StoredEntry::len).sum::<usize>();
+        self.bytes_since_release += entries.iter().map(StoredEntry::len).sum::<usize>();
         self.write("append", |open| open.append(entries))
     }
 
@@ -198,7 +194,7 @@ impl LogFile {
     pub fn save_vote(&mut self, vote: &Vote) -> Result<(), StoreError> {
         self.write("vote", |open| {
             open.begin()?;
-            open.record(Kind::Vote, 0, &put_vote(vote))?;
+            open.add_record(Kind::Vote, 0, &put_vote(vote))?;
             open.commit()?;
             open.vote = Some(*vote);
             Ok(())
@@ -212,7 +208,7 @@ impl LogFile {
                 open.rows.pop_back();
             }
             open.begin()?;
-            open.record(Kind::Truncate, from, &[])?;
+            open.add_record(Kind::Truncate, from, &[])?;
             open.commit()
         })
     }
@@ -236,11 +232,7 @@ impl LogFile {
         })
     }
 
-    /// Reads the entries of a range, at most [`LOG_READ_BYTES_MAX`] bytes unless the first one
-    /// alone is larger.
-    ///
-    /// # Errors
-    /// Disk errors; a wrong checksum.
+    /// Reads a range of entries, up to [`LOG_READ_BYTES_MAX`] unless the first alone is larger.
     pub fn read(&mut self, from: u64, to: u64) -> Result<Vec<StoredEntry>, StoreError> {
         let read = match &self.open {
             Some(open) => open.read(from, to),
@@ -255,11 +247,10 @@ impl LogFile {
             return Ok(());
         }
         let closed = self.write("close", |open| {
-            // Write the close marker in a separate commit, so that a torn marker corrupts nothing
-            // else.
+            // The close marker gets its own commit, so that tearing it corrupts nothing else.
             open.begin()?;
             open.commit()?;
-            open.record(Kind::Closed, 0, &[])?;
+            open.add_record(Kind::Closed, 0, &[])?;
             open.commit()
         });
         self.open = None;
@@ -291,8 +282,8 @@ impl WorkerState for LogFile {
             // An error is kept and returned to the next write.
             let _ = self.write("purge", OpenLog::shrink);
         }
-        if self.handled_bytes >= RELEASE_MEMORY_LOG_BYTES {
-            self.handled_bytes = 0;
+        if self.bytes_since_release >= RELEASE_MEMORY_LOG_BYTES {
+            self.bytes_since_release = 0;
             memory::release_free_pages();
         }
     }
@@ -391,29 +382,27 @@ impl OpenLog {
         }
     }
 
-    /// Starts a commit with the pending truncate and purge records, which must precede all other
-    /// records.
+    /// Starts a commit with the pending truncate and purge records, which must come first.
     fn begin(&mut self) -> Result<(), FileError> {
         if let Some(from) = self.torn_from.take() {
-            self.record(Kind::Truncate, from, &[])?;
+            self.add_record(Kind::Truncate, from, &[])?;
         }
         if self.purge_unsaved {
             let mut bytes = Vec::new();
             put_log_id(&mut bytes, self.purged.as_ref());
-            self.record(Kind::Purge, 0, &bytes)?;
+            self.add_record(Kind::Purge, 0, &bytes)?;
             self.purge_unsaved = false;
         }
         Ok(())
     }
 
-    fn record(&mut self, kind: Kind, key: u64, bytes: &[u8]) -> Result<(), FileError> {
+    fn add_record(&mut self, kind: Kind, key: u64, bytes: &[u8]) -> Result<(), FileError> {
         self.reserve(bytes.len())?;
         put_record(&mut self.buffer, kind, key, bytes.len()).copy_from_slice(bytes);
         Ok(())
     }
 
-    /// Ensures space for a record of `bytes` bytes. If the current slot is too full, writes the
-    /// commit and starts a new slot.
+    /// Ensures space for a record of `bytes` bytes, committing and starting a new slot if needed.
     fn reserve(&mut self, bytes: usize) -> Result<(), FileError> {
         let needed = self.buffer.len() + RECORD_HEAD_BYTES + bytes;
         if needed > self.head.slot_bytes - self.next_offset {

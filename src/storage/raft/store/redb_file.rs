@@ -19,8 +19,7 @@ use std::sync::Arc;
 /// The metadata table of each file: its identity, its format version, and single values.
 pub const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 
-/// Metadata key of the file's format version.
-const FORMAT: &str = "format";
+const FORMAT_KEY: &str = "format";
 
 /// The newest format version that this program reads and writes.
 ///
@@ -37,10 +36,9 @@ pub const FORMAT_BASE: u32 = 2;
 const FORMAT_OLDEST: u32 = 1;
 
 /// Metadata key of the node ID and cluster ID.
-const IDENTITY: &str = "identity";
+const IDENTITY_KEY: &str = "identity";
 
-/// Error message for an empty file. A valid file is never empty, because it gets its final name
-/// only when complete.
+/// The error for an empty file. Valid files are renamed into place complete, so are never empty.
 pub const EMPTY: &str = "the file is empty";
 
 /// Identifies the node and cluster of a data directory. Created at the first start, never changed.
@@ -95,22 +93,21 @@ from_redb!(DatabaseError, TransactionError, TableError, StorageError, CommitErro
 pub struct StoreFile {
     shared: StoreContext,
     name: &'static str,
-    length: fn(&Counters) -> &Count,
-    open: Option<Database>,
-    /// The file has an older format version.
+    size_gauge: fn(&Counters) -> &Count,
+    db: Option<Database>,
+    /// True if the file has an older format version.
     needs_upgrade: bool,
     first_error: FirstError,
 }
 
 impl StoreFile {
-    /// Creates the handle without opening the file. `length` selects the gauge that reports the
-    /// file's length.
+    /// Creates the handle without opening the file. `length` selects the gauge for its size.
     pub fn new(shared: &StoreContext, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
         Self {
             shared: shared.clone(),
             name,
-            length,
-            open: None,
+            size_gauge: length,
+            db: None,
             needs_upgrade: false,
             first_error: FirstError::new(shared, name),
         }
@@ -151,7 +148,7 @@ impl StoreFile {
             put_format(&mut meta, FORMAT_BASE)?;
             let mut bytes = identity.node.to_le_bytes().to_vec();
             bytes.extend_from_slice(&identity.cluster.to_le_bytes());
-            put_meta(&mut meta, IDENTITY, &bytes)?;
+            put_meta(&mut meta, IDENTITY_KEY, &bytes)?;
             drop(meta);
             fill(txn)
         })?;
@@ -187,22 +184,21 @@ impl StoreFile {
         existing: Option<Option<Verified>>,
     ) -> Result<(), StoreError> {
         let StoreContext { health, counters, .. } = self.shared.clone();
-        let guard = GuardedFile::new(file, health, counters, self.length);
+        let guard = GuardedFile::new(file, health, counters, self.size_gauge);
         if existing.is_some() {
             sync_and_drop_cache(&**self.files(), self.name, &guard)
                 .map_err(|error| self.first_error.classify_io("open", &error))?;
         }
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
-        // Read every page and check its checksum. A plain open trusts a file that was closed
-        // cleanly, and a flipped bit in its free list would let redb overwrite pages that are in
-        // use.
+        // Verify every page. A plain open trusts a cleanly closed file, and a flipped bit in its
+        // free list would let redb overwrite live pages.
         builder.set_check_integrity_on_open(existing.is_some());
         if let Some(verified) = existing.flatten() {
             builder.set_repair_callback(move |session| verified.on_progress(session));
         }
         let opened = builder.create_with_backend(guard);
-        self.open = Some(opened.map_err(|error| self.record_error("open", error.into()))?);
+        self.db = Some(opened.map_err(|error| self.record_error("open", error.into()))?);
         Ok(())
     }
 
@@ -272,12 +268,12 @@ impl StoreFile {
 
     fn database(&self) -> Result<&Database, FileError> {
         let closed = || FileError::Redb(redb::Error::DatabaseClosed);
-        self.open.as_ref().ok_or_else(closed)
+        self.db.as_ref().ok_or_else(closed)
     }
 
     /// Closes the file cleanly, or as far as possible after an error.
     pub fn close(&mut self) -> Result<(), StoreError> {
-        match self.open.take() {
+        match self.db.take() {
             Some(open) => open.close().map_err(|error| self.record_error("close", error.into())),
             None => Ok(()),
         }
@@ -286,7 +282,7 @@ impl StoreFile {
 
 /// The format version of the file, if this program supports it.
 fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u32, FileError> {
-    let format = get_meta(meta, FORMAT)?.ok_or("the format version is missing".to_owned())?;
+    let format = get_meta(meta, FORMAT_KEY)?.ok_or("the format version is missing".to_owned())?;
     let format = format.as_ref().try_into().map(u32::from_le_bytes);
     match format.map_err(|_| "the format version is truncated".to_owned())? {
         supported @ FORMAT_OLDEST..=FORMAT_VERSION => Ok(supported),
@@ -301,7 +297,7 @@ pub fn put_format(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     version: u32,
 ) -> Result<(), FileError> {
-    put_meta(meta, FORMAT, &version.to_le_bytes())
+    put_meta(meta, FORMAT_KEY, &version.to_le_bytes())
 }
 
 /// Reads the identity and checks the format version.
@@ -309,7 +305,7 @@ pub fn read_identity(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Identity, FileError> {
     read_format(meta)?;
-    let bytes = get_meta(meta, IDENTITY)?.ok_or("the node identity is missing".to_owned())?;
+    let bytes = get_meta(meta, IDENTITY_KEY)?.ok_or("the node identity is missing".to_owned())?;
     let truncated = || FileError::Invalid("the node identity is truncated".to_owned());
     let (node, cluster) = bytes.split_at_checked(8).ok_or_else(truncated)?;
     Ok(Identity {

@@ -14,7 +14,7 @@ use crate::raft::encoding::{
     take_stored_membership,
 };
 use crate::raft::error::StoreError;
-use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, READERS_MAX};
+use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, SNAPSHOT_READERS_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
 use install::Install;
@@ -31,16 +31,16 @@ pub const RECORDS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("records
 
 pub const NAME: &str = "state.redb";
 
-const APPLIED: &str = "applied";
-const MEMBERSHIP: &str = "membership";
-const TOTALS: &str = "totals";
+const APPLIED_KEY: &str = "applied";
+const MEMBERSHIP_KEY: &str = "membership";
+const TOTALS_KEY: &str = "totals";
 
 /// Bytes before the value of a stored record: the checksum.
 const RECORD_HEAD_BYTES: usize = 4;
 
-/// Checkpoint metadata: the last applied entry, the membership, and the record totals.
+/// The last applied entry, the membership and the record totals of a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Head {
+pub struct CheckpointMeta {
     pub applied: Option<LogId>,
     pub membership: StoredMembership,
     pub totals: Totals,
@@ -56,8 +56,7 @@ pub struct StateFile {
     install: Option<Install>,
     readers: HashMap<u64, ReadTransaction>,
     next_reader: u64,
-    /// Set after large reads or writes, so that idle maintenance returns unused memory to the
-    /// system.
+    /// Set after large reads or writes, so that idle maintenance releases unused memory.
     should_release_memory: bool,
 }
 
@@ -84,7 +83,7 @@ impl StateFile {
         new_identity: Identity,
         may_create: bool,
         verified: Option<Verified>,
-    ) -> Result<(Identity, Head), StoreError> {
+    ) -> Result<(Identity, CheckpointMeta), StoreError> {
         self.check_space();
         let is_new = !self.file.exists()?;
         if is_new && !may_create {
@@ -97,9 +96,9 @@ impl StateFile {
         if is_new {
             self.file.create(new_identity, |txn| {
                 txn.open_table(RECORDS)?;
-                write_head(&mut txn.open_table(META)?, &Head::default())
+                write_head(&mut txn.open_table(META)?, &CheckpointMeta::default())
             })?;
-            return Ok((new_identity, Head::default()));
+            return Ok((new_identity, CheckpointMeta::default()));
         }
         let identity = self.file.open(verified)?;
         let head = self.file.read("read", |txn| read_head(&txn.open_table(META)?))?;
@@ -107,7 +106,7 @@ impl StateFile {
     }
 
     /// Closes the file and opens it again, after the disk was full.
-    pub fn reopen(&mut self) -> Result<Head, StoreError> {
+    pub fn reopen(&mut self) -> Result<CheckpointMeta, StoreError> {
         self.install = None;
         self.readers.clear();
         // Ignore the result: an error here would repeat one that was already reported.
@@ -120,8 +119,7 @@ impl StateFile {
         self.open(Identity { node: 0, cluster: 0 }, false, None).map(|(_, head)| head)
     }
 
-    /// Writes the changes since the last checkpoint, in one durable transaction. Returns the
-    /// totals.
+    /// Durably writes the changes since the last checkpoint in one transaction. Returns the totals.
     pub fn checkpoint(
         &mut self,
         records: &mut [Record],
@@ -134,7 +132,7 @@ impl StateFile {
         records.sort_unstable_by(|a, b| (a.table, &a.key).cmp(&(b.table, &b.key)));
         let totals = self.file.write("write a checkpoint", true, |txn| {
             let mut meta = txn.open_table(META)?;
-            let mut head = Head { applied, membership, totals: read_head(&meta)?.totals };
+            let mut head = CheckpointMeta { applied, membership, totals: read_head(&meta)?.totals };
             let mut table = txn.open_table(RECORDS)?;
             let mut key = Vec::new();
             for record in records.iter() {
@@ -166,8 +164,7 @@ impl StateFile {
         self.file.read("load", |txn| read_batch(txn, cursor, totals))
     }
 
-    /// Reads some records of one table from the last checkpoint, and passes them to `read` in the
-    /// order of `keys`.
+    /// Passes the checkpoint's records for `keys` in one table to `read`, in order.
     pub fn records<T, E: Display>(
         &mut self,
         table_id: Table,
@@ -199,10 +196,10 @@ impl StateFile {
     ///
     /// # Errors
     /// Disk errors; too many readers are open.
-    pub fn open_reader(&mut self) -> Result<(u64, Head), StoreError> {
-        if self.readers.len() >= READERS_MAX {
+    pub fn open_reader(&mut self) -> Result<(u64, CheckpointMeta), StoreError> {
+        if self.readers.len() >= SNAPSHOT_READERS_MAX {
             return Err(StoreError::Rejected(format!(
-                "the limit of {READERS_MAX} concurrent snapshot readers is reached"
+                "the limit of {SNAPSHOT_READERS_MAX} concurrent snapshot readers is reached"
             )));
         }
         let txn = self.file.begin_read("read a snapshot")?;
@@ -244,8 +241,7 @@ impl StateFile {
             return;
         }
         self.space_checked_at = Some(now());
-        // If the free space cannot be read, assume there is enough: a write on a full disk fails
-        // anyway.
+        // If the free space is unknown, assume enough: a write on a full disk fails anyway.
         let free = self.file.free_bytes().unwrap_or(u64::MAX);
         self.file.counters().free_bytes.set(free);
     }
@@ -300,8 +296,7 @@ fn escape_key(key: &[u8]) -> String {
     key.escape_ascii().to_string()
 }
 
-/// A batch of records from the tables that are loaded at startup, the cursor to continue with, and
-/// the totals so far.
+/// Records loaded at startup, the cursor to continue with, and the totals so far.
 pub type RecordBatch = (Vec<Record>, Option<Cursor>, Totals);
 
 /// Implements [`StateFile::load`] for any read transaction.
@@ -338,8 +333,7 @@ fn read_rows(
     const SKIPPED: &[u8] = &[Table::DISK_ONLY as u8];
     const AFTER_SKIPPED: &[u8] = &[Table::DISK_ONLY as u8 + 1];
     let table = txn.open_table(RECORDS)?;
-    // One allocation per chunk instead of two per record, which another thread would have to free
-    // one by one.
+    // One allocation per chunk, instead of two per record that another thread must free.
     let mut chunk: Vec<u8> = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 16);
     let mut layouts: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
@@ -425,8 +419,7 @@ fn write_record(
     };
     let checksum = record_checksum(record.table, &record.key, value);
     totals.add(table_id, checksum, value.len());
-    // `insert` returns the old value, so one tree lookup suffices. This is cheaper than reading
-    // first, although the value must be copied.
+    // `insert` returns the old value, which saves a lookup at the cost of copying the value.
     let at = key.len();
     key.extend_from_slice(&checksum.to_le_bytes());
     key.extend_from_slice(value);
@@ -439,12 +432,12 @@ fn write_record(
 
 pub fn read_head(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
-) -> Result<Head, FileError> {
+) -> Result<CheckpointMeta, FileError> {
     let missing = |key: &str| format!("metadata key \"{key}\" is missing");
-    let mut applied = get_meta(meta, APPLIED)?.ok_or_else(|| missing(APPLIED))?;
-    let membership = get_meta(meta, MEMBERSHIP)?.ok_or_else(|| missing(MEMBERSHIP))?;
-    let totals = get_meta(meta, TOTALS)?.ok_or_else(|| missing(TOTALS))?;
-    Ok(Head {
+    let mut applied = get_meta(meta, APPLIED_KEY)?.ok_or_else(|| missing(APPLIED_KEY))?;
+    let membership = get_meta(meta, MEMBERSHIP_KEY)?.ok_or_else(|| missing(MEMBERSHIP_KEY))?;
+    let totals = get_meta(meta, TOTALS_KEY)?.ok_or_else(|| missing(TOTALS_KEY))?;
+    Ok(CheckpointMeta {
         applied: take_log_id(&mut applied)?,
         membership: take_stored_membership(membership)?,
         totals: Totals::decode(totals)?,
@@ -453,14 +446,14 @@ pub fn read_head(
 
 fn write_head(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-    head: &Head,
+    head: &CheckpointMeta,
 ) -> Result<(), FileError> {
     let mut applied = Vec::new();
     put_log_id(&mut applied, head.applied.as_ref());
     if head.totals.0.contains_key(&(Table::Cluster as u8)) {
         put_format(meta, FORMAT_VERSION)?;
     }
-    put_meta(meta, APPLIED, &applied)?;
-    put_meta(meta, MEMBERSHIP, &put_stored_membership(&head.membership))?;
-    put_meta(meta, TOTALS, &head.totals.encode())
+    put_meta(meta, APPLIED_KEY, &applied)?;
+    put_meta(meta, MEMBERSHIP_KEY, &put_stored_membership(&head.membership))?;
+    put_meta(meta, TOTALS_KEY, &head.totals.encode())
 }

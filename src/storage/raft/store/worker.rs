@@ -28,14 +28,13 @@ pub type Message = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
 /// The data that a storage thread owns.
 pub trait WorkerState: Send + 'static {
-    /// Performs maintenance between jobs. Called after [`STORAGE_IDLE`] without a job, and at about
-    /// the same interval under load.
+    /// Runs between jobs: after [`STORAGE_IDLE`] without a job, and about as often under load.
     fn maintain(&mut self, is_idle: bool);
 }
 
 /// The channel for results, and the eventfd that announces them.
 #[derive(Clone)]
-pub struct Results {
+pub struct ResultSender {
     pub sender: SyncSender<Message>,
     pub core_waker: Arc<CoreWaker>,
 }
@@ -56,7 +55,7 @@ impl<F> fmt::Debug for Thread<F> {
 
 impl<F: WorkerState> Thread<F> {
     /// Starts a thread. It closes its file and ends when the sender of its jobs is dropped.
-    pub fn start(name: &str, state: F, results: Results) -> io::Result<Self> {
+    pub fn start(name: &str, state: F, results: ResultSender) -> io::Result<Self> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
         let runner = Runner { state, inbox, results, maintained_at: now(), has_failed: false };
         #[cfg(test)]
@@ -77,7 +76,7 @@ impl<F: WorkerState> Thread<F> {
 struct Runner<F> {
     state: F,
     inbox: Receiver<(u64, Job<F>)>,
-    results: Results,
+    results: ResultSender,
     maintained_at: Instant,
     /// Set when a job panics, which means that redb cannot process the file. A release build
     /// aborts; in other builds every later job fails.
@@ -101,7 +100,7 @@ impl<F: WorkerState> Runner<F> {
 
     /// Returns false if the result channel is closed.
     fn run_job(&mut self, ticket: u64, job: Job<F>) -> bool {
-        let mut result = Err(failed());
+        let mut result = Err(thread_failed_error());
         if !self.has_failed {
             let done = catch_unwind(AssertUnwindSafe(|| job(&mut self.state)));
             self.has_failed = done.is_err();
@@ -126,7 +125,7 @@ impl<F: WorkerState> Runner<F> {
     }
 }
 
-fn failed() -> StoreError {
+fn thread_failed_error() -> StoreError {
     StoreError::Latched("a storage thread failed; restart nacre".to_owned())
 }
 
@@ -166,8 +165,7 @@ impl<F: WorkerState> Worker<F> {
         }
     }
 
-    /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are in flight, and returns a permit for
-    /// another.
+    /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are in flight, and returns a permit.
     pub async fn acquire(&self) -> JobPermit {
         poll_fn(|cx| {
             if self.limiter.in_flight.get() < STORAGE_JOBS_MAX {
@@ -181,16 +179,14 @@ impl<F: WorkerState> Worker<F> {
         JobPermit(self.limiter.clone())
     }
 
-    /// Sends a job; never blocks, because `acquire` was awaited before. Returns false if the thread
-    /// has ended.
+    /// Sends a job without blocking; call `acquire` first. Returns false if the thread has ended.
     pub fn send(&self, ticket: u64, job: Job<F>) -> bool {
         #[cfg(test)]
         self.run_simulated();
         self.jobs.borrow().as_ref().is_some_and(|jobs| jobs.try_send((ticket, job)).is_ok())
     }
 
-    /// In a simulation, runs the submitted job after a simulated disk latency. Otherwise does
-    /// nothing.
+    /// In a simulation, runs the submitted job after a simulated disk latency.
     #[cfg(test)]
     fn run_simulated(&self) {
         let Some(runner) = self.runner.clone() else { return };

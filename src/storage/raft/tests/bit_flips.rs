@@ -61,7 +61,7 @@ fn verify_detects_significant_bit_flips() {
         let mask = 1 << seed.below(8);
         disk.flip(name, at, mask);
         // A panic on invalid contents counts as a finding.
-        let after = quietly(|| file_report(&disk, Thoroughness::Thorough)).unwrap();
+        let after = mute_panics(|| file_report(&disk, Thoroughness::Thorough)).unwrap();
         seen += usize::from(!after.findings.is_empty());
         if after.findings.is_empty() && after.digest != intact.digest {
             missed.push(format!("{name} byte {at} mask {mask:#x}"));
@@ -100,7 +100,7 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
                 Err(_) => None,
             }
         };
-        match quietly(|| block_on(start)) {
+        match mute_panics(|| block_on(start)) {
             None => rejected += 1,
             Some(served) if served != intact => wrong.push(format!("{name} byte {at} {mask:#x}")),
             Some(_) => {}
@@ -118,9 +118,9 @@ fn file_report_describes_contents_and_missing_files() {
     assert!(log.purged.is_some() && log.entries > 90 && log.commands == log.entries);
     assert_eq!(state.head.applied.map(|id| id.index()), log.last.map(|id| id.index()));
     assert_eq!(log.identity, state.identity);
-    files.lose("state.redb");
+    files.lose_file("state.redb");
     let report = file_report(&files, Thoroughness::Thorough).unwrap();
     assert!(report.findings[0].what.contains("missing"), "{:?}", report.findings);
-    files.lose("log.wal");
+    files.lose_file("log.wal");
     assert!(file_report(&files, Thoroughness::Thorough).is_err());
 }

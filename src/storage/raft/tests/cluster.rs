@@ -44,26 +44,27 @@ struct Summary {
     replaced: u64,
     stalls: u64,
     partitions: u64,
-    lost: u64,
-    late: u64,
-    done: u64,
+    lost_messages: u64,
+    late_messages: u64,
+    applied: u64,
     rejected: u64,
     unknown: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Disks {
+enum FsyncMode {
     Honest,
     /// The disks acknowledge fsyncs without performing them.
     Lying,
 }
 
-fn run(seed: u64, disks: Disks) -> Result<Summary, String> {
+fn run(seed: u64, disks: FsyncMode) -> Result<Summary, String> {
     let outcome = simulated::run(seed, async {
         let history = Rc::new(RefCell::new(History::default()));
         let members = Members::start(disks).await?;
-        let clients: Vec<_> =
-            (0..CLIENTS).map(|_| spawn(clients::write(members.clone(), history.clone()))).collect();
+        let clients: Vec<_> = (0..CLIENTS)
+            .map(|_| spawn(clients::run_writer(members.clone(), history.clone())))
+            .collect();
         members.inject_faults(FAULT_PERIOD).await?;
         members.heal().await?;
         for client in clients {
@@ -95,22 +96,29 @@ fn writes_are_linearizable_under_faults() {
     };
     let mut total = Summary::default();
     for seed in seeds.clone() {
-        let summary = run(seed, Disks::Honest).unwrap_or_else(|failure| panic!("{failure}"));
+        let summary = run(seed, FsyncMode::Honest).unwrap_or_else(|failure| panic!("{failure}"));
         total.kills += summary.kills;
         total.stops += summary.stops;
         total.replaced += summary.replaced;
         total.stalls += summary.stalls;
         total.partitions += summary.partitions;
-        total.lost += summary.lost;
-        total.late += summary.late;
-        total.done += summary.done;
+        total.lost_messages += summary.lost_messages;
+        total.late_messages += summary.late_messages;
+        total.applied += summary.applied;
         total.rejected += summary.rejected;
         total.unknown += summary.unknown;
     }
     println!("{total:?}");
     if seeds.end - seeds.start >= COVERING_SEEDS {
         let Summary { kills, stops, replaced, stalls, partitions, .. } = total;
-        let Summary { lost, late, done, rejected, unknown, .. } = total;
+        let Summary {
+            lost_messages: lost,
+            late_messages: late,
+            applied: done,
+            rejected,
+            unknown,
+            ..
+        } = total;
         let faults = [kills, stops, replaced, stalls, partitions, lost, late];
         let is_idle = faults.contains(&0) || [rejected, unknown].contains(&0);
         assert!(!is_idle && done > 100 * COVERING_SEEDS, "these runs prove little: {total:?}");
@@ -119,13 +127,13 @@ fn writes_are_linearizable_under_faults() {
 
 #[test]
 fn simulation_is_deterministic_for_a_seed() {
-    let first = run(0, Disks::Honest).expect("a seed of the other test");
-    assert_eq!(first, run(0, Disks::Honest).expect("the same"));
+    let first = run(0, FsyncMode::Honest).expect("a seed of the other test");
+    assert_eq!(first, run(0, FsyncMode::Honest).expect("the same"));
 }
 
 #[test]
 fn simulation_detects_skipped_fsync() {
-    let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, Disks::Lying).is_err());
+    let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, FsyncMode::Lying).is_err());
     assert!(found, "none of {LYING_DISK_SEEDS} seeds notices lost writes");
 }
 
@@ -133,7 +141,7 @@ fn simulation_detects_skipped_fsync() {
 fn large_write_to_lost_leader_does_not_delay_others() {
     let write = |number| Write { number, key: 0, expected: None }.encode();
     let scenario = async {
-        let members = Members::start(Disks::Honest).await.unwrap();
+        let members = Members::start(FsyncMode::Honest).await.unwrap();
         members.heal().await.unwrap();
         members.converge(RECOVERY).await.unwrap();
         let group = |at| members.group(at).expect("a running member").0;

@@ -5,7 +5,7 @@ use super::*;
 const KEYS: usize = 300;
 
 /// The files of a killed node, with a checkpoint of several chunks and log entries after it.
-async fn killed(files: &SimFiles) -> SimFiles {
+async fn killed_node(files: &SimFiles) -> SimFiles {
     let group = open(files).await.unwrap();
     let long = "v".repeat(10_000);
     let keys: Vec<String> = (0..KEYS).map(|key| format!("key{key}")).collect();
@@ -30,7 +30,7 @@ async fn open_and_check(files: &SimFiles) -> u64 {
 #[test]
 fn checkpoint_is_loaded_early_after_kill() {
     let files = SimFiles::default();
-    let files = block_on(async { killed(&files).await });
+    let files = block_on(async { killed_node(&files).await });
     block_on(async { assert_eq!(open_and_check(&files).await, 1) });
 }
 
@@ -39,7 +39,7 @@ fn checkpoint_is_loaded_early_after_kill() {
 #[test]
 fn checkpoint_is_not_loaded_early_if_repair_is_needed() {
     let files = SimFiles::default();
-    let files = block_on(async { killed(&files).await });
+    let files = block_on(async { killed_node(&files).await });
     let files = block_on(async {
         open_and_check(&files).await;
         after_kill(&files)
@@ -50,7 +50,7 @@ fn checkpoint_is_not_loaded_early_if_repair_is_needed() {
 #[test]
 fn checkpoint_is_loaded_early_after_clean_stop() {
     let files = SimFiles::default();
-    let files = block_on(async { killed(&files).await });
+    let files = block_on(async { killed_node(&files).await });
     block_on(async {
         let group = open(&files).await.unwrap();
         with_timeout(group.stop()).await;

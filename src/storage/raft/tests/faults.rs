@@ -51,8 +51,7 @@ fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<Toy>)) {
     });
     let files = block_on(async {
         let group = open(&files).await.unwrap();
-        // Purges the entries that the checkpoint seems to contain. The next commit writes the
-        // purge.
+        // Purge the entries that the checkpoint seems to contain; the next commit persists that.
         group.purge_to_checkpoint().await;
         put(&group, &[("b", "1")]).await.unwrap();
         put(&group, &[("c", "1")]).await.unwrap();
@@ -271,7 +270,7 @@ fn slow_disk_rejects_proposals_beyond_queue_limit() {
         let rejected = Rc::new(Cell::new(0));
         for _ in 0..100 {
             let rejected = rejected.clone();
-            group.propose(set(&[("a", &value)]), move |result| {
+            group.propose(set_command(&[("a", &value)]), move |result| {
                 rejected.set(rejected.get() + u32::from(result == Err(ProposeError::Full)));
             });
         }

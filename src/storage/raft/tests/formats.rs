@@ -124,7 +124,7 @@ fn convert_to_legacy_log(files: &SimFiles) {
     }
     drop((meta, rows));
     txn.commit().unwrap();
-    files.lose(log_file::NAME);
+    files.lose_file(log_file::NAME);
 }
 
 #[test]
@@ -141,8 +141,7 @@ fn legacy_log_conversion_survives_power_loss() {
     convert_to_legacy_log(&files);
     let error = file_report(&files, Thoroughness::Thorough).unwrap_err().to_string();
     assert!(error.contains("start nacre once"), "{error}");
-    // Cut the power at every call during the conversion: the log must be complete in one of the two
-    // files.
+    // Cut the power at every call of the conversion: one of the two files must stay complete.
     for calls in 1.. {
         let copy = files.copy();
         copy.faults(|faults| faults.calls_left = Some(calls));

@@ -1,6 +1,6 @@
 //! Tests of creating a node from a backup.
 
-use super::toy::{Toy, set};
+use super::toy::{Toy, set_command};
 use super::{block_on, with_timeout};
 use crate::raft::files::sim::SimFiles;
 use crate::raft::from_backup::{RestoreMeta, create};
@@ -14,11 +14,11 @@ async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     let group = Group::open(disk, Settings::default(), Toy::default()).await.unwrap();
     let long = "v".repeat(20_000);
     for number in 0..200 {
-        group.put(set(&[(&format!("k{number}"), &long)])).await.unwrap();
+        group.put(set_command(&[(&format!("k{number}"), &long)])).await.unwrap();
     }
     let mut copied = group.copy().await.unwrap();
     // Later writes are not part of the backup.
-    group.put(set(&[("later", "x")])).await.unwrap();
+    group.put(set_command(&[("later", "x")])).await.unwrap();
     group.checkpoint().await.unwrap();
     let mut chunks = Vec::new();
     while let Some(chunk) = copied.chunks.next().await.unwrap() {
@@ -54,7 +54,7 @@ fn restored_group_has_backup_data_and_accepts_writes() {
                 assert_eq!(toy.values.get(&b"later"[..]), None);
                 assert_eq!(toy.values.contains_key(&b"new"[..]), round == 1);
             });
-            group.put(set(&[("new", "y")])).await.unwrap();
+            group.put(set_command(&[("new", "y")])).await.unwrap();
             group.stop().await;
         }
     }));

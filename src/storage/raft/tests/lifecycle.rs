@@ -65,7 +65,7 @@ fn queued_commands_are_batched_into_one_entry() {
         let count = 3 * BATCH_COMMANDS_MAX;
         for number in 0..count {
             let results = results.clone();
-            let command = set(&[(&format!("key{number}"), "x")]);
+            let command = set_command(&[(&format!("key{number}"), "x")]);
             group.propose(command, move |result| results.borrow_mut().push((number, result)));
         }
         wait_until(|| results.borrow().len() == count).await;
@@ -88,7 +88,7 @@ fn proposals_are_rejected_when_queue_is_full() {
         let done = Rc::new(RefCell::new(0));
         for _ in 0..QUEUE_ITEMS_MAX + 10 {
             let (rejected, done) = (rejected.clone(), done.clone());
-            group.propose(set(&[("a", "1")]), move |result| match result {
+            group.propose(set_command(&[("a", "1")]), move |result| match result {
                 Ok(_) => *done.borrow_mut() += 1,
                 Err(ProposeError::Full) => *rejected.borrow_mut() += 1,
                 Err(other) => panic!("{other}"),
@@ -171,7 +171,7 @@ fn open_fails_if_a_file_is_missing() {
             group.purge_to_checkpoint().await;
             with_timeout(group.stop()).await;
         });
-        files.lose(name);
+        files.lose_file(name);
         let error = block_on(async { open(&files).await.err().unwrap() });
         assert!(matches!(&error, StoreError::Corrupt(text) if text.contains(name)), "{error}");
     }

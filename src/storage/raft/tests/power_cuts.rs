@@ -1,5 +1,4 @@
-//! Cuts the power at random disk calls and makes fsyncs fail. Every acknowledged command must
-//! survive intact.
+//! Injects random power cuts and fsync failures. Every acknowledged command must survive intact.
 
 use super::*;
 use crate::raft::files::sim::Seed;
@@ -16,12 +15,11 @@ const CUTS_PER_DISK: u64 = 5;
 
 const WRITERS: usize = 4;
 
-/// For each writer, the last acknowledged and the last proposed number. Its keys must hold a number
-/// in this range.
+/// Per writer, the last acknowledged and last proposed number. Its keys must lie in this range.
 type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
-async fn write(group: Group<Toy>, writer: usize, mut seed: Seed, ranges: ExpectedRanges) {
+async fn run_writer(group: Group<Toy>, writer: usize, mut seed: Seed, ranges: ExpectedRanges) {
     loop {
         let number = {
             let mut ranges = ranges.borrow_mut();
@@ -32,7 +30,7 @@ async fn write(group: Group<Toy>, writer: usize, mut seed: Seed, ranges: Expecte
         let padding = "p".repeat(seed.below(3_000) as usize);
         let text = format!("{number}:{padding}");
         let keys = [format!("{writer}/a"), format!("{writer}/b")];
-        let command = set(&[(&keys[0], &text), (&keys[1], &text)]);
+        let command = set_command(&[(&keys[0], &text), (&keys[1], &text)]);
         match group.put(command).await {
             Ok(_) => ranges.borrow_mut().get_mut(&writer).unwrap().0 = number,
             Err(_) => return,
@@ -89,7 +87,7 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
                 let writing = Rc::new(());
                 for writer in 0..WRITERS {
                     let (seed, writing) = (Seed(seed.number()), writing.clone());
-                    let work = write(group.clone(), writer, seed, ranges.clone());
+                    let work = run_writer(group.clone(), writer, seed, ranges.clone());
                     tasks.push(crate::raft::runtime::spawn(async move {
                         work.await;
                         drop(writing);
@@ -108,8 +106,7 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
                 assert!(files.is_off() || has_failed, "cut {cut}: refused to start: {error}");
             }
         }
-        // After a failed fsync the machine may keep running, so that the next start finds pages
-        // that are only in memory.
+        // After a failed fsync the machine may keep running, so a restart sees unsynced pages.
         let keeps_running = !files.is_off() && cut + 1 < CUTS_PER_DISK;
         files = if keeps_running { after_kill(&files) } else { files.after_power_cut(seed) };
     }
@@ -151,6 +148,6 @@ fn acknowledged_writes_survive_power_cuts() {
 #[test]
 fn power_cut_test_detects_disk_that_skips_fsync() {
     let notices = |seed| catch_unwind(|| block_on(run_power_cuts(&mut Seed(seed), true))).is_err();
-    let noticed = quietly(|| (0..50).any(notices));
+    let noticed = mute_panics(|| (0..50).any(notices));
     assert!(noticed);
 }

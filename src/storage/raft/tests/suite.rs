@@ -26,9 +26,9 @@ async fn build(disk: Disk) -> (Log, Applier<Toy>) {
     (log, applied.applier().await)
 }
 
-struct Simulated;
+struct SimStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<Toy>> for Simulated {
+impl StoreBuilder<Types, Log, Applier<Toy>> for SimStoreBuilder {
     async fn build(&self) -> Result<((), Log, Applier<Toy>), StorageError<Types>> {
         let (log, applier) = build(disk(&SimFiles::default())).await;
         Ok(((), log, applier))
@@ -37,7 +37,7 @@ impl StoreBuilder<Types, Log, Applier<Toy>> for Simulated {
 
 #[test]
 fn passes_openraft_storage_suite() {
-    block_on(Suite::test_all(Simulated)).unwrap();
+    block_on(Suite::test_all(SimStoreBuilder)).unwrap();
 }
 
 #[test]
@@ -72,9 +72,9 @@ impl Drop for TempDir {
     }
 }
 
-struct OnDisk;
+struct DiskStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for OnDisk {
+impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for DiskStoreBuilder {
     async fn build(&self) -> Result<(TempDir, Log, Applier<Toy>), StorageError<Types>> {
         let dir = TempDir::new("suite");
         let disk = Disk::start(Arc::new(Directory::new(&dir.0).unwrap())).unwrap();
@@ -85,5 +85,5 @@ impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for OnDisk {
 
 #[test]
 fn passes_openraft_storage_suite_on_a_real_disk() {
-    block_on(Suite::test_all(OnDisk)).unwrap();
+    block_on(Suite::test_all(DiskStoreBuilder)).unwrap();
 }

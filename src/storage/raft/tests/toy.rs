@@ -1,5 +1,4 @@
-//! The state machine of the tests: a map of keys and values. One command can set several keys. Keys
-//! that begin with [`DISK_ONLY_PREFIX`] are stored on disk only.
+//! A key-value state machine for tests. Keys with [`DISK_ONLY_PREFIX`] are stored on disk only.
 
 use crate::raft::Machine;
 use crate::raft::MachineError;
@@ -15,13 +14,13 @@ pub struct Toy {
     pub values: BTreeMap<Bytes, Bytes>,
     /// Log positions of all commands that this instance has applied.
     pub positions: Vec<u64>,
-    pub settled: usize,
-    pub cleared: usize,
+    pub settle_calls: usize,
+    pub clear_calls: usize,
     pub loaded: usize,
 }
 
 /// Encodes a command: `key=value` lines; an empty value removes the key.
-pub fn set(pairs: &[(&str, &str)]) -> Bytes {
+pub fn set_command(pairs: &[(&str, &str)]) -> Bytes {
     let lines: Vec<_> = pairs.iter().map(|(key, value)| format!("{key}={value}")).collect();
     Bytes::from(lines.join("\n"))
 }
@@ -50,12 +49,12 @@ impl Machine for Toy {
         self.values.len() as u64
     }
 
-    fn settle(&mut self) {
-        self.settled += 1;
+    fn publish_applied(&mut self) {
+        self.settle_calls += 1;
     }
 
     fn clear(&mut self) {
-        self.cleared += 1;
+        self.clear_calls += 1;
         self.values.clear();
     }
 
@@ -68,7 +67,7 @@ impl Machine for Toy {
         Ok(())
     }
 
-    fn loaded(&mut self) {
+    fn finish_load(&mut self) {
         self.loaded += 1;
     }
 }

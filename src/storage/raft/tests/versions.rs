@@ -1,5 +1,4 @@
-//! Tests of data written by newer releases, of the cluster version, and of checkpoints at entry
-//! boundaries.
+//! Tests of data from newer releases, the cluster version, and checkpoints at entry boundaries.
 
 use super::*;
 use crate::raft::Machine;
@@ -36,9 +35,9 @@ impl Machine for Journal {
         self.records += 1;
     }
 
-    fn settle(&mut self) {}
+    fn publish_applied(&mut self) {}
 
-    fn loaded(&mut self) {}
+    fn finish_load(&mut self) {}
 
     fn clear(&mut self) {
         self.records = 0;
@@ -58,9 +57,9 @@ impl Machine for Loader {
 
     fn apply(&mut self, _: u64, _: &Bytes, _: &mut Vec<Record>) {}
 
-    fn settle(&mut self) {}
+    fn publish_applied(&mut self) {}
 
-    fn loaded(&mut self) {}
+    fn finish_load(&mut self) {}
 
     fn clear(&mut self) {
         self.0.clear();

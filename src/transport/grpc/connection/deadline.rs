@@ -3,8 +3,7 @@
 use super::*;
 use crate::http2::stream::{REMOTE_CLOSED, Stream};
 
-/// The next deadline of a stream.
-enum Due {
+enum StreamDeadline {
     Never,
     At(u32),
     /// The client's timeout has passed, or its request did not end in time.
@@ -53,11 +52,11 @@ impl Connection {
         let mut overdue = Vec::new();
         let mut upcoming = Vec::new();
         for stream in self.http2.streams().iter() {
-            match due(stream, now, codec.limits.request_ms) {
-                Due::Never => {}
-                Due::At(time) => upcoming.push(time),
-                Due::Expired => overdue.push((stream.id, true)),
-                Due::Lingering => overdue.push((stream.id, false)),
+            match next_deadline(stream, now, codec.limits.request_ms) {
+                StreamDeadline::Never => {}
+                StreamDeadline::At(time) => upcoming.push(time),
+                StreamDeadline::Expired => overdue.push((stream.id, true)),
+                StreamDeadline::Lingering => overdue.push((stream.id, false)),
             }
         }
         for time in upcoming {
@@ -69,9 +68,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Resets the streams that the peer does not read. Does nothing unless the peer has a working
-    /// bidirectional stream, on which a registered instance may depend; without one, the caller
-    /// closes the connection.
+    /// Resets the streams that the peer does not read, but only if it has a working bidirectional
+    /// stream, on which a registered instance may depend. Otherwise the connection is closed.
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
             self.http2.streams().iter().partition(|stream| stream.pending.is_some());
@@ -110,13 +108,12 @@ impl Connection {
                 service.reset(stream, method);
             }
         }
-        // This is a no-op if the request had ended, because the trailers have then closed the
-        // stream.
+        // A no-op if the request had ended, because the trailers have then closed the stream.
         self.reset_stream(stream, ErrorCode::Cancel, codec, out);
     }
 }
 
-fn due(stream: &Stream<Call>, now: u32, request_ms: u32) -> Due {
+fn next_deadline(stream: &Stream<Call>, now: u32, request_ms: u32) -> StreamDeadline {
     let call = &stream.call;
     let age = now.wrapping_sub(call.started_ms);
     let ended = stream.has_flag(REMOTE_CLOSED);
@@ -129,16 +126,16 @@ fn due(stream: &Stream<Call>, now: u32, request_ms: u32) -> Due {
     };
     let request_left = unfinished_since.map(|at| request_ms.saturating_sub(now.wrapping_sub(at)));
     match call.stage {
-        Stage::Done if request_left == Some(0) => Due::Lingering,
-        Stage::Reading if request_left == Some(0) => Due::Expired,
+        Stage::Done if request_left == Some(0) => StreamDeadline::Lingering,
+        Stage::Reading if request_left == Some(0) => StreamDeadline::Expired,
         Stage::Reading | Stage::Serving if call.timeout_ms > 0 && age >= call.timeout_ms => {
-            Due::Expired
+            StreamDeadline::Expired
         }
         _ => {
             let timeout = call.timeout_ms > 0 && call.stage != Stage::Done;
             let timeout_left = timeout.then(|| call.timeout_ms - age);
             let soonest = timeout_left.into_iter().chain(request_left).min();
-            soonest.map_or(Due::Never, |left| Due::At(now.wrapping_add(left)))
+            soonest.map_or(StreamDeadline::Never, |left| StreamDeadline::At(now.wrapping_add(left)))
         }
     }
 }

@@ -14,7 +14,7 @@ enum Rejection {
     InflatedTooLarge,
     BufferFull,
     BadFlag,
-    NotEncoded,
+    MissingEncoding,
     Corrupt,
     SecondMessage,
     NoMessage,
@@ -38,7 +38,9 @@ impl Rejection {
                 (Status::ResourceExhausted, "too many request bytes are buffered".to_owned())
             }
             Self::BadFlag => internal("the compressed flag of a message is neither 0 nor 1"),
-            Self::NotEncoded => internal("a message is compressed, but there is no grpc-encoding"),
+            Self::MissingEncoding => {
+                internal("a message is compressed, but there is no grpc-encoding")
+            }
             Self::Corrupt => internal("failed to decompress a gzip message"),
             Self::SecondMessage => internal("a unary request has more than one message"),
             Self::NoMessage => internal("a unary request has no message"),
@@ -124,8 +126,7 @@ impl<S: Service> MessageReader<'_, S> {
         if end { self.end() } else { Ok(()) }
     }
 
-    /// If `rest` starts with a complete message, returns its prefix and its length including the
-    /// prefix.
+    /// The prefix and total length of the complete message that `rest` starts with, if any.
     fn complete_message(&self, rest: &[u8]) -> Result<Option<(Prefix, usize)>, Rejection> {
         let Some(bytes) = rest.first_chunk() else { return Ok(None) };
         let prefix = self.parse_prefix(bytes)?;
@@ -136,7 +137,7 @@ impl<S: Service> MessageReader<'_, S> {
     fn parse_prefix(&self, bytes: &[u8; PREFIX_BYTES]) -> Result<Prefix, Rejection> {
         let prefix = Prefix::parse(bytes).map_err(|_| Rejection::BadFlag)?;
         if prefix.compressed && self.call.encoding == Encoding::Identity {
-            return Err(Rejection::NotEncoded);
+            return Err(Rejection::MissingEncoding);
         }
         if prefix.bytes > self.codec.limits.message_bytes_max {
             return Err(Rejection::TooLarge(prefix.bytes));
@@ -183,7 +184,7 @@ impl<S: Service> MessageReader<'_, S> {
             (partial.bytes.len() + bytes, *self.body_bytes as usize + bytes);
         let core = self.codec.body_bytes + bytes;
         if connection > limits.connection_body_bytes_max
-            || core > upload::usable(limits.core_body_bytes_max, connection)
+            || core > upload::usable_budget(limits.core_body_bytes_max, connection)
             || !heap::admit_request(core, message)
             || connection > upload::EXEMPT_BYTES && !partial.upload.grow_to(message)
         {
@@ -196,8 +197,7 @@ impl<S: Service> MessageReader<'_, S> {
         Ok(left)
     }
 
-    /// Delivers the buffered message to the service if it is complete. Returns whether it was
-    /// delivered.
+    /// Delivers the buffered message to the service if it is complete; returns whether it was.
     fn deliver_buffered(&mut self) -> Result<bool, Rejection> {
         let complete = |partial: &PartialMessage| {
             partial.total_bytes > 0 && partial.bytes.len() == partial.total_bytes

@@ -16,7 +16,7 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
-        self.send_message(stream, message, End::Trailers(Block::Done), codec, out)
+        self.send_message(stream, message, End::Trailers(Block::OkTrailers), codec, out)
     }
 
     /// Sends the response head of a stream before there is a message. Some clients wait for it, and
@@ -68,13 +68,13 @@ impl Connection {
         let prefix = Prefix::write(message.len());
         let Message { head, shared, tail } = message;
         let body = Body { prefix: &prefix, head, shared, tail };
-        self.http2.send(stream, Block::Head, &body, end, &mut codec.http2, out)
+        self.http2.send(stream, Block::OkHeaders, &body, end, &mut codec.http2, out)
     }
 
     /// Ends a bidirectional stream with `grpc-status: 0`.
     pub fn finish(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {
-        let end = End::Trailers(Block::Done);
-        self.send(stream, (Block::Head, &Body::default(), end), codec, out)
+        let end = End::Trailers(Block::OkTrailers);
+        self.send(stream, (Block::OkHeaders, &Body::default(), end), codec, out)
     }
 
     /// Ends a call with a status. Further input of the client is dropped, but flow-control credit
@@ -90,8 +90,7 @@ impl Connection {
         self.fail_with(stream, (status, text, &[]), codec, out)
     }
 
-    /// Like [`Self::fail`], and also sends `details`, an encoded `google.rpc.Status`, unless it is
-    /// empty.
+    /// Like [`Self::fail`], but also sends `details`, an encoded `google.rpc.Status`, if not empty.
     pub fn fail_with(
         &mut self,
         stream: u32,
@@ -118,7 +117,7 @@ impl Connection {
         let outcome = if responded {
             let end = End::Trailers(Block::Plain(&block));
             let body = Body::default();
-            self.http2.send(stream, Block::Head, &body, end, &mut codec.http2, out)
+            self.http2.send(stream, Block::OkHeaders, &body, end, &mut codec.http2, out)
         } else {
             self.http2.respond(stream, Block::Plain(&block), &mut codec.http2, out)
         };
@@ -139,8 +138,7 @@ impl Connection {
             codec.recycle_buffer(partial);
         }
         if !open.has_flag(REMOTE_CLOSED) {
-            // The client should end its side too. If it does not, the stream is reset after this
-            // time.
+            // Reset the stream if the client does not end its side in time.
             self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
     }

@@ -26,19 +26,19 @@ struct Report {
     open: usize,
 }
 
-struct Core {
+struct TestServer {
     address: SocketAddr,
     commands: SyncSender<Command>,
     reports: Receiver<Report>,
     thread: Option<executor::Thread<()>>,
 }
 
-impl Core {
-    fn start() -> Core {
-        Core::with_limit(limits::CONNECTIONS_MAX)
+impl TestServer {
+    fn start() -> TestServer {
+        TestServer::with_limit(limits::CONNECTIONS_MAX)
     }
 
-    fn with_limit(limit: usize) -> Core {
+    fn with_limit(limit: usize) -> TestServer {
         let (commands, commands_in) = sync_channel::<Command>(16);
         let (reports_out, reports) = sync_channel(16);
         let (address_out, address) = sync_channel(1);
@@ -53,10 +53,10 @@ impl Core {
         })
         .unwrap();
         let address = address.recv().unwrap();
-        Core { address, commands, reports, thread: Some(thread) }
+        TestServer { address, commands, reports, thread: Some(thread) }
     }
 
-    fn peer(&self) -> Peer {
+    fn connect(&self) -> Peer {
         let peer = Peer::connect(self.address).unwrap();
         peer.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         peer
@@ -90,7 +90,7 @@ impl Core {
 async fn run_commands(server: Server, commands: Receiver<Command>, reports: SyncSender<Report>) {
     loop {
         match commands.try_recv() {
-            Ok(Command::Sweep(seconds)) => (0..seconds).for_each(|_| server.watches.sweep()),
+            Ok(Command::Sweep(seconds)) => (0..seconds).for_each(|_| server.table.sweep()),
             Ok(Command::Report) => {
                 let counters = server.counters();
                 let report = Report {
@@ -128,8 +128,8 @@ async fn handler(_: ConnectionInfo, request: Request) -> Reply {
 }
 
 /// Sends a request, then reads until the server closes the connection.
-fn exchange(core: &Core, request: &str) -> String {
-    let mut peer = core.peer();
+fn exchange(core: &TestServer, request: &str) -> String {
+    let mut peer = core.connect();
     peer.write_all(request.as_bytes()).unwrap();
     read_to_end(&mut peer)
 }
@@ -143,7 +143,7 @@ fn read_to_end(peer: &mut Peer) -> String {
 
 #[test]
 fn serves_pipelined_requests_in_order() {
-    let core = Core::start();
+    let core = TestServer::start();
     let text = exchange(
         &core,
         "GET /a HTTP/1.1\r\nHost: x\r\n\r\nGET /b HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
@@ -159,7 +159,7 @@ fn serves_pipelined_requests_in_order() {
 
 #[test]
 fn head_response_has_content_length_and_no_body() {
-    let core = Core::start();
+    let core = TestServer::start();
     let text = exchange(&core, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert!(text.contains("content-length: 4\r\n"), "{text}");
     assert!(text.ends_with("\r\n\r\n"), "{text}");
@@ -168,14 +168,14 @@ fn head_response_has_content_length_and_no_body() {
 
 #[test]
 fn long_head_is_accepted_and_oversized_head_gets_431() {
-    let core = Core::start();
+    let core = TestServer::start();
     let long = |bytes: usize| {
         let filler = "y".repeat(bytes);
         format!("GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: {filler}\r\n\r\n")
     };
     let text = exchange(&core, &long(400 * 1024));
     assert!(text.starts_with("HTTP/1.1 200"), "{}", &text[..text.len().min(200)]);
-    let mut peer = core.peer();
+    let mut peer = core.connect();
     let _ = peer.write_all(long(600 * 1024).as_bytes());
     let text = read_to_end(&mut peer);
     assert!(text.starts_with("HTTP/1.1 431"), "{text}");
@@ -187,8 +187,8 @@ fn long_head_is_accepted_and_oversized_head_gets_431() {
 
 #[test]
 fn unfinished_head_times_out() {
-    let core = Core::start();
-    let mut slow = core.peer();
+    let core = TestServer::start();
+    let mut slow = core.connect();
     slow.write_all(b"GET / HTTP/1.1\r\nHo").unwrap();
     core.wait_for_report(|report| report.open == 1);
     core.sweep(limits::HEAD_SECONDS);
@@ -203,8 +203,8 @@ fn unfinished_head_times_out() {
 
 #[test]
 fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
-    let core = Core::start();
-    let mut peer = core.peer();
+    let core = TestServer::start();
+    let mut peer = core.connect();
     let mut page = [0u8; 4096];
     for _ in 0..3 {
         peer.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
@@ -220,13 +220,13 @@ fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
 
 #[test]
 fn non_http_input_gets_an_error_message_and_is_counted() {
-    let core = Core::start();
+    let core = TestServer::start();
     for (bytes, message) in [
         (&b"\x16\x03\x01\x02\x00"[..], "this port serves HTTP without TLS"),
         (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "this port serves HTTP/1.1, not HTTP/2"),
         (b"\0\0\r\n\r\n", "malformed request line: expected METHOD /path HTTP/1.1"),
     ] {
-        let mut peer = core.peer();
+        let mut peer = core.connect();
         peer.write_all(bytes).unwrap();
         peer.shutdown(std::net::Shutdown::Write).unwrap();
         let text = read_to_end(&mut peer);
@@ -241,7 +241,7 @@ fn non_http_input_gets_an_error_message_and_is_counted() {
 
 #[test]
 fn unescaped_target_gets_400_with_the_location() {
-    let core = Core::start();
+    let core = TestServer::start();
     let bad =
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
     let message =
@@ -254,7 +254,7 @@ fn unescaped_target_gets_400_with_the_location() {
         let length = format!("content-length: {}\r\n", message.len());
         assert!(text.contains(&length) && text.contains("connection: close\r\n"), "{text}");
     }
-    let mut peer = core.peer();
+    let mut peer = core.connect();
     let _ = peer.write_all(format!("{bad}{}", "x".repeat(limits::LINGER_BYTES_MAX / 2)).as_bytes());
     assert!(
         read_to_end(&mut peer).ends_with(message),
@@ -266,14 +266,14 @@ fn unescaped_target_gets_400_with_the_location() {
 /// A rejected client that stays connected, or keeps sending, is disconnected after a short time.
 #[test]
 fn rejected_client_is_disconnected() {
-    let core = Core::start();
-    let mut peer = core.peer();
+    let core = TestServer::start();
+    let mut peer = core.connect();
     peer.write_all(b"no request\r\n\r\n").unwrap();
     assert!(read_to_end(&mut peer).starts_with("HTTP/1.1 400"));
     assert_eq!(core.report().open, 1);
     core.sweep(limits::LINGER_SECONDS + 1);
     core.wait_for_report(|report| report.open == 0);
-    let mut talker = core.peer();
+    let mut talker = core.connect();
     let more = vec![b'x'; 16 * limits::LINGER_BYTES_MAX];
     let sent = talker.write_all(b"no request\r\n\r\n").and_then(|()| talker.write_all(&more));
     assert!(sent.is_err(), "it is not read for ever");
@@ -283,7 +283,7 @@ fn rejected_client_is_disconnected() {
 
 #[test]
 fn body_over_the_limit_gets_413() {
-    let core = Core::start();
+    let core = TestServer::start();
     let post = |body: &str| {
         let length = body.len();
         exchange(
@@ -301,7 +301,7 @@ fn body_over_the_limit_gets_413() {
 
 #[test]
 fn large_response_is_sent_completely() {
-    let core = Core::start();
+    let core = TestServer::start();
     let text = exchange(&core, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert_eq!(
         text.matches('x').count() - text.split("\r\n\r\n").next().unwrap().matches('x').count(),
@@ -313,10 +313,10 @@ fn large_response_is_sent_completely() {
 #[test]
 fn connections_over_the_limit_are_closed() {
     const LIMIT: usize = 64;
-    let core = Core::with_limit(LIMIT);
-    let peers: Vec<_> = (0..LIMIT).map(|_| core.peer()).collect();
+    let core = TestServer::with_limit(LIMIT);
+    let peers: Vec<_> = (0..LIMIT).map(|_| core.connect()).collect();
     core.wait_for_report(|report| report.open == LIMIT);
-    assert_eq!(read_to_end(&mut core.peer()), "");
+    assert_eq!(read_to_end(&mut core.connect()), "");
     let report = core.wait_for_report(|report| report.refused == 1);
     assert_eq!(report.accepted, LIMIT as u64);
     drop(peers);
@@ -327,12 +327,12 @@ fn connections_over_the_limit_are_closed() {
 
 #[test]
 fn shutdown_finishes_responses_and_closes_idle_connections() {
-    let core = Core::start();
-    let mut idle = core.peer();
+    let core = TestServer::start();
+    let mut idle = core.connect();
     idle.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut page = [0u8; 4096];
     assert!(idle.read(&mut page).unwrap() > 0);
-    let mut busy = core.peer();
+    let mut busy = core.connect();
     busy.write_all(b"GET /slow HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     core.wait_for_report(|report| report.requests == 2);
     let address = core.address;

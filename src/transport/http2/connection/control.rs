@@ -113,7 +113,7 @@ impl<C: Default> Connection<C> {
         Ok(None)
     }
 
-    pub(super) fn reset_by_peer<'i>(
+    pub(super) fn on_rst_stream<'i>(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -152,7 +152,7 @@ impl<C: Default> Connection<C> {
         Ok(None)
     }
 
-    pub(super) fn go_away_by_peer(
+    pub(super) fn on_go_away(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -164,8 +164,7 @@ impl<C: Default> Connection<C> {
         if payload.len() < 8 {
             return Err(Reason::FrameSize);
         }
-        // No action: the client will open no more streams and close the connection when its calls
-        // are done.
+        // Nothing to do: the client opens no more streams, and closes when its calls are done.
         self.limiter.spend(Class::Idle, core.now_ms)
     }
 

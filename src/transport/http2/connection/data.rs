@@ -51,8 +51,7 @@ impl<C: Default> Connection<C> {
         Ok(None)
     }
 
-    /// Discards DATA for a closed stream. If the peer itself had ended the stream, this is a
-    /// connection error.
+    /// Discards DATA for a closed stream; a connection error if the peer itself had ended it.
     fn late_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         if self.closed_streams.find(id) == ClosedBy::Peer {
             return Err(Reason::StreamClosed);

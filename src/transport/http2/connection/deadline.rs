@@ -23,7 +23,7 @@ impl<C: Default> Connection<C> {
         if self.flags & WAITING != 0 {
             at(self.waiting_ms, limits.frame_ms);
         }
-        if self.flags & STUCK != 0 {
+        if self.flags & OUTPUT_BLOCKED != 0 {
             at(self.stuck_ms, limits.stall_ms);
         }
         if self.flags & PING_SENT != 0 {
@@ -34,8 +34,7 @@ impl<C: Default> Connection<C> {
         due
     }
 
-    /// Checks the time limits at [`Core::now_ms`]: closes the connection, or sends a keep-alive
-    /// PING.
+    /// Checks the time limits at [`Core::now_ms`]: closes the connection, or sends a PING.
     pub fn check(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
         let now = core.now_ms;
         let limits = core.limits;
@@ -49,7 +48,7 @@ impl<C: Default> Connection<C> {
             Reason::SettingsTimeout
         } else if self.flags & WAITING != 0 && passed(self.waiting_ms, limits.frame_ms) {
             Reason::FrameTimeout
-        } else if self.flags & STUCK != 0 && passed(self.stuck_ms, limits.stall_ms) {
+        } else if self.flags & OUTPUT_BLOCKED != 0 && passed(self.stuck_ms, limits.stall_ms) {
             Reason::TooSlow
         } else {
             return self.keep_alive(core, out);
@@ -60,7 +59,7 @@ impl<C: Default> Connection<C> {
     /// Returns true if pending output has timed out only because of per-stream flow control: the
     /// peer still reads the socket and has connection credit.
     pub fn has_stalled_streams(&self, core: &Core) -> bool {
-        self.flags & (STUCK | CLOSED) == STUCK
+        self.flags & (OUTPUT_BLOCKED | CLOSED) == OUTPUT_BLOCKED
             && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.stall_ms
             && self.backlog == 0
             && self.send.available() > 0

@@ -4,7 +4,7 @@ use super::*;
 
 /// The buffers of an incomplete frame or header block.
 #[derive(Default)]
-pub(super) struct Partial {
+pub(super) struct PartialInput {
     pub frame: Vec<u8>,
     pub block: Vec<u8>,
     pub block_stream: u32,

@@ -1,5 +1,4 @@
-//! Sends responses: HEADERS, DATA as far as flow control and the socket allow, and the end of the
-//! stream.
+//! Sends responses: HEADERS, DATA as far as flow control and the socket allow, and trailers.
 
 use bytes::Bytes;
 use nacre_runtime::heap;
@@ -17,8 +16,7 @@ const CREDITED_FRAME_BYTES: usize = 1_024;
 /// Space reserved for the success trailers that usually follow a message: a few indexed fields.
 const TRAILERS_BYTES: usize = 64;
 
-/// The parts of a message, to be concatenated. Only `shared` may be large: it is never copied while
-/// pending.
+/// The parts of a message, in order. Only `shared` may be large: it is not copied while pending.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Body<'a> {
     /// The length prefix.
@@ -180,7 +178,7 @@ impl<C: Default> Connection<C> {
             End::Open => PendingEnd::Open,
             End::Stream => PendingEnd::Stream,
             End::Trailers(Block::Plain(block)) => PendingEnd::Plain(block.into()),
-            End::Trailers(Block::Head | Block::Done) => PendingEnd::Done,
+            End::Trailers(Block::OkHeaders | Block::OkTrailers) => PendingEnd::OkTrailers,
         };
         if !matches!(pending.end, PendingEnd::Open) {
             stream.flags |= END_QUEUED;
@@ -192,8 +190,7 @@ impl<C: Default> Connection<C> {
         if waits { SendResult::Queued } else { SendResult::Written }
     }
 
-    /// Sends pending output as far as flow control and the socket allow, round-robin with one frame
-    /// per stream.
+    /// Sends pending output as flow control and the socket allow, one frame per stream in turn.
     pub(super) fn flush_pending(&mut self, core: &mut Core, out: &mut Vec<u8>) {
         let mut progress = true;
         while progress && self.streams.iter().any(|stream| stream.pending.is_some()) {
@@ -250,8 +247,8 @@ impl<C: Default> Connection<C> {
         match &pending.end {
             PendingEnd::Open => return true,
             PendingEnd::Stream => {}
-            PendingEnd::Done => {
-                let block = Block::Done;
+            PendingEnd::OkTrailers => {
+                let block = Block::OkTrailers;
                 write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
             PendingEnd::Plain(block) => {
@@ -292,9 +289,9 @@ impl<C: Default> Connection<C> {
     fn update_stuck(&mut self, now_ms: u32) {
         let stuck = self.pending_bytes > 0 || self.backlog > 0;
         if !stuck {
-            self.flags &= !STUCK;
-        } else if self.flags & STUCK == 0 {
-            self.flags |= STUCK;
+            self.flags &= !OUTPUT_BLOCKED;
+        } else if self.flags & OUTPUT_BLOCKED == 0 {
+            self.flags |= OUTPUT_BLOCKED;
             self.stuck_ms = now_ms;
         }
     }

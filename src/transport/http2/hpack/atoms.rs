@@ -74,8 +74,7 @@ impl Atoms {
         self.bytes
     }
 
-    /// Interns a field and takes a reference to its atom. Returns `None` if the field is new and
-    /// the memory limit is reached.
+    /// Interns a field and takes a reference. `None` if it is new and the memory limit is reached.
     pub fn intern(&mut self, name: &[u8], value: &[u8]) -> Option<AtomId> {
         let hash = self.hasher.hash_one((name, value)) as u32;
         let mut at = self.buckets[self.bucket(hash)];
@@ -137,8 +136,7 @@ impl Atoms {
         }
     }
 
-    /// Frees atoms without references. Called before a block is decoded, when the old head is no
-    /// longer in use.
+    /// Frees unreferenced atoms. Called before decoding, when the old head is no longer in use.
     pub fn sweep(&mut self) {
         while let Some(at) = self.unreferenced.pop() {
             // The atom may have a reference again, or be listed twice and freed already.

@@ -10,8 +10,7 @@ use super::table::Table;
 /// The longest block that is cached.
 const BLOCK_BYTES_MAX: usize = 16;
 
-/// The block from which the current [`Head`](super::Head) was decoded, if it consisted of indices
-/// only.
+/// The block that the current [`Head`](super::Head) was decoded from, if it has only indices.
 #[derive(Debug, Default)]
 pub struct BlockCache {
     block: [u8; BLOCK_BYTES_MAX],

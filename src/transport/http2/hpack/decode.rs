@@ -2,14 +2,13 @@
 
 use super::atoms::Atoms;
 use super::fields::Head;
-use super::packed::{self, Packed};
+use super::packed::{self, PackedTimeout};
 use super::static_table;
 use super::table::{Entry, Inserted, Table};
 use super::{huffman, integer};
 use crate::http2::limits::HEADER_BOMB_BYTES;
 
-/// Why a block cannot be decoded. The connection is closed with COMPRESSION_ERROR unless another
-/// code is given.
+/// Why a block cannot be decoded. Closes the connection, by default with COMPRESSION_ERROR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HpackError {
     /// The block ends inside a field, or an integer is too long.
@@ -128,7 +127,7 @@ fn decode_literal(
         _ => {
             let name = match table.get(index).ok_or(HpackError::BadIndex)? {
                 Entry::Atom(id) => atoms.get(id).0,
-                Entry::Packed(Packed(_)) => packed::NAME,
+                Entry::Packed(PackedTimeout(_)) => packed::NAME,
             };
             strings.name.extend_from_slice(name);
         }

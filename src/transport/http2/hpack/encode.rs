@@ -14,9 +14,9 @@ const TABLE_BYTES_INITIAL: u32 = 4_096;
 #[derive(Debug, Clone, Copy)]
 pub enum Block<'a> {
     /// The first preset: the headers of a successful response.
-    Head,
+    OkHeaders,
     /// The second preset: the trailers of a successful response.
-    Done,
+    OkTrailers,
     /// An encoded block that neither uses nor changes the dynamic table.
     Plain(&'a [u8]),
 }
@@ -134,55 +134,54 @@ enum PeerTable {
     TooSmall,
 }
 
-/// The HPACK encoder of one connection. It only tracks which presets the peer's table holds, in six
-/// bytes.
+/// A connection's HPACK encoder. Only tracks which presets the peer's table holds, in six bytes.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder {
     peer_table: PeerTable,
     /// A reduced table size that the next block must announce first (RFC 7541, 4.2).
-    announce: Option<u16>,
+    pending_size_update: Option<u16>,
 }
 
 impl Default for Encoder {
     fn default() -> Self {
-        Self { peer_table: PeerTable::Empty, announce: None }
+        Self { peer_table: PeerTable::Empty, pending_size_update: None }
     }
 }
 
 impl Encoder {
-    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. The server never uses more than the initial
-    /// size.
+    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. At most the initial size is ever used.
     pub fn set_peer_table(&mut self, bytes: u32, presets: &Presets) {
         let needed = presets.head.table_bytes + presets.done.table_bytes;
         if bytes < needed {
             self.peer_table = PeerTable::TooSmall;
-            self.announce = Some(0);
+            self.pending_size_update = Some(0);
         } else if bytes < TABLE_BYTES_INITIAL {
             // After several changes, the next block must announce the lowest.
             let bytes = bytes as u16;
-            self.announce = Some(self.announce.map_or(bytes, |before| before.min(bytes)));
+            self.pending_size_update =
+                Some(self.pending_size_update.map_or(bytes, |before| before.min(bytes)));
         }
     }
 
     pub fn write(&mut self, block: Block<'_>, presets: &Presets, out: &mut Vec<u8>) {
-        if let Some(bytes) = self.announce.take() {
+        if let Some(bytes) = self.pending_size_update.take() {
             integer::write(out, usize::from(bytes), 5, 0x20);
         }
         let bytes = match (block, self.peer_table) {
             (Block::Plain(bytes), _) => bytes,
-            (Block::Head, PeerTable::Empty) => {
+            (Block::OkHeaders, PeerTable::Empty) => {
                 self.peer_table = PeerTable::Head;
                 &presets.head.first
             }
-            (Block::Head, PeerTable::Head) => &presets.head.newest,
-            (Block::Head, PeerTable::Both) => &presets.head.older,
-            (Block::Head, PeerTable::TooSmall) => &presets.head.plain,
-            (Block::Done, PeerTable::Head) => {
+            (Block::OkHeaders, PeerTable::Head) => &presets.head.newest,
+            (Block::OkHeaders, PeerTable::Both) => &presets.head.older,
+            (Block::OkHeaders, PeerTable::TooSmall) => &presets.head.plain,
+            (Block::OkTrailers, PeerTable::Head) => {
                 self.peer_table = PeerTable::Both;
                 &presets.done.first
             }
-            (Block::Done, PeerTable::Both) => &presets.done.newest,
-            (Block::Done, PeerTable::Empty | PeerTable::TooSmall) => &presets.done.plain,
+            (Block::OkTrailers, PeerTable::Both) => &presets.done.newest,
+            (Block::OkTrailers, PeerTable::Empty | PeerTable::TooSmall) => &presets.done.plain,
         };
         out.extend_from_slice(bytes);
     }

@@ -79,7 +79,7 @@ enum Source {
 pub enum HeadError {
     /// Breaks a rule of RFC 9113, 8: the stream is reset.
     Malformed,
-    /// Exceeds the limit of a header list: answered 431.
+    /// Exceeds the header list limit: rejected with 431.
     TooLarge,
 }
 

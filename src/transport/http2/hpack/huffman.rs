@@ -33,11 +33,9 @@ const SHORT_BITS: u32 = 8;
 const EOS: u16 = 256;
 
 struct Code {
-    /// Symbol and length of the code word at the start of each byte; length 0 if it is longer than
-    /// eight bits.
+    /// Symbol and length of the code word that starts each byte; length 0 if over eight bits.
     short: [(u8, u8); 256],
-    /// For each length: the first code word, the number of code words, and the position of their
-    /// symbols.
+    /// For each length: the first code word, the number of words, and their offset in `symbols`.
     first: [u32; LENGTH_MAX + 1],
     count: [u32; LENGTH_MAX + 1],
     offset: [u16; LENGTH_MAX + 1],
@@ -150,8 +148,7 @@ fn decode_long(ahead: u32) -> Option<(u16, u32)> {
     None
 }
 
-/// Appends `text` in Huffman code, padded with ones. Used by test clients; the server does not use
-/// Huffman coding.
+/// Appends `text` in Huffman code, padded with ones. Only test clients use this.
 pub fn encode(text: &[u8], out: &mut Vec<u8>) {
     let mut bits: u64 = 0;
     let mut bit_count = 0;

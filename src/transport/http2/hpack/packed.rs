@@ -11,9 +11,9 @@ const UNITS: &[u8; 6] = b"HMSmun";
 
 /// A packed value: number and unit. Less than 2^30.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Packed(pub u32);
+pub struct PackedTimeout(pub u32);
 
-impl Packed {
+impl PackedTimeout {
     /// Packs a field; `None` if the text could not be restored exactly.
     pub fn new(name: &[u8], value: &[u8]) -> Option<Self> {
         let (unit, digits) = value.split_last()?;
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn packed_values_round_trip() {
         for text in ["0S", "1n", "2994383u", "99999999H", "10M", "29994m"] {
-            let packed = Packed::new(NAME, text.as_bytes()).unwrap();
+            let packed = PackedTimeout::new(NAME, text.as_bytes()).unwrap();
             assert!(packed.0 < 1 << 30);
             packed.with_text(|value| assert_eq!(value, text.as_bytes()));
             assert_eq!(packed.bytes(), 12 + text.len());
@@ -71,8 +71,8 @@ mod tests {
     #[test]
     fn non_canonical_values_are_not_packed() {
         for text in ["", "S", "01S", "00S", "123456789S", "5", "5s", "-5S", "5 S"] {
-            assert_eq!(Packed::new(NAME, text.as_bytes()), None, "{text}");
+            assert_eq!(PackedTimeout::new(NAME, text.as_bytes()), None, "{text}");
         }
-        assert_eq!(Packed::new(b"grpc-timeou", b"5S"), None);
+        assert_eq!(PackedTimeout::new(b"grpc-timeou", b"5S"), None);
     }
 }

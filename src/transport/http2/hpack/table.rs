@@ -1,7 +1,7 @@
 //! The dynamic table of one connection (RFC 7541, 2.3.2 and 4): four bytes an entry.
 
 use super::atoms::{AtomId, Atoms};
-use super::packed::Packed;
+use super::packed::PackedTimeout;
 use super::static_table;
 
 /// Added to the text size of each entry (RFC 7541, 4.1).
@@ -21,14 +21,13 @@ pub enum Entry {
     /// An interned field.
     Atom(AtomId),
     /// A packed `grpc-timeout`.
-    Packed(Packed),
+    Packed(PackedTimeout),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inserted {
     Entry(Entry),
-    /// The field is larger than the table, so the table was emptied. This is not an error (RFC
-    /// 7541, 4.4).
+    /// The field is larger than the table, which was emptied. Not an error (RFC 7541, 4.4).
     TooLarge,
 }
 
@@ -36,7 +35,7 @@ impl Slot {
     fn entry(self) -> Entry {
         match self.0 & PACKED {
             0 => Entry::Atom(AtomId(self.0)),
-            _ => Entry::Packed(Packed(self.0 & !PACKED)),
+            _ => Entry::Packed(PackedTimeout(self.0 & !PACKED)),
         }
     }
 }
@@ -46,8 +45,7 @@ pub struct Table {
     /// Oldest first. At most 128 entries fit into the initial size, so moving them is cheap.
     entries: Vec<Slot>,
     bytes: u16,
-    /// Set by the peer's size updates. The server leaves SETTINGS_HEADER_TABLE_SIZE at its initial
-    /// value.
+    /// Set by the peer's size updates, up to the initial SETTINGS_HEADER_TABLE_SIZE.
     bytes_max: u16,
 }
 
@@ -63,8 +61,7 @@ impl Table {
         self.slot(index).map(|slot| Slot(slot).entry())
     }
 
-    /// Returns the stored form of an entry. Equal fields have the same stored form in all tables of
-    /// a core.
+    /// The stored form of an entry, which is equal for equal fields in all tables of a core.
     pub(super) fn slot(&self, index: usize) -> Option<u32> {
         let from_newest = index.checked_sub(static_table::LEN + 1)?;
         let position = self.entries.len().checked_sub(from_newest + 1)?;
@@ -79,7 +76,7 @@ impl Table {
             return Some(Inserted::TooLarge);
         }
         self.shrink_to(self.bytes_max - bytes as u16, atoms);
-        let slot = match Packed::new(name, value) {
+        let slot = match PackedTimeout::new(name, value) {
             Some(packed) => Slot(packed.0 | PACKED),
             None => Slot(atoms.intern(name, value)?.0),
         };

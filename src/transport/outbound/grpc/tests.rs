@@ -16,7 +16,7 @@ const OPTIONS: Options<'static> = Options {
     concurrent_calls: 1_024,
 };
 
-fn pair() -> [Socket<UnixStream>; 2] {
+fn socket_pair() -> [Socket<UnixStream>; 2] {
     <[UnixStream; 2]>::from(UnixStream::pair().unwrap()).map(|stream| {
         stream.set_nonblocking(true).unwrap();
         Socket::new(Pollable::new(stream).unwrap().into())
@@ -48,7 +48,7 @@ async fn echo(stream: impl AsyncRead + AsyncWrite + Unpin, streams_max: u32) {
 fn concurrent_calls_get_their_own_responses() {
     for streams_max in [2, 2_048] {
         let test = async {
-            let [ours, theirs] = pair();
+            let [ours, theirs] = socket_pair();
             let _server = spawn(echo(theirs, streams_max));
             let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
             let _connection = spawn(connection);
@@ -70,7 +70,7 @@ fn concurrent_calls_get_their_own_responses() {
 #[test]
 fn a_stream_yields_its_messages_and_then_ends() {
     let test = async {
-        let [ours, theirs] = pair();
+        let [ours, theirs] = socket_pair();
         let _server = spawn(echo(theirs, 2));
         let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
         let _connection = spawn(connection);
@@ -99,7 +99,7 @@ fn tls_verifies_the_host_and_negotiates_h2() {
     let acceptor = TlsAcceptor::from(Arc::new(rules.config().unwrap()));
     let trust = Trust::from_file_content(ca.certificate.as_bytes()).unwrap();
     let connect = |host| {
-        let [ours, theirs] = pair();
+        let [ours, theirs] = socket_pair();
         let accept = acceptor.accept(theirs);
         spawn(async { accept.await.map(|stream| spawn(echo(stream, 1)).detach()) }).detach();
         trust.connect_h2(host, ours)

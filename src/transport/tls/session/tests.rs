@@ -9,7 +9,7 @@ use std::io::{Read, Write};
 use std::time::Duration;
 
 /// Generates certificates that are valid now: both sides check the dates against the system clock.
-fn generate() -> [GeneratedCert; 3] {
+fn generate_certs() -> [GeneratedCert; 3] {
     let names = ["localhost".to_owned()];
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or(Duration::ZERO);
     create(&names, now).expect("certificates")
@@ -43,8 +43,7 @@ fn client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection 
     ClientConnection::new(Arc::new(config), name).expect("a client")
 }
 
-/// Exchanges data in chunks of at most `chunk` bytes until neither side has more to send. Returns
-/// what the server read.
+/// Exchanges data in `chunk`-byte pieces until both sides are idle. Returns what the server read.
 fn exchange(
     server: &mut Session,
     client: &mut ClientConnection,
@@ -85,7 +84,7 @@ fn client_read(client: &mut ClientConnection, mut out: &[u8]) -> Result<Vec<u8>,
 
 #[test]
 fn transfers_data_both_ways_for_any_chunk_size() {
-    let [ca, server_cert, _] = generate();
+    let [ca, server_cert, _] = generate_certs();
     for versions in ["TLSv1.2", "TLSv1.3"] {
         for chunk in [1, 100, 100_000] {
             let mut server = session(&server_cert, ClientAuth::Disabled, versions);
@@ -107,8 +106,8 @@ fn transfers_data_both_ways_for_any_chunk_size() {
 
 #[test]
 fn rejected_peer_receives_an_alert() {
-    let [ca, server_cert, client_cert] = generate();
-    let [other, ..] = generate();
+    let [ca, server_cert, client_cert] = generate_certs();
+    let [other, ..] = generate_certs();
     let trusted = || certificates(ca.certificate.as_bytes()).expect("a certificate");
     let needed = || ClientAuth::Required(trusted());
     for (clients, client, expected) in [
@@ -136,7 +135,7 @@ fn rejected_peer_receives_an_alert() {
 
 #[test]
 fn sends_no_plaintext_and_alerts_on_invalid_records() {
-    let [_, server_cert, _] = generate();
+    let [_, server_cert, _] = generate_certs();
     let mut server = session(&server_cert, ClientAuth::Disabled, "");
     let mut out = b"secret".to_vec();
     server.seal(&mut out, 0);
@@ -150,7 +149,7 @@ fn sends_no_plaintext_and_alerts_on_invalid_records() {
 /// Corrupt input must not cause a panic, which would abort the process.
 #[test]
 fn corrupt_input_is_rejected_without_panic() {
-    let [ca, server_cert, client_cert] = generate();
+    let [ca, server_cert, client_cert] = generate_certs();
     let trusted = certificates(ca.certificate.as_bytes()).expect("a certificate");
     let mut random = StdRng::seed_from_u64(1);
     let mut rejected = 0;
@@ -189,7 +188,7 @@ fn corrupt_input_is_rejected_without_panic() {
 
 #[test]
 fn inconsistent_options_are_rejected() {
-    let [_, server_cert, client_cert] = generate();
+    let [_, server_cert, client_cert] = generate_certs();
     let with = |identity, versions, ciphers| {
         let options = ServerOptions {
             identity,

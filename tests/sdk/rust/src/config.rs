@@ -1,4 +1,4 @@
-//! The SDK's config client behind the judge protocol.
+//! The config operations of the Rust SDK test driver.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{Outcome, Request, say};
 
-/// Prints what the SDK's listener gets.
+/// Prints the config changes that the SDK reports.
 struct Listener;
 
 impl ConfigChangeListener for Listener {
@@ -27,7 +27,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// `None` if it is not an operation on configs.
+    /// Executes a request. `None` if it is not a config operation.
     pub async fn carry_out(&mut self, request: &Request) -> Option<Outcome> {
         let outcome = match request.op.as_str() {
             "connect_config" => self.connect(request).await,

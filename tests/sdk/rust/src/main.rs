@@ -1,4 +1,4 @@
-//! An unmodified Rust nacos-sdk behind the judge protocol (tests/sdk/README.md).
+//! A test driver for the unmodified Rust nacos-sdk; its protocol is in tests/sdk/README.md.
 
 mod config;
 
@@ -49,7 +49,7 @@ struct Request {
     address: Address,
 }
 
-/// Prints what the SDK's listener gets.
+/// Prints the instance lists that the SDK reports.
 struct Listener {
     service: String,
 }
@@ -86,12 +86,11 @@ async fn main() {
             Err(error) => say(&json!({"id": id, "ok": false, "error": error})),
         }
     }
-    // The test has ended. Exit at once, so that the instances go with the connection, as in a
-    // crash.
+    // Exit immediately, so that the instances disappear with the connection, as in a crash.
     std::process::exit(0);
 }
 
-/// Writes a whole line at once: listeners call from the SDK's own threads.
+/// Writes one line atomically, because listeners run on the SDK's own threads.
 fn say(message: &Value) {
     let mut out = std::io::stdout().lock();
     if writeln!(out, "{message}").and_then(|()| out.flush()).is_err() {

@@ -1,8 +1,7 @@
 //! The permission matrix of a user who may read one group, and of a revoked one, generated from the
 //! HTTP route table, the gRPC request types and the typed API's methods.
 //!
-//! No response may contain a secret string that was not in its request, and no request may change
-//! any data.
+//! No response may leak a secret string that was not in its request; no request may change data.
 
 use super::{Node, call};
 use crate::http::raw::RawConnection;
@@ -15,8 +14,7 @@ use nacre_proto::request::Kind;
 use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
 use serde_json::json;
 
-/// Strings that occur only in the forbidden group: its name, and the names and contents of its
-/// resources.
+/// Strings that occur only in the forbidden group: its name, resource names and contents.
 const SECRETS: [&str; 5] = ["zgroup", "zname", "zdeleted", "zcontent", "127.0.0.77"];
 
 /// The groups and names that requests target.
@@ -36,8 +34,8 @@ const VARIANTS: [&str; 4] = ["", "search=blur&all=true", "exportV2=true&opType=D
 
 pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
     node.admin_ok("POST", "/v1/console/namespaces?customNamespaceId=dev&namespaceName=dev");
-    let reader = node.user("reader", "dev:g:*", "r");
-    let revoked = node.user("revoked", "*:*:*", "rw");
+    let reader = node.create_user("reader", "dev:g:*", "r");
+    let revoked = node.create_user("revoked", "*:*:*", "rw");
     node.admin_ok("DELETE", "/v3/auth/user?username=revoked");
     let mut events = watch_events(node, &reader);
     let _client = populate(node);
@@ -70,8 +68,7 @@ fn watch_events(node: &Node, token: &str) -> GrpcStream<WatchEventsResponse> {
     events
 }
 
-/// Fills the permitted and the forbidden group. Returns the client that holds their instances,
-/// subscriptions and listeners.
+/// Fills the permitted and the forbidden group. Returns the client that keeps their state alive.
 fn populate(node: &Node) -> Client {
     let client = node.client("naming");
     for (group, name, content, ip) in [
@@ -173,12 +170,11 @@ fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
 fn typed_methods(node: &Node, reader: &str, revoked: &str) {
     for path in nacre_api::typed_api::paths() {
         let status =
-            |target, token| node.typed(path, target, token).status(WAIT).expect("a status");
+            |target, token| node.call_typed(path, target, token).status(WAIT).expect("a status");
         for token in ["", revoked] {
             assert!(status(("g", "own"), token).starts_with("16 "), "{path} is UNAUTHENTICATED");
         }
-        // `WatchEvents` names no group, so its events are filtered instead of the call being
-        // denied.
+        // `WatchEvents` names no group, so its events are filtered rather than denied.
         if !path.ends_with("/WatchEvents") {
             let denied = status(("zgroup", "zname"), reader);
             assert!(denied.starts_with("7 "), "{path}: {denied}");

@@ -96,7 +96,7 @@ fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<GrpcStream<(
     let open = |method: &&str| {
         let path =
             nacre_api::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
-        let mut stream = node.typed(path, ("g", "held"), token);
+        let mut stream = node.call_typed(path, ("g", "held"), token);
         stream.next(WAIT).unwrap_or_else(|error| panic!("{method}: {error}"));
         stream
     };
@@ -104,9 +104,9 @@ fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<GrpcStream<(
 }
 
 pub fn resets_and_deletions_revoke(node: &mut Node) {
-    let other_user = [node.user("other", "dev:*:*", "r"), unbound_token("other")];
-    let reset = [node.user("reset", "dev:*:*", "rw"), unbound_token("reset")];
-    let deleted = [node.user("deleted", "dev:*:*", "rw"), unbound_token("deleted")];
+    let other_user = [node.create_user("other", "dev:*:*", "r"), unbound_token("other")];
+    let reset = [node.create_user("reset", "dev:*:*", "rw"), unbound_token("reset")];
+    let deleted = [node.create_user("deleted", "dev:*:*", "rw"), unbound_token("deleted")];
     assert!(reset.iter().chain(&deleted).all(|token| is_accepted(node, token)));
     let mut unaffected = typed_streams(node, &["Subscribe"], &other_user[0]).remove(0);
 
@@ -145,7 +145,7 @@ pub fn a_lost_permission_ends_typed_streams(node: &Node) {
         ("one", "/v3/auth/role?role=one"),
         ("two", "/v3/auth/permission?role=two&resource=dev:*:*&action=rw"),
     ] {
-        let streams = typed_streams(node, &STREAMS[..3], &node.user(name, "dev:*:*", "rw"));
+        let streams = typed_streams(node, &STREAMS[..3], &node.create_user(name, "dev:*:*", "rw"));
         node.admin_ok("DELETE", revocation);
         for mut stream in streams {
             let status = stream.status(WAIT).expect("the stream ends");
@@ -167,7 +167,7 @@ pub fn well_known_passwords_are_reported(node: &mut Node) {
     let console = |node: &Node, token: &str| {
         node.send("GET", "/v3/console/nacre/me", token).json()["data"]["knownPasswords"].clone()
     };
-    let user = node.user("plain", "dev:*:*", "r");
+    let user = node.create_user("plain", "dev:*:*", "r");
     node.admin_ok("PUT", "/v3/auth/user?username=nacos&newPassword=nacos");
     node.admin = node.login("nacos", "nacos");
     until("the metric is set", || metric(node, METRIC) == 1.0);

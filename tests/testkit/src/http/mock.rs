@@ -61,8 +61,7 @@ impl MockRequest {
         self.respond_with(status, &[], body);
     }
 
-    /// Sends a response with extra headers. Ignores write errors, because a client may close early
-    /// when it rejects a response.
+    /// Sends a response with extra headers. Ignores write errors, since a client may close early.
     pub fn respond_with(&self, status: u16, headers: &[(&str, &str)], body: &str) {
         let status = StatusCode::from_u16(status).expect("a status code");
         let mut head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n", body.len());

@@ -71,7 +71,7 @@ impl Service for TestService {
         method: Method,
         fields: impl Iterator<Item = (&'h [u8], &'h [u8])>,
     ) {
-        let (mut head, mut trailers) = blocks();
+        let (mut head, mut trailers) = gzip_header_blocks();
         let common = (head.len(), trailers.len());
         for (name, value) in fields {
             match name {
@@ -80,15 +80,14 @@ impl Service for TestService {
                 _ => {}
             }
         }
-        // A streaming request selects compression only after the response headers are sent, so
-        // those always announce gzip.
+        // A streaming request selects compression after the headers are sent, so announce gzip.
         let is_custom = common != (head.len(), trailers.len()) || method.id == OUTPUT;
         let custom_blocks = is_custom.then_some((head, trailers));
         self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
     }
 
     fn head(&mut self, stream: u32) -> Block<'_> {
-        self.calls.get(&stream).map_or(Block::Head, |call| call.blocks().0)
+        self.calls.get(&stream).map_or(Block::OkHeaders, |call| call.blocks().0)
     }
 
     fn on_inflated(&mut self, _: u32) {
@@ -126,7 +125,7 @@ impl Service for TestService {
 }
 
 /// Head and trailers of a response whose messages may be compressed.
-fn blocks() -> (Vec<u8>, Vec<u8>) {
+fn gzip_header_blocks() -> (Vec<u8>, Vec<u8>) {
     let (mut head, mut trailers) = (Vec::new(), Vec::new());
     encode::status(&mut head, "200");
     encode::literal(&mut head, b"content-type", b"application/grpc");
@@ -139,7 +138,7 @@ impl Call {
     fn blocks(&self) -> (Block<'_>, Block<'_>) {
         match &self.custom_blocks {
             Some((head, trailers)) => (Block::Plain(head), Block::Plain(trailers)),
-            None => (Block::Head, Block::Done),
+            None => (Block::OkHeaders, Block::OkTrailers),
         }
     }
 }
@@ -192,7 +191,7 @@ impl TestService {
         }
         let call = self.calls.get_mut(&stream);
         if let Some(call) = call.filter(|_| request.response_compressed.is_some()) {
-            call.custom_blocks.get_or_insert_with(blocks);
+            call.custom_blocks.get_or_insert_with(gzip_header_blocks);
         }
         Ok(vec![payload(request.response_size, request.response_compressed, true)])
     }

@@ -25,8 +25,7 @@ impl Clock {
         }
     }
 
-    /// Makes the node load the library at its next start, so that the clock can be shifted while it
-    /// runs.
+    /// Loads the library at the node's next start, so that its clock can be shifted at run time.
     pub fn enable(&self) {
         if !self.control.exists() {
             self.shift(0);

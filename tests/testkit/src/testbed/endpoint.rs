@@ -40,7 +40,7 @@ impl Endpoint {
 
     /// Returns the status code and the body.
     pub fn get(&self, path: &str) -> Result<(u16, String), String> {
-        send(&self.client.request("GET", path)).map(parts)
+        send(&self.client.request("GET", path)).map(status_and_body)
     }
 
     /// Returns the status code and the body.
@@ -50,13 +50,13 @@ impl Endpoint {
         headers: &[(&str, &str)],
         body: &str,
     ) -> Result<(u16, String), String> {
-        send(&self.client.request("POST", path).headers(headers).body(body)).map(parts)
+        send(&self.client.request("POST", path).headers(headers).body(body)).map(status_and_body)
     }
 
     /// Sends a request without a body, as an SDK. Returns the body of a response with status 200.
     pub fn send_ok(&self, method: &str, path: &str) -> Result<String, String> {
         let request = self.client.request(method, path).header("User-Agent", SDK_AGENT);
-        match parts(send(&request)?) {
+        match status_and_body(send(&request)?) {
             (200, body) => Ok(body),
             (status, body) => Err(format!("HTTP {status}: {body}")),
         }
@@ -95,7 +95,7 @@ impl Endpoint {
         let path = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g");
         let response = send(&self.client.request("GET", &path))?;
         let md5 = response.header("content-md5").unwrap_or_default().to_owned();
-        match parts(response) {
+        match status_and_body(response) {
             (200, content) => Ok(Some((content, md5))),
             (404, _) => Ok(None),
             (status, body) => Err(format!("HTTP {status}: {body}")),
@@ -111,7 +111,7 @@ impl Endpoint {
     }
 
     /// The number of healthy instances of a service.
-    pub fn instances(&self, service: &str) -> Result<usize, String> {
+    pub fn instance_count(&self, service: &str) -> Result<usize, String> {
         Ok(self.instance_list(service)?["hosts"].as_array().map_or(0, Vec::len))
     }
 
@@ -130,6 +130,6 @@ fn send(request: &Request) -> Result<Response, String> {
     request.try_send().map_err(|error| error.to_string())
 }
 
-fn parts(response: Response) -> (u16, String) {
+fn status_and_body(response: Response) -> (u16, String) {
     (response.status, response.text_lossy().into_owned())
 }

@@ -18,7 +18,7 @@ pub enum ConnectionKind {
 
 /// Whether a connection was opened before or after a rule was added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Age {
+pub enum ConnectionAge {
     Established,
     New,
 }
@@ -37,7 +37,7 @@ pub struct Rule {
     /// A connection's kind is known only from its first request, so a rule with a kind never blocks
     /// the handshake.
     pub kind: Option<ConnectionKind>,
-    pub age: Option<Age>,
+    pub age: Option<ConnectionAge>,
 }
 
 impl Rule {
@@ -57,7 +57,7 @@ impl Rule {
         Self { kind: Some(kind), ..self }
     }
 
-    pub fn age(self, age: Age) -> Self {
+    pub fn age(self, age: ConnectionAge) -> Self {
         Self { age: Some(age), ..self }
     }
 
@@ -101,7 +101,11 @@ impl Firewall {
     /// The action of the first matching rule.
     pub fn action(&self, connection: Connection) -> Option<RuleAction> {
         let matches = |(rule, first_new): &&(Rule, u64)| {
-            let age = if connection.number < *first_new { Age::Established } else { Age::New };
+            let age = if connection.number < *first_new {
+                ConnectionAge::Established
+            } else {
+                ConnectionAge::New
+            };
             rule.from.is_none_or(|from| from == connection.from)
                 && rule.to.is_none_or(|to| to == connection.to)
                 && rule.kind.is_none_or(|kind| Some(kind) == connection.kind)
@@ -115,7 +119,7 @@ impl Firewall {
         self.rules.iter().any(|(rule, _)| {
             matches!(rule, Rule { action: RuleAction::Reject, from: None, kind: None, .. })
                 && rule.to.is_none_or(|to| to == node)
-                && rule.age != Some(Age::Established)
+                && rule.age != Some(ConnectionAge::Established)
         })
     }
 }

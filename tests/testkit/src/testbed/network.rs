@@ -5,7 +5,7 @@
 //! advertises host `n + 128`, where the proxy listens on the peer port while the node runs.
 
 use super::endpoint::HTTP_PORT;
-use super::firewall::{Age, Connection, Firewall, Rule, RuleAction, classify};
+use super::firewall::{Connection, ConnectionAge, Firewall, Rule, RuleAction, classify};
 use super::socket_owner::{owns_socket, socket_inode};
 use futures_lite::future;
 use rustix::net::sockopt::set_socket_linger;
@@ -104,14 +104,13 @@ pub struct Network {
     state: NetworkState,
     runtime: Handle,
     /// The proxy's thread runs until this task ends.
-    lifetime: tokio::task::AbortHandle,
+    keep_alive_task: tokio::task::AbortHandle,
     listeners: Mutex<HashMap<usize, JoinHandle<()>>>,
 }
 
 impl Network {
     pub fn new() -> Arc<Self> {
-        // Never reuse a subnet within a process, because clients of an earlier test may still be
-        // running.
+        // Never reuse a subnet within a process: an earlier test's clients may still be running.
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let reserve = |_| {
             let number = std::process::id() * 61 + NEXT.fetch_add(1, Ordering::Relaxed);
@@ -124,7 +123,7 @@ impl Network {
         let lifetime = task.abort_handle();
         std::thread::spawn(move || runtime.block_on(task));
         let (state, listeners) = Default::default();
-        Arc::new(Self { reservation, state, runtime: handle, lifetime, listeners })
+        Arc::new(Self { reservation, state, runtime: handle, keep_alive_task: lifetime, listeners })
     }
 
     /// An unused address for a node to listen on.
@@ -148,8 +147,7 @@ impl Network {
         self.update_listeners();
     }
 
-    /// Opens or closes listeners so that there is one for each running node whose port the firewall
-    /// leaves open.
+    /// Keeps exactly one listener open for each running node that the firewall does not refuse.
     fn update_listeners(&self) {
         let mut listeners = self.listeners.lock().expect("a lock");
         let state = self.state.lock();
@@ -172,7 +170,7 @@ impl Network {
         // A child between fork and exec may still hold the previous listener.
         socket.set_reuseport(true).expect("set SO_REUSEPORT");
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES).expect("set SO_RCVBUF");
-        socket.bind(peer_port(ip)).expect("bind the proxy");
+        socket.bind(peer_address(ip)).expect("bind the proxy");
         let (listener, state) = (socket.listen(128).expect("listen"), self.state.clone());
         self.runtime.spawn(async move {
             loop {
@@ -202,12 +200,12 @@ impl Network {
 
     /// Drops new connections to `node`. The connections that it opens still work.
     pub fn block_inbound(&self, node: usize) {
-        self.add_rule(Rule::DROP.to(node).age(Age::New));
+        self.add_rule(Rule::DROP.to(node).age(ConnectionAge::New));
     }
 
     /// Drops new connections from one node to another. Established ones still work.
     pub fn block_new_connections(&self, from: usize, to: usize) {
-        self.add_rule(Rule::DROP.from(from).to(to).age(Age::New));
+        self.add_rule(Rule::DROP.from(from).to(to).age(ConnectionAge::New));
     }
 
     /// Ends all faults.
@@ -228,7 +226,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        self.lifetime.abort();
+        self.keep_alive_task.abort();
     }
 }
 
@@ -238,7 +236,7 @@ pub fn advertised(ip: Ipv4Addr) -> Ipv4Addr {
 }
 
 /// The address that peers connect to for the node that listens on `ip`.
-pub fn peer_port(ip: Ipv4Addr) -> SocketAddr {
+pub fn peer_address(ip: Ipv4Addr) -> SocketAddr {
     (advertised(ip), PEER_PORT).into()
 }
 
@@ -256,8 +254,7 @@ async fn forward(
     };
     let number = state.lock().firewall.accept();
     let running = state.lock().running.clone();
-    // Find the source node on another thread, so that a burst of new connections does not delay
-    // established ones.
+    // Find the source node on another thread, so that new connections do not delay others.
     let owner = tokio::task::spawn_blocking(move || {
         let inode = socket_inode(source, proxy)?;
         running.into_iter().find(|(_, (_, pid))| owns_socket(*pid, inode))

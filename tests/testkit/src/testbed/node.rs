@@ -19,7 +19,7 @@ pub struct Node {
     pub binary: PathBuf,
     pub data: PathBuf,
     /// The value of `nacos.member.list`.
-    pub list: Vec<String>,
+    pub member_list: Vec<String>,
     /// Extra settings, each as `key=value`.
     pub settings: Vec<String>,
     pub disk: Disk,
@@ -58,7 +58,7 @@ impl Node {
         Self {
             binary: binary(),
             data: home.join("data"),
-            list: Vec::new(),
+            member_list: Vec::new(),
             settings,
             disk: Disk::new(home.join("disk-faults")),
             clock: Clock::new(home.join("clock-shift")),
@@ -96,9 +96,10 @@ impl Node {
         assert!(self.process.is_none(), "node {} is running", self.index);
         let ip = self.endpoint.ip();
         let mut log = File::options().create(true).append(true).open(&self.log).expect("a log");
-        writeln!(log, "=== start as {} with {:?}", self.address(), self.list).expect("write");
+        writeln!(log, "=== start as {} with {:?}", self.address(), self.member_list)
+            .expect("write");
         let defaults = [
-            format!("nacos.member.list={}", self.list.join(",")),
+            format!("nacos.member.list={}", self.member_list.join(",")),
             format!("nacos.inetutils.ip-address={}", advertised(ip)),
             "nacos.deployment.type=server".to_owned(),
             "nacre.log=warn,openraft=error,nacre=info,nacre::audit=off".to_owned(),

@@ -9,7 +9,7 @@ use std::process::Command;
 pub fn build_library(source: &str) -> PathBuf {
     let source = paths::repository().join("tests").join(source);
     let name = source.file_name().expect("a file");
-    let library = paths::temporary().join(name).with_extension("so");
+    let library = paths::temp_dir().join(name).with_extension("so");
     // Renamed into place, because another test process may be using the library.
     let draft = library.with_extension(std::process::id().to_string());
     let mut compiler = Command::new("cc");

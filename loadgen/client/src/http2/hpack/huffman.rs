@@ -4,14 +4,12 @@
 //! alone define it. Received blocks are decoded once per connection and indexed afterwards, so this
 //! is optimized for size, not for speed.
 
-/// Bits of the longest code.
-const BITS_MAX: usize = 30;
+const CODE_BITS_MAX: usize = 30;
 
 /// The end-of-string symbol, which is valid only as padding.
 const EOS: usize = 256;
 
-/// Code length in bits of each symbol.
-const LENGTHS: [u8; 257] = [
+const CODE_LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28,
     28, 28, 28, 28, 28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5,
     5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10, 13, 6, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7,
@@ -27,22 +25,25 @@ const LENGTHS: [u8; 257] = [
 /// Symbols ordered by code length and value, and the start of each length.
 struct Table {
     symbols: [u16; 257],
-    first_code: [u32; BITS_MAX + 2],
-    first_index: [u16; BITS_MAX + 2],
+    first_code: [u32; CODE_BITS_MAX + 2],
+    first_index: [u16; CODE_BITS_MAX + 2],
 }
 
 const TABLE: Table = build();
 
 const fn build() -> Table {
-    let mut table =
-        Table { symbols: [0; 257], first_code: [0; BITS_MAX + 2], first_index: [0; BITS_MAX + 2] };
+    let mut table = Table {
+        symbols: [0; 257],
+        first_code: [0; CODE_BITS_MAX + 2],
+        first_index: [0; CODE_BITS_MAX + 2],
+    };
     let (mut bits, mut at, mut code) = (1, 0, 0u32);
-    while bits <= BITS_MAX + 1 {
+    while bits <= CODE_BITS_MAX + 1 {
         table.first_code[bits] = code;
         table.first_index[bits] = at as u16;
         let mut symbol = 0;
-        while symbol < LENGTHS.len() {
-            if LENGTHS[symbol] as usize == bits {
+        while symbol < CODE_LENGTHS.len() {
+            if CODE_LENGTHS[symbol] as usize == bits {
                 table.symbols[at] = symbol as u16;
                 at += 1;
                 code += 1;

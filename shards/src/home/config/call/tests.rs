@@ -18,7 +18,7 @@ fn query(centre: &mut ConfigFixture, conn: crate::key::ConnKey, members: &str) -
     centre.request(conn, Kind::ConfigQuery, &json)
 }
 
-const ONE: &str = "c4ca4238a0b923820dcc509a6f75849b";
+const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
 #[test]
 fn query_returns_published_content() {
@@ -34,7 +34,7 @@ fn query_returns_published_content() {
     for tenant in ["", r#","tenant":"""#, r#","tenant":"public""#] {
         let found = query(&mut centre, conn, tenant);
         assert_eq!(found["content"], "1", "{tenant}");
-        assert_eq!((&found["md5"], &found["contentType"]), (&json!(ONE), &json!("yaml")));
+        assert_eq!((&found["md5"], &found["contentType"]), (&json!(MD5_OF_1), &json!("yaml")));
     }
     assert_eq!(query(&mut centre, conn, r#","tenant":"dev""#)["errorCode"], 300);
     centre.remove("a");
@@ -106,7 +106,7 @@ fn config_requests_are_rejected_until_log_is_replayed() {
     centre.state.loaded();
     let effects = centre.call(conn, Kind::ConfigQuery, "{}");
     assert_eq!(one_reply(&effects)["message"], "Server is starting,please try later.");
-    centre.serve();
+    centre.finish_replay();
     assert_eq!(query(&mut centre, conn, "")["message"], "config data not exist");
 }
 
@@ -156,7 +156,7 @@ fn listen_returns_configs_whose_md5_differs() {
     let conn = centre.client(1);
     centre.publish("a", "1");
     let changed = |answer: Value| answer["changedConfigs"].clone();
-    assert_eq!(changed(centre.listen(conn, "a", r#""""#, ONE)), json!([]));
+    assert_eq!(changed(centre.listen(conn, "a", r#""""#, MD5_OF_1)), json!([]));
     // The response repeats the tenant as the client sent it.
     for (tenant, expected) in [
         (r#""""#, json!([{"group": "g", "dataId": "a", "tenant": ""}])),
@@ -166,7 +166,11 @@ fn listen_returns_configs_whose_md5_differs() {
         assert_eq!(changed(centre.listen(conn, "a", tenant, "0")), expected);
     }
     assert_eq!(changed(centre.listen(conn, "absent", r#""""#, "")), json!([]));
-    assert_ne!(changed(centre.listen(conn, "absent", r#""""#, ONE)), json!([]), "it was removed");
+    assert_ne!(
+        changed(centre.listen(conn, "absent", r#""""#, MD5_OF_1)),
+        json!([]),
+        "it was removed"
+    );
     assert_eq!(centre.bench.home.listeners.notifications().records().len(), 2);
     let off = r#"{"listen":false,"configListenContexts":[{"dataId":"a","group":"g","md5":"x"}]}"#;
     assert_eq!(changed(centre.request(conn, Kind::ConfigBatchListen, off)), json!([]));
@@ -180,14 +184,14 @@ fn query_updates_listener_md5() {
     let mut centre = fixture();
     let conn = centre.client(1);
     centre.publish("a", "1");
-    centre.listen(conn, "a", r#""""#, ONE);
+    centre.listen(conn, "a", r#""""#, MD5_OF_1);
     centre.publish("a", "2");
     let key = ConfigKey::from_valid(ConfigName { namespace: "public", group: "g", data_id: "a" });
     let has = |centre: &ConfigFixture| {
         let listeners = centre.bench.home.listeners.notifications();
         listeners.records()[listeners.find(conn.slot, &key).unwrap()].client.md5
     };
-    assert_eq!(has(&centre), Md5::parse(ONE));
+    assert_eq!(has(&centre), Md5::parse(MD5_OF_1));
     query(&mut centre, conn, "");
     assert_eq!(has(&centre), Some(Md5::digest("2")));
     centre.remove("a");
@@ -204,8 +208,8 @@ fn listen_compares_with_the_clients_variant() {
     centre.publish_with("a", "beta", r#""betaIps":"10.9.0.1""#);
     centre.publish_with("a", "tagged", r#""tag":"t1""#);
     let is_changed = |answer: Value| answer["changedConfigs"] != json!([]);
-    assert!(is_changed(centre.listen(listed, "a", "null", ONE)));
-    assert!(!is_changed(centre.listen(other, "a", "null", ONE)));
+    assert!(is_changed(centre.listen(listed, "a", "null", MD5_OF_1)));
+    assert!(!is_changed(centre.listen(other, "a", "null", MD5_OF_1)));
     // The header selects the tag's variant, like the `tag` of a query.
     let md5 = String::from_utf8(Md5::digest("tagged").hex().to_vec()).unwrap();
     let body =

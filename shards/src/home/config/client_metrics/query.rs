@@ -1,4 +1,4 @@
-//! Sends the queries, and collects the responses.
+//! Sends metrics queries to clients, and collects the responses.
 
 use crate::home::config::client_metrics::{ClientQueries, PendingQuery};
 use crate::home::conns::connection::{Connection, Stage};
@@ -7,7 +7,7 @@ use crate::home::push::id;
 use crate::home::turn::Turn;
 use crate::key::{ConnKey, Core, Home};
 use crate::limits::{
-    CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_MS, QUERIED_CLIENTS_MAX,
+    CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_TIMEOUT_MS, QUERIED_CLIENTS_MAX,
 };
 use crate::message::CoreReply;
 use crate::message::config::ClientQuery;
@@ -57,7 +57,7 @@ impl ClientQueries {
             turn.effects.push(Effect::Push { conn, body });
             pending.push((conn, number));
         }
-        let until_ms = turn.run_time_ms + CLIENT_QUERY_MS;
+        let until_ms = turn.run_time_ms + CLIENT_QUERY_TIMEOUT_MS;
         let in_flight = PendingQuery { from, waiter, until_ms, pending, responses: Vec::new() };
         if in_flight.pending.is_empty() {
             return self.end_client_query(cx, in_flight, turn);
@@ -66,7 +66,7 @@ impl ClientQueries {
         cx.env.wheel.insert(until_ms, Timer::ClientQueries);
     }
 
-    /// Only config clients support this request. Congested connections are skipped.
+    /// Only config clients support metrics queries. Congested connections are skipped.
     fn is_query_target(&self, cx: &Context, connection: &Connection, query: &ClientQuery) -> bool {
         connection.stage == Stage::Registered
             && !connection.congested
@@ -74,8 +74,7 @@ impl ClientQueries {
             && *connection.client_ip_text() == *query.client_ip
     }
 
-    /// Records a client's metrics response. The response is dropped if it is too long or matches no
-    /// pending query.
+    /// Records a client's metrics response, unless it is too long or matches no pending query.
     pub(crate) fn on_client_metrics(
         &mut self,
         cx: &mut Context,

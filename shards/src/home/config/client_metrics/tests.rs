@@ -1,7 +1,7 @@
 use super::*;
 use crate::home::fixture::{Fixture, OWNER};
 use crate::key::Home;
-use crate::limits::{CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_MS};
+use crate::limits::{CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_TIMEOUT_MS};
 use crate::message::body::Body;
 use crate::message::config::ClientQuery;
 use crate::message::effect::Effect;
@@ -30,13 +30,13 @@ fn query_clients(bench: &mut Fixture, client_ip: &str, config: Option<&str>) -> 
 
 fn sent_queries(effects: &[Effect]) -> Vec<(ConnKey, u64)> {
     let asked = effects.iter().map(|effect| match effect {
-        Effect::Push { conn, body } => (*conn, id_of(body)),
+        Effect::Push { conn, body } => (*conn, request_id_of(body)),
         other => panic!("{other:?}"),
     });
     asked.collect()
 }
 
-fn id_of(body: &Body) -> u64 {
+fn request_id_of(body: &Body) -> u64 {
     assert_eq!(body.kind, "ClientConfigMetricRequest");
     let json: serde_json::Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     json["requestId"].as_str().unwrap().parse().unwrap()
@@ -72,7 +72,7 @@ fn query_awaits_all_config_clients_at_an_address() {
     assert_eq!(respond(&mut bench, (naming, asked[1].1), "not asked"), []);
     let answers = respond(&mut bench, asked[1], "second");
     assert_eq!(responses(&answers), [b"first".as_slice(), b"second"]);
-    assert_eq!(bench.pass(2_000), [], "answered once");
+    assert_eq!(bench.advance(2_000), [], "answered once");
 }
 
 #[test]
@@ -81,8 +81,8 @@ fn unresponsive_client_is_omitted() {
     let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
     assert_eq!(respond(&mut bench, asked[1], "second"), []);
     bench.handle(Message::Disconnected { conn: asked[0].0 });
-    assert_eq!(bench.pass(CLIENT_QUERY_MS - 50), []);
-    assert_eq!(responses(&bench.pass(100)), [b"second"]);
+    assert_eq!(bench.advance(CLIENT_QUERY_TIMEOUT_MS - 50), []);
+    assert_eq!(responses(&bench.advance(100)), [b"second"]);
     assert_eq!(respond(&mut bench, asked[0], "late"), []);
     // Without clients at the address the reply is immediate.
     assert!(responses(&query_clients(&mut bench, "192.0.2.3", None)).is_empty());
@@ -105,7 +105,7 @@ fn excess_queries_are_rejected_and_oversized_responses_dropped() {
         panic!("{refused:?}")
     };
     assert_eq!(refused.reason, ErrorKind::Busy);
-    bench.pass(2 * CLIENT_QUERY_MS);
+    bench.advance(2 * CLIENT_QUERY_TIMEOUT_MS);
     let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
     let long = "x".repeat(CLIENT_QUERY_BYTES_MAX + 1);
     assert!(responses(&respond(&mut bench, asked[0], &long)).is_empty());

@@ -54,7 +54,7 @@ struct RecentChange {
 pub struct Receipts {
     changes: VecDeque<RecentChange>,
     /// The sequence number of `changes[0]`.
-    first: usize,
+    first_sequence: usize,
     /// The sequence number of each config's latest change.
     latest: HashMap<ConfigKey, usize, RandomState>,
     entries: usize,
@@ -85,13 +85,13 @@ impl ServedVariant {
 impl Receipts {
     pub(super) fn new(hasher: RandomState) -> Self {
         let latest = HashMap::with_hasher(hasher);
-        Self { changes: VecDeque::new(), first: 0, latest, entries: 0, evicted: 0 }
+        Self { changes: VecDeque::new(), first_sequence: 0, latest, entries: 0, evicted: 0 }
     }
 
     /// Starts counting the polls of a config that has changed.
     pub(crate) fn begin(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
         self.expire(turn.run_time_ms);
-        self.latest.insert(key.clone(), self.first + self.changes.len());
+        self.latest.insert(key.clone(), self.first_sequence + self.changes.len());
         self.changes.push_back(RecentChange {
             key: key.clone(),
             unix_ms: turn.now.unix_ms,
@@ -119,15 +119,15 @@ impl Receipts {
     /// Returns the number of entries removed.
     fn remove_oldest(&mut self) -> usize {
         let Some(oldest) = self.changes.pop_front() else { return 0 };
-        if self.latest.get(&oldest.key) == Some(&self.first) {
+        if self.latest.get(&oldest.key) == Some(&self.first_sequence) {
             self.latest.remove(&oldest.key);
         }
-        self.first += 1;
+        self.first_sequence += 1;
         self.entries -= oldest.clients.len();
         oldest.clients.len()
     }
 
-    /// Counts an event of a client that has the content `md5`, if the config changed recently.
+    /// Counts a poll event of a client whose copy has `md5`, if the config changed recently.
     pub(super) fn record(
         &mut self,
         tables: &Tables,
@@ -136,7 +136,7 @@ impl Receipts {
         event: PollEvent,
     ) {
         let Some(number) = self.latest.get(key) else { return };
-        let clients = &mut self.changes[number - self.first].clients;
+        let clients = &mut self.changes[number - self.first_sequence].clients;
         let (served, before) = (ServedVariant::new(tables, key, client), clients.len());
         let counts = served.counts(clients, client);
         match (served.md5 == md5, event) {

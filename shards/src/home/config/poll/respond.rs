@@ -71,7 +71,7 @@ impl ConfigListeners {
         self.count_poll(cx, &poll, PollEvent::Held, turn.run_time_ms);
         let deadline = turn.run_time_ms + u64::from(hold_ms);
         let poll = self.polls.insert(ticket, poll, deadline);
-        self.polls.arm(poll, deadline, &mut cx.env.wheel);
+        self.polls.arm_timer(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
             self.polls.mark_unverified(poll, is_urgent, &cx.env.config_tables);
             self.verify_later(cx, Unverified::Poll(poll), unverified);
@@ -90,12 +90,12 @@ impl ConfigListeners {
 }
 
 impl Polls {
-    fn arm(&mut self, poll: u32, deadline: u64, wheel: &mut Wheel) {
+    fn arm_timer(&mut self, poll: u32, deadline: u64, wheel: &mut Wheel) {
         self.held[poll].timer = wheel.insert(deadline, Timer::Poll(poll));
     }
 
-    /// Handles the timer of a held poll: completes the poll if its hold time has ended.
-    pub(crate) fn due(
+    /// Completes a held poll if its hold time has ended, and otherwise re-arms its timer.
+    pub(crate) fn on_timer(
         &mut self,
         poll: u32,
         tick: Tick,
@@ -108,7 +108,7 @@ impl Polls {
         };
         let deadline = expand_deadline(held.deadline, turn.run_time_ms);
         if deadline > turn.run_time_ms {
-            return self.arm(poll, deadline, wheel);
+            return self.arm_timer(poll, deadline, wheel);
         }
         let changed = if held.is_urgent { self.changes(poll, tables) } else { Vec::new() };
         self.complete(poll, changed, tables, turn);
@@ -116,7 +116,7 @@ impl Polls {
 
     /// The links of a poll, in the order of its request.
     fn links(&self, poll: u32) -> Vec<u32> {
-        let (mut links, mut next) = (Vec::new(), self.held[poll].first);
+        let (mut links, mut next) = (Vec::new(), self.held[poll].first_link);
         while let Some(link) = self.links.get(next) {
             links.push(std::mem::replace(&mut next, link.next));
         }
@@ -162,7 +162,7 @@ impl Polls {
         let (mut left, mut visits) = (POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX);
         while left > 0
             && visits > 0
-            && let Some(config) = self.fanning.pop_front()
+            && let Some(config) = self.check_queue.pop_front()
         {
             let Some(polled) = self.configs.get(config) else { continue };
             let entry = tables.get(polled.key.name());
@@ -180,7 +180,7 @@ impl Polls {
                 }
             }
             if !is_done {
-                self.fanning.push_back(config);
+                self.check_queue.push_back(config);
             }
         }
     }
@@ -200,7 +200,7 @@ impl Polls {
         tables: &Tables,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(ticket) = self.end(poll, true, tables) {
+        if let Some(ticket) = self.remove_poll(poll, true, tables) {
             turn.reply(ticket, CallResult::Changed(changed));
         }
     }

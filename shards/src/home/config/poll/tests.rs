@@ -26,7 +26,7 @@ fn item(data_id: &str, md5: &str) -> PollItem {
     PollItem { key: key(data_id), md5: md5.into(), with_tenant: false }
 }
 
-fn poll_of(items: Vec<PollItem>) -> Poll {
+fn poll_request(items: Vec<PollItem>) -> Poll {
     Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
 }
 
@@ -35,11 +35,11 @@ fn send(centre: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect
 }
 
 fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<String>)> {
-    completed(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
+    completions(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
 /// Completed tickets, each with the dataIds in its response.
-fn completed(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
+fn completions(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
     let completion = |effect: &Effect| match effect {
         Effect::ApiReply { ticket, result: CallResult::Changed(changed) } => {
             let names = changed.iter().map(|changed| changed.name().data_id.to_owned());
@@ -51,7 +51,7 @@ fn completed(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
     effects.iter().filter_map(completion).collect()
 }
 
-fn one(ticket: u32, data_id: &str) -> Vec<(u32, Vec<String>)> {
+fn one_completion(ticket: u32, data_id: &str) -> Vec<(u32, Vec<String>)> {
     vec![(ticket, vec![data_id.to_owned()])]
 }
 
@@ -59,14 +59,13 @@ fn one(ticket: u32, data_id: &str) -> Vec<(u32, Vec<String>)> {
 fn stale_poll_completes_immediately_and_current_one_is_held() {
     let mut centre = fixture();
     centre.publish("a", "one");
-    // A missing config equals an empty md5. A stale md5 differs, as does an empty one for an
-    // existing config.
+    // An empty md5 matches only a missing config; a stale md5 never matches.
     let items = || vec![item("a", "stale"), item("b", ""), item("c", "old"), item("a", "")];
     let all = ["a", "c", "a"].map(str::to_owned).to_vec();
-    assert_eq!(poll(&mut centre, 1, poll_of(items())), [(1, all)]);
-    let no_hold = Poll { hold_ms: None, ..poll_of(vec![item("a", MD5_OF_ONE)]) };
+    assert_eq!(poll(&mut centre, 1, poll_request(items())), [(1, all)]);
+    let no_hold = Poll { hold_ms: None, ..poll_request(vec![item("a", MD5_OF_ONE)]) };
     assert_eq!(poll(&mut centre, 2, no_hold), [(2, vec![])]);
-    let current = poll_of(vec![item("a", MD5_OF_ONE), item("b", "")]);
+    let current = poll_request(vec![item("a", MD5_OF_ONE), item("b", "")]);
     assert_eq!(poll(&mut centre, 3, current), []);
     assert_eq!(centre.bench.home.listeners.polls.len(), 1);
     assert_eq!(centre.bench.home.cx.env.counters.configs.polls, 3);
@@ -75,19 +74,19 @@ fn stale_poll_completes_immediately_and_current_one_is_held() {
 #[test]
 fn change_completes_poll_once_with_only_that_config() {
     let mut centre = fixture();
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", ""), item("b", "")])), []);
-    assert_eq!(poll(&mut centre, 2, poll_of(vec![item("b", ""), item("b", "")])), []);
-    assert_eq!(completed(&centre.publish("other", "one")), []);
-    assert_eq!(completed(&centre.publish("a", "one")), one(1, "a"));
-    assert_eq!(completed(&centre.publish("b", "one")), one(2, "b"));
-    assert_eq!(completed(&centre.publish("b", "two")), []);
+    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", ""), item("b", "")])), []);
+    assert_eq!(poll(&mut centre, 2, poll_request(vec![item("b", ""), item("b", "")])), []);
+    assert_eq!(completions(&centre.publish("other", "one")), []);
+    assert_eq!(completions(&centre.publish("a", "one")), one_completion(1, "a"));
+    assert_eq!(completions(&centre.publish("b", "one")), one_completion(2, "b"));
+    assert_eq!(completions(&centre.publish("b", "two")), []);
     assert!(centre.bench.home.listeners.polls.is_empty());
     let polls = &centre.bench.home.listeners.polls;
     assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.links.is_empty());
     // A removal is a change, too.
     centre.publish("a", "one");
-    assert_eq!(poll(&mut centre, 3, poll_of(vec![item("a", MD5_OF_ONE)])), []);
-    assert_eq!(completed(&centre.remove("a")), one(3, "a"));
+    assert_eq!(poll(&mut centre, 3, poll_request(vec![item("a", MD5_OF_ONE)])), []);
+    assert_eq!(completions(&centre.remove("a")), one_completion(3, "a"));
 }
 
 /// The poll arrived after the tables were swapped and before this core was notified.
@@ -95,9 +94,9 @@ fn change_completes_poll_once_with_only_that_config() {
 fn change_the_client_already_has_does_not_complete_poll() {
     let mut centre = fixture();
     centre.publish("a", "one");
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE)])), []);
+    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
     centre.bench.home.listeners.polls.config_changed(&key("a"));
-    assert_eq!(completed(&centre.bench.drain()), []);
+    assert_eq!(completions(&centre.bench.drain()), []);
     assert!(!centre.bench.home.has_work());
     assert_eq!(centre.bench.home.listeners.polls.len(), 1);
 }
@@ -110,42 +109,42 @@ fn poll_times_out_half_a_second_before_the_client() {
     let most = [i64::MIN, i64::MAX].map(|client_ms| hold_ms(client_ms, PollSwitches::default()));
     assert_eq!(most, [10_000, POLL_MS_MAX]);
     let mut centre = fixture();
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", "")])), []);
+    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", "")])), []);
     // Longer than the span of the timer wheel.
-    let long = Poll { hold_ms: Some(100_000), ..poll_of(vec![item("a", "")]) };
+    let long = Poll { hold_ms: Some(100_000), ..poll_request(vec![item("a", "")]) };
     assert_eq!(poll(&mut centre, 2, long), []);
-    assert_eq!(completed(&centre.bench.pass(29_499)), []);
-    assert_eq!(completed(&centre.bench.pass(48)), [(1, vec![])]);
-    assert_eq!(completed(&centre.bench.pass(70_400)), []);
-    assert_eq!(completed(&centre.bench.pass(64)), [(2, vec![])]);
-    assert_eq!(completed(&centre.publish("a", "one")), []);
+    assert_eq!(completions(&centre.bench.advance(29_499)), []);
+    assert_eq!(completions(&centre.bench.advance(48)), [(1, vec![])]);
+    assert_eq!(completions(&centre.bench.advance(70_400)), []);
+    assert_eq!(completions(&centre.bench.advance(64)), [(2, vec![])]);
+    assert_eq!(completions(&centre.publish("a", "one")), []);
 }
 
 #[test]
 fn cancelled_long_poll_is_not_notified() {
     let mut centre = fixture();
-    poll(&mut centre, 1, poll_of(vec![item("a", "")]));
-    poll(&mut centre, 2, poll_of(vec![item("a", "")]));
+    poll(&mut centre, 1, poll_request(vec![item("a", "")]));
+    poll(&mut centre, 2, poll_request(vec![item("a", "")]));
     assert_eq!(send(&mut centre, 1, ConfigCall::CancelPoll), []);
     assert_eq!(send(&mut centre, 1, ConfigCall::CancelPoll), []);
-    assert_eq!(completed(&centre.publish("a", "one")), one(2, "a"));
-    assert_eq!(completed(&centre.bench.pass(40_000)), [], "its time is nobody's");
+    assert_eq!(completions(&centre.publish("a", "one")), one_completion(2, "a"));
+    assert_eq!(completions(&centre.bench.advance(40_000)), [], "its time is nobody's");
 }
 
 #[test]
 fn poll_compares_with_the_clients_variant() {
     let mut centre = fixture();
     centre.publish("a", "one");
-    let tagged = Poll { tag: Some("t1".into()), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
-    let listed = Poll { client_ip: "10.0.0.1".into(), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
-    assert_eq!(poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE)])), []);
+    let tagged = Poll { tag: Some("t1".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
+    let listed = Poll { client_ip: "10.0.0.1".into(), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
+    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
     assert_eq!(poll(&mut centre, 2, tagged), []);
     assert_eq!(poll(&mut centre, 3, listed), []);
     let effects = centre.publish_with("a", "for one", r#""betaIps":"10.0.0.1""#);
-    assert_eq!(completed(&effects), one(3, "a"));
+    assert_eq!(completions(&effects), one_completion(3, "a"));
     let effects = centre.publish_with("a", "for a tag", r#""tag":"t1""#);
-    assert_eq!(completed(&effects), one(2, "a"));
-    let odd = Poll { tag: Some("a b".into()), ..poll_of(vec![item("a", MD5_OF_ONE)]) };
+    assert_eq!(completions(&effects), one_completion(2, "a"));
+    let odd = Poll { tag: Some("a b".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
     let refused = send(&mut centre, 4, ConfigCall::Poll(Box::new(odd)));
     assert!(
         matches!(&refused[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
@@ -158,16 +157,16 @@ fn poll_completions_are_limited_per_turn_and_none_is_missed() {
     let mut centre = fixture();
     let count = 2 * POLLS_PER_TURN_MAX as u32 + 10;
     for ticket in 0..count {
-        poll(&mut centre, ticket, poll_of(vec![item("a", "")]));
+        poll(&mut centre, ticket, poll_request(vec![item("a", "")]));
     }
-    let mut seen = completed(&centre.publish("a", "one"));
+    let mut seen = completions(&centre.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
     // Another change during the round, a new poll and a cancelled one: no poll may be missed.
     centre.bench.home.listeners.polls.config_changed(&key("a"));
-    poll(&mut centre, count, poll_of(vec![item("a", MD5_OF_ONE)]));
+    poll(&mut centre, count, poll_request(vec![item("a", MD5_OF_ONE)]));
     send(&mut centre, 0, ConfigCall::CancelPoll);
     while centre.bench.home.has_work() {
-        let more = completed(&centre.bench.drain());
+        let more = completions(&centre.bench.drain());
         assert!(more.len() <= POLLS_PER_TURN_MAX);
         seen.extend(more);
     }
@@ -185,9 +184,9 @@ fn polls_beyond_the_core_limit_are_rejected() {
         other => panic!("{other:?}"),
     };
     for ticket in 0..POLLS_PER_CORE_MAX as u32 {
-        assert_eq!(poll(&mut centre, ticket, poll_of(vec![item("a", "")])), []);
+        assert_eq!(poll(&mut centre, ticket, poll_request(vec![item("a", "")])), []);
     }
-    let call = || ConfigCall::Poll(Box::new(poll_of(vec![item("a", "")])));
+    let call = || ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
     assert_eq!(status(&send(&mut centre, u32::MAX, call())), ErrorKind::Busy);
     assert_eq!(centre.bench.home.cx.env.counters.configs.polls_rejected, 1);
     send(&mut centre, 7, ConfigCall::CancelPoll);
@@ -201,17 +200,17 @@ fn polls_beyond_the_core_limit_are_rejected() {
 fn shutdown_completes_all_polls() {
     let mut centre = fixture();
     for ticket in 0..3 {
-        poll(&mut centre, ticket, poll_of(vec![item("a", ""), item("b", "")]));
+        poll(&mut centre, ticket, poll_request(vec![item("a", ""), item("b", "")]));
     }
     let effects = centre.bench.handle(Message::Stopping);
-    assert_eq!(completed(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
-    assert_eq!(poll(&mut centre, 9, poll_of(vec![item("a", "")])), [(9, vec![])], "not held");
+    assert_eq!(completions(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
+    assert_eq!(poll(&mut centre, 9, poll_request(vec![item("a", "")])), [(9, vec![])], "not held");
 }
 
 #[test]
 fn poll_is_rejected_until_log_is_replayed() {
     let mut centre = ConfigFixture::starting(Settings::default());
-    let call = ConfigCall::Poll(Box::new(poll_of(vec![item("a", "")])));
+    let call = ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
     let effects = send(&mut centre, 1, call);
     assert!(
         matches!(&effects[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
@@ -232,18 +231,18 @@ fn listening_configs_parameter_is_parsed_as_in_nacos() {
     assert_eq!(summary, [("a", "public", false), ("b", "dev", true), ("c", "public", false)]);
     let error = parse_items("nonsense", &rules).unwrap_err();
     assert_eq!(
-        (error.reason, error.plain, &*error.text),
+        (error.reason, error.is_plain_text, &*error.text),
         (ErrorKind::Invalid, false, "invalid probeModify")
     );
     let error = parse_items("a b\u{2}g\u{2}\u{1}", &rules).unwrap_err();
-    assert!(error.plain && error.text.starts_with("Param 'dataId' is illegal"));
+    assert!(error.is_plain_text && error.text.starts_with("Param 'dataId' is illegal"));
 }
 
 #[test]
 fn listener_queries_include_held_polls() {
     let mut centre = fixture();
     centre.publish("a", "one");
-    poll(&mut centre, 1, poll_of(vec![item("a", MD5_OF_ONE), item("b", "")]));
+    poll(&mut centre, 1, poll_request(vec![item("a", MD5_OF_ONE), item("b", "")]));
     let conn = centre.client_with(3, "192.0.2.3", &[]);
     centre.listen(conn, "a", "\"\"", MD5_OF_ONE);
     let found = |centre: &ConfigFixture, filter: ListenerFilter| match centre
@@ -282,12 +281,12 @@ fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
 fn repeated_polls_do_not_mask_a_stalled_client() {
     let mut centre = fixture();
     for ticket in [1, 2] {
-        poll(&mut centre, ticket, poll_of(vec![item("a", "")]));
+        poll(&mut centre, ticket, poll_request(vec![item("a", "")]));
     }
     centre.publish("a", "one");
     assert_eq!(receipts(&centre, 0), [(2, 0)]);
     for ticket in [3, 4] {
-        poll(&mut centre, ticket, poll_of(vec![item("a", MD5_OF_ONE)]));
+        poll(&mut centre, ticket, poll_request(vec![item("a", MD5_OF_ONE)]));
         send(&mut centre, ticket, ConfigCall::CancelPoll);
     }
     assert_eq!(receipts(&centre, 0), [(2, 1)]);
@@ -300,7 +299,7 @@ fn receipts_beyond_the_limit_are_evicted_and_counted() {
     centre.publish("a", "one");
     for number in 0..=crate::limits::POLL_RECEIPTS_MAX {
         let client_ip = number.to_string().into();
-        poll(&mut centre, 1, Poll { client_ip, ..poll_of(vec![item("a", "")]) });
+        poll(&mut centre, 1, Poll { client_ip, ..poll_request(vec![item("a", "")]) });
     }
     assert_eq!(receipts(&centre, 0), []);
     assert_eq!(

@@ -18,7 +18,7 @@ use nacre_proto::text::Text;
 use std::collections::BTreeSet;
 
 impl ConfigListeners {
-    /// Returns true if a client's copy that differs from the tables could be newer than them.
+    /// Whether a client's copy, which differs from this node's config, could be the newer one.
     pub(crate) fn may_be_newer(&self, cx: &Context, copy: Option<Md5>) -> bool {
         cx.env.settings.configs_may_lag && copy.is_some()
     }
@@ -34,12 +34,11 @@ impl ConfigListeners {
         add_keys(&mut verifier.next_keys, keys);
         verifier.covered.remove(&record);
         verifier.verified.remove(&record);
-        verifier.next.insert(record);
+        verifier.next_round.insert(record);
         cx.env.counters.configs.withheld += u64::from(verifier.is_stalled);
     }
 
-    /// Defers the response to a listen request until after the next round. Returns false if it
-    /// cannot be deferred.
+    /// Defers a listen response until the next verification round ends. False if it cannot.
     pub(crate) fn defer_response(
         &mut self,
         cx: &mut Context,
@@ -51,21 +50,21 @@ impl ConfigListeners {
         if verifier.is_stalled || cx.env.phase != Phase::Serving {
             return false;
         }
-        if verifier.contexts + differences.len() > DEFERRED_CONTEXTS_PER_CORE_MAX {
-            cx.env.counters.configs.unverified_over += 1;
+        if verifier.deferred_contexts + differences.len() > DEFERRED_CONTEXTS_PER_CORE_MAX {
+            cx.env.counters.configs.verify_overflows += 1;
             return false;
         }
-        verifier.contexts += differences.len();
-        let differences = differences.iter().map(|(it, key)| (owned(it), key.clone())).collect();
-        let (tag, round) = (tag.map(Into::into), verifier.started + 1);
+        verifier.deferred_contexts += differences.len();
+        let differences =
+            differences.iter().map(|(it, key)| (to_owned_context(it), key.clone())).collect();
+        let (tag, round) = (tag.map(Into::into), verifier.started_round + 1);
         verifier.responses.push_back(DeferredResponse { waiter, tag, round, differences });
         true
     }
 
-    /// Sends due responses, releases a slice of the verified records, and starts a round if due.
-    /// `left` starts at [`TIMERS_PER_TURN_MAX`](crate::limits::TIMERS_PER_TURN_MAX). Stops early
-    /// with the slot of a connection whose fuzzy watches the caller must release before it calls
-    /// again.
+    /// Sends due responses, releases some verified records, and starts a round if one is due.
+    /// `left` starts at [`TIMERS_PER_TURN_MAX`](crate::limits::TIMERS_PER_TURN_MAX). If it returns
+    /// a slot, the caller must release that connection's fuzzy watches and call again.
     pub(crate) fn verify_some(
         &mut self,
         cx: &mut Context,
@@ -105,7 +104,7 @@ impl ConfigListeners {
         let Some(response) = self.verifier.responses.pop_front() else { return 0 };
         let DeferredResponse { waiter, tag, mut differences, .. } = response;
         let count = differences.len();
-        self.verifier.contexts -= count;
+        self.verifier.deferred_contexts -= count;
         if cx.conns.get(waiter.conn).is_none() {
             return count;
         }
@@ -123,21 +122,22 @@ impl ConfigListeners {
             let served = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
             served.map(|served| served.md5) != self.listeners.records()[index].client.md5
         });
-        let body = response::config::changed(differences.iter().map(|(context, _)| context));
+        let body =
+            response::config::changed_configs(differences.iter().map(|(context, _)| context));
         cx.conns.respond(waiter, body, turn);
         count
     }
 
     fn start_round(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         let verifier = &mut self.verifier;
-        verifier.started += 1;
+        verifier.started_round += 1;
         (verifier.is_in_flight, verifier.is_overdue) = (true, false);
-        move_all(&mut verifier.next, &mut verifier.covered);
+        move_all(&mut verifier.next_round, &mut verifier.covered);
         add_keys(&mut verifier.covered_keys, std::mem::take(&mut verifier.next_keys));
         let fits = verifier.covered_keys.len() <= CONFIGS_PER_ROUND_MAX;
         let keys = fits.then(|| verifier.covered_keys.iter().cloned().collect());
-        cx.env.counters.configs.unverified_over += u64::from(!fits);
-        let timer = Timer::Verification(verifier.started as u32);
+        cx.env.counters.configs.verify_overflows += u64::from(!fits);
+        let timer = Timer::Verification(verifier.started_round as u32);
         cx.env.wheel.insert(turn.run_time_ms + u64::from(VERIFY_WAIT_MS), timer);
         let waiter = Waiter::for_verification(cx.env.home);
         let request =
@@ -146,32 +146,32 @@ impl ConfigListeners {
     }
 
     /// Handles the result of the round in flight.
-    pub(crate) fn round_ended(&mut self, cx: &mut Context, result: &CallResult) {
+    pub(crate) fn on_round_result(&mut self, cx: &mut Context, result: &CallResult) {
         let verifier = &mut self.verifier;
         verifier.is_in_flight = false;
         if !matches!(result, CallResult::StateReply(reply) if **reply == StateReply::Current) {
-            return self.stall(cx);
+            return self.mark_stalled(cx);
         }
-        (verifier.confirmed, verifier.is_stalled) = (verifier.started, false);
+        (verifier.confirmed_round, verifier.is_stalled) = (verifier.started_round, false);
         move_all(&mut verifier.covered, &mut verifier.verified);
         verifier.covered_keys.clear();
     }
 
     /// Marks the latest round as overdue when its timer expires; stalls if it is still in flight.
-    pub(crate) fn round_due(&mut self, cx: &mut Context, round: u32) {
-        if round == self.verifier.started as u32 {
+    pub(crate) fn on_round_timer(&mut self, cx: &mut Context, round: u32) {
+        if round == self.verifier.started_round as u32 {
             self.verifier.is_overdue = true;
             if self.verifier.is_in_flight {
-                self.stall(cx);
+                self.mark_stalled(cx);
             }
         }
     }
 
-    fn stall(&mut self, cx: &mut Context) {
+    fn mark_stalled(&mut self, cx: &mut Context) {
         let verifier = &mut self.verifier;
         if !std::mem::replace(&mut verifier.is_stalled, true) {
             cx.env.counters.configs.withheld +=
-                (verifier.covered.len() + verifier.next.len()) as u64;
+                (verifier.covered.len() + verifier.next_round.len()) as u64;
         }
     }
 }
@@ -186,13 +186,13 @@ fn add_keys(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<Item = Config
     }
 }
 
-/// Unlike `BTreeSet::append`, this does not rebuild `to`.
+/// Moves all records from `from` to `to`. Unlike `BTreeSet::append`, it does not rebuild `to`.
 fn move_all(from: &mut BTreeSet<Unverified>, to: &mut BTreeSet<Unverified>) {
     if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
 }
 
 /// An owned copy of a context's names, as the client spelled them.
-fn owned(context: &ListenContext<'_>) -> ListenContext<'static> {
+fn to_owned_context(context: &ListenContext<'_>) -> ListenContext<'static> {
     let copy = |text: &Option<Text<'_>>| text.as_deref().map(|text| text.to_owned().into());
     let ListenContext { group, data_id, tenant, .. } = context;
     ListenContext { group: copy(group), data_id: copy(data_id), tenant: copy(tenant), md5: None }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::md5::{Md5, md5_string};
 use crate::durable::query::{StateQuery, StateReply};
-use crate::home::config::fixture::{ConfigFixture, id, one_reply, pushes};
+use crate::home::config::fixture::{ConfigFixture, one_reply, pushes, request_id};
 use crate::home::fixture::requests;
 use crate::key::{ConfigName, ConnKey};
 use crate::limits::{
@@ -20,8 +20,8 @@ use serde_json::{Value, json};
 const WAIT_MS: u64 = VERIFY_WAIT_MS as u64 + 100;
 const NONE: [&str; 0] = [];
 
-/// A cluster member whose config `a` is `v1`, and a client.
-fn node() -> (ConfigFixture, ConnKey) {
+/// Creates a cluster member whose config `a` has the content `v1`, and connects a client.
+fn member_with_client() -> (ConfigFixture, ConnKey) {
     let settings = Settings { configs_may_lag: true, idle_ms: u32::MAX, ..Settings::default() };
     let mut node = ConfigFixture::new(settings);
     node.publish("a", "v1");
@@ -33,25 +33,25 @@ fn md5(content: &str) -> String {
     md5_string((!content.is_empty()).then(|| Md5::digest(content)))
 }
 
-fn drained(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> {
+fn drain_all(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> {
     while node.bench.home.has_work() {
         effects.extend(node.bench.drain());
     }
     effects
 }
 
-fn pass(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
-    let effects = node.bench.pass(ms);
-    drained(node, effects)
+fn advance(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
+    let effects = node.bench.advance(ms);
+    drain_all(node, effects)
 }
 
-/// Listens with these data ids and contents.
+/// Sends a listen request for the client's (data id, content) pairs.
 fn listen(node: &mut ConfigFixture, conn: ConnKey, copies: &[(&str, &str)]) -> Vec<Effect> {
     let context =
         |(name, copy): &(&str, &str)| json!({"dataId": name, "group": "g", "md5": md5(copy)});
     let request = json!({"configListenContexts": copies.iter().map(context).collect::<Vec<_>>()});
     let effects = node.call(conn, Kind::ConfigBatchListen, &request.to_string());
-    drained(node, effects)
+    drain_all(node, effects)
 }
 
 fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)]) -> Vec<Effect> {
@@ -64,7 +64,7 @@ fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)])
     let poll = Box::new(Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
     let call = Call::Config(ConfigCall::Poll(poll));
     let effects = node.bench.handle(Message::ApiCall { ticket: 1, call });
-    drained(node, effects)
+    drain_all(node, effects)
 }
 
 fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
@@ -75,23 +75,23 @@ fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
     };
     let waiter = Waiter::for_verification(node.bench.home.cx.env.home);
     let effects = node.bench.owner_reply(CoreReply::ApiReply { waiter, result: answer });
-    drained(node, effects)
+    drain_all(node, effects)
 }
 
 fn data_id(value: &Value) -> String {
     value["dataId"].as_str().unwrap().to_owned()
 }
 
-fn changed(effects: &[Effect]) -> Vec<String> {
+fn changed_ids(effects: &[Effect]) -> Vec<String> {
     one_reply(effects)["changedConfigs"].as_array().unwrap().iter().map(data_id).collect()
 }
 
-fn notified(effects: &[Effect]) -> Vec<String> {
+fn notified_ids(effects: &[Effect]) -> Vec<String> {
     pushes(effects).iter().map(|push| data_id(&push.2)).collect()
 }
 
-/// The response to a poll, if there is one.
-fn polled(effects: &[Effect]) -> Option<Vec<&str>> {
+/// The changed data ids in the response to a long poll; `None` if there is no response.
+fn poll_result(effects: &[Effect]) -> Option<Vec<&str>> {
     effects.iter().find_map(|effect| match effect {
         Effect::ApiReply { result: CallResult::Changed(changed), .. } => {
             Some(changed.iter().map(|changed| changed.name().data_id).collect())
@@ -102,28 +102,28 @@ fn polled(effects: &[Effect]) -> Option<Vec<&str>> {
 
 #[test]
 fn new_clients_and_ordinary_changes_need_no_verification() {
-    let (mut node, conn) = node();
-    assert_eq!(changed(&listen(&mut node, conn, &[("a", "")])), ["a"]);
-    assert_eq!(polled(&poll(&mut node, Some(30_000), &[("a", "")])).unwrap(), ["a"]);
-    assert_eq!(changed(&listen(&mut node, conn, &[("a", "v1")])), NONE);
+    let (mut node, conn) = member_with_client();
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "")])), ["a"]);
+    assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "")])).unwrap(), ["a"]);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v1")])), NONE);
     let effects = node.publish("a", "v2");
-    assert_eq!(notified(&effects), ["a"]);
-    node.bench.ack(conn, id(&pushes(&effects)[0]), true);
-    assert_eq!(changed(&listen(&mut node, conn, &[("a", "v1")])), ["a"]);
-    assert_eq!(node.bench.home.listeners.verifier.started, 0);
+    assert_eq!(notified_ids(&effects), ["a"]);
+    node.bench.ack(conn, request_id(&pushes(&effects)[0]), true);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v1")])), ["a"]);
+    assert_eq!(node.bench.home.listeners.verifier.started_round, 0);
 }
 
 #[test]
 fn listen_response_waits_for_verification_and_uses_the_latest_state() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     let effects = listen(&mut node, conn, &[("a", "v3"), ("deleted", "x")]);
     assert_eq!((effects.len(), requests(&effects).len()), (1, 1));
     assert_eq!(node.publish("a", "v2"), [], "older than the client's copy");
     node.publish("a", "v3");
     let effects = end_round(&mut node, true);
-    assert_eq!(changed(&effects), ["deleted"]);
-    assert_eq!(notified(&effects), NONE);
-    assert_eq!(notified(&node.publish("a", "v4")), ["a"]);
+    assert_eq!(changed_ids(&effects), ["deleted"]);
+    assert_eq!(notified_ids(&effects), NONE);
+    assert_eq!(notified_ids(&node.publish("a", "v4")), ["a"]);
     assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 0);
 }
 
@@ -134,82 +134,82 @@ fn verification_request_lists_each_config_until_it_is_confirmed() {
         let StateQuery::SyncConfigs(keys) = &**query else { panic!("{query:?}") };
         keys.as_ref().map(|keys| keys.iter().map(|it| it.name().data_id).collect::<String>())
     };
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     assert_eq!(named(&listen(&mut node, conn, &[("a", "v0"), ("new", "")])).unwrap(), "a");
     poll(&mut node, Some(30_000), &[("b", "x"), ("a", "v1")]);
     assert_eq!(named(&end_round(&mut node, true)).unwrap(), "b");
     end_round(&mut node, false);
-    assert_eq!(named(&pass(&mut node, WAIT_MS)).unwrap(), "b");
+    assert_eq!(named(&advance(&mut node, WAIT_MS)).unwrap(), "b");
     for number in 0..CONFIGS_PER_ROUND_MAX + 10 {
         listen(&mut node, conn, &[(&number.to_string(), "x")]);
     }
     assert_eq!(node.bench.home.listeners.verifier.next_keys.len(), CONFIGS_PER_ROUND_MAX + 1);
     assert_eq!(named(&end_round(&mut node, true)), None);
-    assert_eq!(node.bench.home.cx.env.counters.configs.unverified_over, 1);
+    assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 1);
 }
 
 #[test]
 fn verification_round_excludes_requests_that_arrive_during_it() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     listen(&mut node, conn, &[("a", "v0")]);
     assert_eq!(listen(&mut node, conn, &[("b", "x")]), []);
-    assert_eq!(changed(&end_round(&mut node, true)), ["a"]);
-    assert_eq!(changed(&end_round(&mut node, false)), NONE);
+    assert_eq!(changed_ids(&end_round(&mut node, true)), ["a"]);
+    assert_eq!(changed_ids(&end_round(&mut node, false)), NONE);
 }
 
 #[test]
 fn notifications_are_withheld_until_the_quorum_returns() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     node.publish("starts", "x");
     listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
-    assert_eq!(changed(&pass(&mut node, WAIT_MS)), ["starts"]);
+    assert_eq!(changed_ids(&advance(&mut node, WAIT_MS)), ["starts"]);
     // Neither a query nor another listen request verifies a copy.
     node.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
-    assert_eq!(changed(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
     assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 4);
     assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
     assert_eq!(end_round(&mut node, false), [], "an immediate failure is retried later");
-    assert_eq!(requests(&pass(&mut node, WAIT_MS)).len(), 1);
+    assert_eq!(requests(&advance(&mut node, WAIT_MS)).len(), 1);
     assert_eq!(node.publish("new", "x"), []);
-    assert_eq!(notified(&end_round(&mut node, true)), ["a", "deleted"]);
+    assert_eq!(notified_ids(&end_round(&mut node, true)), ["a", "deleted"]);
     assert!(!node.bench.home.listeners.verifier.is_in_flight);
     assert_eq!(node.bench.home.cx.env.counters.configs.repeated, 0);
 }
 
 #[test]
 fn unverified_gray_variant_is_not_notified() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     node.publish_with("a", "gray", r#""betaIps":"192.0.2.2""#);
     listen(&mut node, conn, &[("a", "v1")]);
-    assert_eq!(changed(&end_round(&mut node, false)), NONE);
-    pass(&mut node, WAIT_MS);
-    assert_eq!(notified(&end_round(&mut node, true)), ["a"]);
+    assert_eq!(changed_ids(&end_round(&mut node, false)), NONE);
+    advance(&mut node, WAIT_MS);
+    assert_eq!(notified_ids(&end_round(&mut node, true)), ["a"]);
 }
 
 #[test]
 fn a_long_poll_is_held_until_its_copies_are_verified() {
-    let (mut node, _) = node();
-    assert_eq!(polled(&poll(&mut node, Some(30_000), &[("a", "v3"), ("deleted", "x")])), None);
-    assert_eq!(polled(&end_round(&mut node, false)), None);
-    assert_eq!(polled(&pass(&mut node, WAIT_MS)), None);
-    assert_eq!(polled(&node.publish("a", "v2")), None);
+    let (mut node, _) = member_with_client();
+    assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "v3"), ("deleted", "x")])), None);
+    assert_eq!(poll_result(&end_round(&mut node, false)), None);
+    assert_eq!(poll_result(&advance(&mut node, WAIT_MS)), None);
+    assert_eq!(poll_result(&node.publish("a", "v2")), None);
     node.publish("a", "v3");
-    assert_eq!(polled(&end_round(&mut node, true)).unwrap(), ["deleted"]);
+    assert_eq!(poll_result(&end_round(&mut node, true)).unwrap(), ["deleted"]);
 
     poll(&mut node, Some(30_000), &[("a", "v4")]);
     node.publish("a", "v4");
-    assert_eq!(polled(&end_round(&mut node, true)), None);
-    assert_eq!(polled(&node.publish("a", "v5")).unwrap(), ["a"]);
+    assert_eq!(poll_result(&end_round(&mut node, true)), None);
+    assert_eq!(poll_result(&node.publish("a", "v5")).unwrap(), ["a"]);
 }
 
 #[test]
 fn immediate_poll_waits_for_at_most_one_verification_round() {
-    let (mut node, _) = node();
-    assert_eq!(polled(&poll(&mut node, None, &[("a", "v0")])), None);
-    assert_eq!(polled(&end_round(&mut node, true)).unwrap(), ["a"]);
-    assert_eq!(polled(&poll(&mut node, Some(30_000), &[("new", "x"), ("a", "")])), None);
-    assert_eq!(polled(&pass(&mut node, WAIT_MS)).unwrap(), ["a"]);
-    assert_eq!(polled(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NONE);
+    let (mut node, _) = member_with_client();
+    assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v0")])), None);
+    assert_eq!(poll_result(&end_round(&mut node, true)).unwrap(), ["a"]);
+    assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("new", "x"), ("a", "")])), None);
+    assert_eq!(poll_result(&advance(&mut node, WAIT_MS)).unwrap(), ["a"]);
+    assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NONE);
 }
 
 fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effect> {
@@ -217,16 +217,16 @@ fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effec
         "groupKeyPattern": "public>>g>>*", "watchType": "WATCH", "receivedGroupKeys": known,
     });
     let effects = node.call(conn, Kind::ConfigFuzzyWatch, &request.to_string());
-    drained(node, effects)
+    drain_all(node, effects)
 }
 
 #[test]
 fn fuzzy_watch_reports_deletions_only_after_verification() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     let known = ["a", "new", "deleted"].map(|name| format!("{name}+g+public"));
     assert_eq!(pushes(&watch(&mut node, conn, &known)), []);
     assert_eq!(pushes(&end_round(&mut node, false)), []);
-    pass(&mut node, WAIT_MS);
+    advance(&mut node, WAIT_MS);
     node.publish("new", "x");
     let [(_, _, push)] = &pushes(&end_round(&mut node, true))[..] else { panic!("one push") };
     assert_eq!(push["groupKey"], "deleted+g+public");
@@ -235,21 +235,21 @@ fn fuzzy_watch_reports_deletions_only_after_verification() {
 
 #[test]
 fn deferred_responses_and_names_are_limited() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     let known: Vec<_> =
         (0..=UNVERIFIED_NAMES_PER_CONNECTION_MAX).map(|name| format!("{name}+g+public")).collect();
     watch(&mut node, conn, &known);
-    assert_eq!(node.bench.home.cx.env.counters.configs.unverified_over, 1);
+    assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 1);
     for _ in 0..DEFERRED_CONTEXTS_PER_CORE_MAX / 64 {
         assert_eq!(listen(&mut node, conn, &[("a", "v0"); 64]), []);
     }
-    assert_eq!(changed(&listen(&mut node, conn, &[("a", "v0")])), NONE);
-    assert_eq!(node.bench.home.cx.env.counters.configs.unverified_over, 2);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v0")])), NONE);
+    assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 2);
 }
 
 #[test]
 fn a_node_that_stops_sends_its_deferred_responses() {
-    let (mut node, conn) = node();
+    let (mut node, conn) = member_with_client();
     listen(&mut node, conn, &[("a", "v2")]);
-    assert_eq!(changed(&node.bench.handle(Message::Stopping)), NONE);
+    assert_eq!(changed_ids(&node.bench.handle(Message::Stopping)), NONE);
 }

@@ -1,4 +1,4 @@
-//! Starts, continues and completes scans.
+//! Starts, continues and completes the config table scans for new fuzzy watches.
 
 use crate::auth::ResourceKind;
 use crate::auth::resource::for_config;
@@ -32,14 +32,14 @@ impl FuzzyModule for Configs {
 
     fn timing(settings: &Settings) -> FuzzyTiming {
         FuzzyTiming {
-            batch: settings.config.fuzzy_batch,
-            first_ms: 0,
-            finish_ms: 0,
+            batch_size: settings.config.fuzzy_batch_size,
+            first_delay_ms: 0,
+            finish_delay_ms: 0,
             finish_batches: 0,
-            timeout_ms: u64::from(settings.config.push_timeout_ms),
-            repeat_ms: 0,
-            step_ms: 2_000,
-            tries_max: Some(settings.config.push_tries_max),
+            ack_timeout_ms: u64::from(settings.config.push_timeout_ms),
+            retry_delay_ms: 0,
+            backoff_step_ms: 2_000,
+            retries_max: Some(settings.config.push_tries_max),
         }
     }
 
@@ -52,9 +52,9 @@ impl FuzzyModule for Configs {
     }
 
     /// No other core holds state for the watch.
-    fn ended(_: &mut Context, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
+    fn on_watch_ended(_: &mut Context, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
 
-    fn discloses(cx: &mut Context, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
+    fn may_disclose(cx: &mut Context, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
         if !cx.conns.may_be_hidden(slot, key) {
             return true;
         }
@@ -67,11 +67,11 @@ impl FuzzyModule for Configs {
         is_visible
     }
 
-    fn sync(request_id: u64, sync: &FuzzySync<'_, ConfigKey>) -> Body {
+    fn sync_message(request_id: u64, sync: &FuzzySync<'_, ConfigKey>) -> Body {
         response::config::fuzzy_sync(request_id, sync)
     }
 
-    fn change(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
+    fn change_message(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
         response::config::fuzzy_change(request_id, key, change)
     }
 }
@@ -89,7 +89,7 @@ impl Scans {
             FuzzyOp::Cancel(pattern) => {
                 self.end_scans(cx, waiter, &pattern, turn);
                 watches.unwatch(cx, waiter.conn, &pattern);
-                return Ok(Some(response::config::fuzzy()));
+                return Ok(Some(response::config::fuzzy_watch_ok()));
             }
             FuzzyOp::Watch(watch) => watch,
         };
@@ -132,7 +132,7 @@ impl Scans {
             && watches.patterns().len() + new.len() <= FUZZY_PATTERNS_PER_CORE_MAX.max(max)
     }
 
-    /// A config appeared: adds it to running scans, which may have passed its slot.
+    /// Adds a newly created config to the running scans, which may have passed its slot.
     pub(crate) fn add_to_scans(&mut self, key: &ConfigKey) {
         for scan in self.queue.iter_mut().filter(|scan| scan.pattern.matches(key)) {
             scan.matches.insert(key.clone());
@@ -155,7 +155,7 @@ impl Scans {
         while let Some(at) = self.queue.iter().position(is_match) {
             let scan = self.queue.remove(at).expect("found above");
             is_resync |= scan.watch.initializing;
-            cx.conns.respond(scan.waiter, response::config::fuzzy(), turn);
+            cx.conns.respond(scan.waiter, response::config::fuzzy_watch_ok(), turn);
         }
         is_resync
     }
@@ -180,22 +180,21 @@ impl Scans {
             return Ok(());
         }
         let Scan { waiter, watch, pattern, is_resync, matches: mut found, .. } = scan;
-        // Drop configs that were deleted during the scan: their deletion may already have been
-        // pushed.
+        // Drop configs deleted during the scan: their deletion may already have been pushed.
         found.retain(|key| {
             exists(&cx.env.config_tables, key)
-                && Configs::discloses(cx, slot, key, NameChange::Added)
+                && Configs::may_disclose(cx, slot, key, NameChange::Added)
         });
         let is_truncated = found.len() > max;
         while found.len() > max {
             found.pop_last();
         }
         let body = if is_truncated {
-            cx.env.counters.configs.matches_over += 1;
+            cx.env.counters.configs.match_overflows += 1;
             limit_error(Code::FuzzyWatchMatchOverLimit)
                 .body(nacre_proto::request::Kind::ConfigFuzzyWatch)
         } else {
-            response::config::fuzzy()
+            response::config::fuzzy_watch_ok()
         };
         let known = known_names(&watch, &pattern);
         let is_new = |key: &&ConfigKey| is_resync || !known.contains(*key);
@@ -222,7 +221,7 @@ impl Scans {
             pattern.matches(key).then_some(change)
         };
         watches.refresh(cx, waiter.conn, current, turn);
-        watches.watched(cx, waiter.conn, &watch, differences, turn)
+        watches.on_watch_reply(cx, waiter.conn, &watch, differences, turn)
     }
 
     /// Defers deletions, because the client may have configs that this node has yet to receive.
@@ -236,7 +235,7 @@ impl Scans {
     ) {
         let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
-        cx.env.counters.configs.unverified_over += u64::from(!fits);
+        cx.env.counters.configs.verify_overflows += u64::from(!fits);
         listeners.verify_later(cx, Unverified::Watches(slot), names);
     }
 }
@@ -255,8 +254,7 @@ impl Connections {
 }
 
 impl FuzzyWatches<Configs> {
-    /// Sends the deferred deletions, after a round has confirmed that the missing configs are
-    /// deleted.
+    /// Sends the deferred deletions, once verification has confirmed that the configs are gone.
     pub(crate) fn release_deletions(
         &mut self,
         cx: &mut Context,

@@ -1,4 +1,4 @@
-use crate::home::config::fixture::{ConfigFixture, id, one_reply, pushes};
+use crate::home::config::fixture::{ConfigFixture, one_reply, pushes, request_id};
 use crate::key::ConnKey;
 use crate::message::effect::Effect;
 use crate::settings::Settings;
@@ -10,8 +10,7 @@ fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings { idle_ms: u32::MAX, ..Settings::default() })
 }
 
-/// Runs until no work is left. Returns all effects.
-fn settle(centre: &mut ConfigFixture) -> Vec<Effect> {
+fn run_until_idle(centre: &mut ConfigFixture) -> Vec<Effect> {
     let mut all = Vec::new();
     while centre.bench.home.has_work() {
         all.extend(centre.bench.drain());
@@ -19,7 +18,7 @@ fn settle(centre: &mut ConfigFixture) -> Vec<Effect> {
     all
 }
 
-fn watch(pattern: &str, known: &str, initializing: bool) -> String {
+fn watch_request(pattern: &str, known: &str, initializing: bool) -> String {
     format!(
         r#"{{"groupKeyPattern":"{pattern}","receivedGroupKeys":[{known}],"watchType":"WATCH",
         "initializing":{initializing}}}"#
@@ -28,22 +27,21 @@ fn watch(pattern: &str, known: &str, initializing: bool) -> String {
 
 fn watch_and_ack(centre: &mut ConfigFixture, conn: ConnKey, json: &str) -> (Value, Vec<Value>) {
     let mut effects = centre.call(conn, Kind::ConfigFuzzyWatch, json);
-    effects.extend(settle(centre));
+    effects.extend(run_until_idle(centre));
     let mut received = Vec::new();
     let mut round = pushes(&effects);
     while !round.is_empty() {
         for push in round.drain(..) {
-            centre.bench.ack(push.0, id(&push), true);
+            centre.bench.ack(push.0, request_id(&push), true);
             received.push(push.2);
         }
-        let next = centre.bench.pass(32);
+        let next = centre.bench.advance(32);
         round = pushes(&next);
     }
     (one_reply(&effects), received)
 }
 
-/// For each message: its kind, batch number, number of batches, and how many names were added and
-/// deleted.
+/// For each message: its kind, batch number, batch count, and counts of added and deleted names.
 fn summary(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
     let summarize = |sync: &Value| {
         let mut counts = BTreeMap::new();
@@ -59,7 +57,7 @@ fn summary(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
     received.iter().map(summarize).collect()
 }
 
-/// `config.md` 19: 45 configs take three batches and the final message.
+/// As in Nacos, 45 configs take three batches and the final message.
 #[test]
 fn initial_watch_receives_all_names_in_batches() {
     let mut centre = fixture();
@@ -68,7 +66,8 @@ fn initial_watch_receives_all_names_in_batches() {
     }
     centre.publish("other", "1");
     let conn = centre.client(1);
-    let (response, received) = watch_and_ack(&mut centre, conn, &watch("public>>g>>w*", "", true));
+    let (response, received) =
+        watch_and_ack(&mut centre, conn, &watch_request("public>>g>>w*", "", true));
     assert_eq!(response["resultCode"], 200);
     let init = |current, names| ("INIT_NOTIFY".to_owned(), current, 3, names, 0);
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
@@ -79,7 +78,7 @@ fn initial_watch_receives_all_names_in_batches() {
 fn created_and_deleted_names_are_pushed() {
     let mut centre = fixture();
     let conn = centre.client(1);
-    let (_, received) = watch_and_ack(&mut centre, conn, &watch(">>g>>w*", "", true));
+    let (_, received) = watch_and_ack(&mut centre, conn, &watch_request(">>g>>w*", "", true));
     assert_eq!(summary(&received), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
     let change = |effects: &[Effect]| {
         let pushes = pushes(effects);
@@ -95,7 +94,7 @@ fn created_and_deleted_names_are_pushed() {
     // The first message was not acknowledged: the newer change replaces it.
     assert_eq!(change(&centre.remove("w1")), ["DELETE_CONFIG \"w1+g+public\""]);
     // An unacknowledged message is resent.
-    assert_eq!(change(&centre.bench.pass(5_100)), ["DELETE_CONFIG \"w1+g+public\""]);
+    assert_eq!(change(&centre.bench.advance(5_100)), ["DELETE_CONFIG \"w1+g+public\""]);
 }
 
 #[test]
@@ -105,11 +104,13 @@ fn reconnecting_client_receives_only_the_difference() {
     centre.publish("w2", "1");
     let conn = centre.client(1);
     let known = r#""w2+g+public","w3+g+public","x9+g+public""#;
-    let (_, received) = watch_and_ack(&mut centre, conn, &watch("public>>g>>w*", known, false));
+    let (_, received) =
+        watch_and_ack(&mut centre, conn, &watch_request("public>>g>>w*", known, false));
     assert_eq!(summary(&received), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
     let conn = centre.client(2);
     let known = r#""w1+g+public","w2+g+public""#;
-    let (_, received) = watch_and_ack(&mut centre, conn, &watch("public>>g>>w*", known, false));
+    let (_, received) =
+        watch_and_ack(&mut centre, conn, &watch_request("public>>g>>w*", known, false));
     assert_eq!(summary(&received), []);
 }
 
@@ -124,16 +125,17 @@ fn exceeded_limits_return_error_codes_and_keep_the_watch() {
     }
     let conn = centre.client(1);
     // Deletions are not sent: beyond the limit, a name that was not sent may still exist.
-    let json = watch("public>>g>>w*", r#""w77+g+public""#, true);
+    let json = watch_request("public>>g>>w*", r#""w77+g+public""#, true);
     let (response, received) = watch_and_ack(&mut centre, conn, &json);
     assert_eq!((&response["errorCode"], &response["resultCode"]), (&50_311.into(), &500.into()));
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
     assert_eq!(summary(&received), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
     assert_eq!(pushes(&centre.publish("w9", "1")).len(), 1, "the watch stays");
-    watch_and_ack(&mut centre, conn, &watch("public>>g>>x*", "", true));
-    let refused = centre.request(conn, Kind::ConfigFuzzyWatch, &watch("public>>g>>y*", "", true));
+    watch_and_ack(&mut centre, conn, &watch_request("public>>g>>x*", "", true));
+    let refused =
+        centre.request(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>y*", "", true));
     assert_eq!(refused["errorCode"], 50_310);
-    let again = watch_and_ack(&mut centre, conn, &watch("public>>g>>x*", "", true));
+    let again = watch_and_ack(&mut centre, conn, &watch_request("public>>g>>x*", "", true));
     assert_eq!(again.0["resultCode"], 200, "a known pattern is none too many");
 }
 
@@ -141,17 +143,16 @@ fn exceeded_limits_return_error_codes_and_keep_the_watch() {
 fn cancelled_watch_receives_no_pushes() {
     let mut centre = fixture();
     let conn = centre.client(1);
-    watch_and_ack(&mut centre, conn, &watch("public>>g>>*", "", true));
+    watch_and_ack(&mut centre, conn, &watch_request("public>>g>>*", "", true));
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
     assert_eq!(centre.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
     assert_eq!(pushes(&centre.publish("w1", "1")), []);
-    // Cancelled before its response: both requests get their responses in order, and nothing else
-    // is sent.
-    let sent = centre.call(conn, Kind::ConfigFuzzyWatch, &watch("public>>g>>*", "", true));
+    // If cancelled before its response, both requests get a response in order, and nothing else.
+    let sent = centre.call(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>*", "", true));
     assert_eq!(sent, []);
     let answers = centre.call(conn, Kind::ConfigFuzzyWatch, cancel);
     assert_eq!(answers.len(), 2);
-    assert_eq!(settle(&mut centre), []);
+    assert_eq!(run_until_idle(&mut centre), []);
     assert_eq!(pushes(&centre.publish("w2", "1")), []);
 }
 

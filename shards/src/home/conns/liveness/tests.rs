@@ -9,7 +9,7 @@ use crate::message::{CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Request;
 
-fn closes(effects: &[Effect]) -> Vec<CloseReason> {
+fn close_reasons(effects: &[Effect]) -> Vec<CloseReason> {
     let close = |effect: &Effect| match effect {
         Effect::Close { reason, .. } => Some(*reason),
         _ => None,
@@ -22,10 +22,10 @@ fn connection_without_setup_is_closed_on_timeout() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect(1);
     bench.handle(Message::ServerCheck { conn, stream: 1 });
-    assert_eq!(bench.pass(19_999), []);
-    let effects = bench.pass(300);
+    assert_eq!(bench.advance(19_999), []);
+    let effects = bench.advance(300);
     assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::NeverSetUp }]);
-    assert_eq!(bench.pass(60_000), [], "once");
+    assert_eq!(bench.advance(60_000), [], "once");
 }
 
 #[test]
@@ -33,13 +33,13 @@ fn idle_client_is_probed_and_then_ejected() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.register(conn, &service(0), "registerInstance");
-    assert_eq!(bench.pass(19_999), []);
-    let effects = bench.pass(300);
+    assert_eq!(bench.advance(19_999), []);
+    let effects = bench.advance(300);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "ClientDetectionRequest");
-    assert_eq!(bench.pass(4_600), []);
-    let effects = bench.pass(600);
-    assert_eq!(closes(&effects), [CloseReason::Ejected]);
+    assert_eq!(bench.advance(4_600), []);
+    let effects = bench.advance(600);
+    assert_eq!(close_reasons(&effects), [CloseReason::Ejected]);
     assert_eq!(requests(&effects).len(), 1, "what it published goes at once: {effects:?}");
     assert_eq!(bench.home.cx.env.counters.closes.ejected, 1);
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);
@@ -56,10 +56,10 @@ fn ack_or_other_activity_prevents_ejection() {
     for (n, sign) in signs.into_iter().enumerate() {
         let mut bench = Fixture::new(Settings::default());
         let conn = bench.client(1);
-        let id = pushes(&bench.pass(20_500))[0].0;
+        let id = pushes(&bench.advance(20_500))[0].0;
         sign(&mut bench, conn, id);
-        assert_eq!(bench.pass(19_500), [], "sign {n}");
-        assert_eq!(pushes(&bench.pass(1_000)).len(), 1, "sign {n}");
+        assert_eq!(bench.advance(19_500), [], "sign {n}");
+        assert_eq!(pushes(&bench.advance(1_000)).len(), 1, "sign {n}");
     }
 }
 
@@ -67,15 +67,15 @@ fn ack_or_other_activity_prevents_ejection() {
 fn negative_detection_response_ejects_client() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    let id = pushes(&bench.pass(20_500))[0].0;
-    assert_eq!(closes(&bench.ack(conn, id, false)), [CloseReason::Ejected]);
+    let id = pushes(&bench.advance(20_500))[0].0;
+    assert_eq!(close_reasons(&bench.ack(conn, id, false)), [CloseReason::Ejected]);
 }
 
 #[test]
 fn server_checks_and_rejected_calls_are_not_activity() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    bench.pass(15_000);
+    bench.advance(15_000);
     bench.handle(Message::ServerCheck { conn, stream: 1 });
     bench.handle(Message::Call {
         conn,
@@ -85,18 +85,18 @@ fn server_checks_and_rejected_calls_are_not_activity() {
         tag: None,
         request: Err("bad".into()),
     });
-    assert_eq!(pushes(&bench.pass(5_500)).len(), 1);
+    assert_eq!(pushes(&bench.advance(5_500)).len(), 1);
 }
 
 #[test]
 fn server_stall_does_not_count_as_idle_time() {
     let mut bench = Fixture::new(Settings::default());
     bench.client(1);
-    bench.pass(15_000);
+    bench.advance(15_000);
     bench.now_ms += 60_000;
     bench.stalled_ms += 60_000;
-    assert_eq!(bench.pass(4_900), []);
-    assert_eq!(pushes(&bench.pass(500)).len(), 1);
+    assert_eq!(bench.advance(4_900), []);
+    assert_eq!(pushes(&bench.advance(500)).len(), 1);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn congested_client_gets_no_pushes_and_is_closed_on_timeout() {
     bench.handle(Message::Congested { conn, congested: true });
     let mut effects = Vec::new();
     for _ in 0..31 {
-        effects.extend(bench.pass(10_000));
+        effects.extend(bench.advance(10_000));
         bench.handle(Message::Call {
             conn,
             stream: 3,
@@ -122,7 +122,7 @@ fn congested_client_gets_no_pushes_and_is_closed_on_timeout() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.handle(Message::Congested { conn, congested: true });
-    let effects = bench.pass(26_000);
+    let effects = bench.advance(26_000);
     assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::Ejected }], "silent as well");
 }
 
@@ -145,7 +145,7 @@ fn shutdown_redirects_all_clients() {
     let id = pushes(&effects)[0].0;
     let close = |conn| Effect::Close { conn, reason: CloseReason::Stopping };
     assert_eq!(bench.ack(first, id, true), [close(first)]);
-    assert_eq!(bench.pass(1_300), [close(second)]);
+    assert_eq!(bench.advance(1_300), [close(second)]);
     let late = bench.connect(4);
     assert_eq!(bench.set_up(late, "naming", false).len(), 1, "told at its setup");
 }
@@ -193,7 +193,7 @@ fn redirect(bench: &mut Fixture, to: Option<ServerAddr>) -> Vec<Effect> {
 }
 
 #[test]
-fn lock_clients_are_not_rebalanced_but_leave_an_impaired_node() {
+fn lock_clients_are_redirected_only_when_the_reset_has_no_target() {
     let mut bench = Fixture::new(Settings::default());
     lock_client(&mut bench);
     let other = bench.client(2);
@@ -215,7 +215,7 @@ fn a_client_may_ignore_an_optional_redirect() {
     assert_eq!(pushes(&reset(ResetScope::Subscribers)).len(), 0, "it has no subscription");
     assert_eq!(pushes(&reset(ResetScope::Optional)).len(), 1);
     assert_eq!(pushes(&reset(ResetScope::Optional)).len(), 0, "the first is pending");
-    let effects = bench.pass(u64::from(OPTIONAL_REDIRECT_MS) + 1_000);
+    let effects = bench.advance(u64::from(OPTIONAL_REDIRECT_MS) + 1_000);
     assert!(effects.is_empty(), "{effects:?}");
     assert_eq!(bench.home.cx.conns.get(conn).map(|it| it.waiting), Some(ExpectedResponse::Nothing));
 }
@@ -228,7 +228,7 @@ fn only_client_initiated_disconnect_releases_locks() {
         (|bench, conn| bench.handle(Message::Aborted { conn }), false),
         (|bench, _| bench.handle(Message::Stopping), false),
         (|bench, _| redirect(bench, None), false),
-        (|bench, _| bench.pass(60_000), false),
+        (|bench, _| bench.advance(60_000), false),
     ];
     for (index, (cause, expected)) in causes.into_iter().enumerate() {
         let mut bench = Fixture::new(Settings::default());

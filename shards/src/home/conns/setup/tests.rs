@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, key, reply, requests, service, setup, text};
+use crate::home::fixture::{Fixture, conn_key, only_reply, requests, service, setup, text};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
 use crate::message::waiter::Waiter;
@@ -45,7 +45,7 @@ fn closing_connection_returns_301_until_disconnected() {
     bench.set_up(conn, "naming", false);
     bench.handle(Message::Started);
     assert_eq!(bench.set_up(conn, "naming", true), []);
-    let (_, text, _) = reply(&bench.call(conn, 1, Request::HealthCheck));
+    let (_, text, _) = only_reply(&bench.call(conn, 1, Request::HealthCheck));
     assert!(text.contains("301"), "{text}");
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);
     assert_eq!(bench.home.cx.conns.table().len(), 0);
@@ -60,7 +60,7 @@ fn disconnect_withdraws_publications_and_subscriptions() {
     }
     bench.register(conn, &service(1), "deregisterInstance");
     bench.subscribe(conn, &service(5), true);
-    bench.subscribed(conn, &service(5), 1);
+    bench.confirm_subscribe(conn, &service(5), 1);
     let effects = bench.handle(Message::Disconnected { conn });
     let waiter = Waiter::without_response(conn);
     let expected = [
@@ -85,7 +85,7 @@ fn reused_slot_inherits_no_state() {
     let conn = bench.client(1);
     bench.register(conn, &service(0), "registerInstance");
     bench.handle(Message::Disconnected { conn });
-    let next = crate::key::ConnKey { generation: 2, ..key(1) };
+    let next = crate::key::ConnKey { generation: 2, ..conn_key(1) };
     let peer = "10.0.0.8:1".parse().unwrap();
     bench.handle(Message::Connected { conn: next, peer, id_ms: 43 });
     assert_eq!(bench.register(conn, &service(0), "registerInstance"), []);

@@ -49,7 +49,7 @@ impl ConnectionUsers {
 }
 
 impl Connections {
-    /// Returns true if permissions changed since the last call, and then looks for revoked users.
+    /// Whether permissions changed since the last call. If so, starts a scan for revoked users.
     pub(crate) fn observe_permissions(&mut self, env: &mut Env) -> bool {
         let epoch = env.config_tables.identities().load().epoch();
         if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {

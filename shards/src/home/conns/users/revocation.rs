@@ -33,7 +33,7 @@ impl ConnectionUsers {
 impl Connections {
     /// Schedules a reconnect. The Go and Rust SDKs repeat their registrations and subscriptions
     /// only once per connection, so they would not recover after their next login.
-    pub(crate) fn token_rejected(
+    pub(crate) fn on_token_rejected(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -50,8 +50,8 @@ impl Connections {
         }
     }
 
-    /// Closes the connection, unless it has registered or subscribed meanwhile.
-    pub(crate) fn rejected_due(&mut self, slot: u32) -> Result<(), Close> {
+    /// Closes a connection whose token was rejected, unless it has authenticated since.
+    pub(crate) fn on_rejection_timer(&mut self, slot: u32) -> Result<(), Close> {
         let connection = self.table.at(slot).filter(|it| it.is_rejected && it.user == END);
         if let Some(conn) = connection.map(|connection| self.table.key_of(slot, connection)) {
             return Err(Close(conn, CloseReason::Revoked));

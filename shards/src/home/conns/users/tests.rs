@@ -1,9 +1,9 @@
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::durable::command::Command;
 use crate::durable::identity::change::IdentityChange;
-use crate::home::config::fixture::{ConfigFixture, id, pushes};
+use crate::home::config::fixture::{ConfigFixture, pushes, request_id};
 use crate::home::fixture::{requests, service};
-use crate::home::push::fan_out::{WITHHELD_LIST_MIN, push_withheld};
+use crate::home::push::fan_out::{WITHHELD_LIST_MIN, add_withheld};
 use crate::key::ConnKey;
 use crate::message::effect::Effect;
 use crate::message::{CoreReply, CoreRequest, Message};
@@ -16,15 +16,15 @@ const RESOURCE: &str = "public:*:*";
 fn fixture() -> ConfigFixture {
     let mut centre = ConfigFixture::new(Settings::default());
     for name in ["bob", "eve"] {
-        change(&mut centre, IdentityChange::CreateUser { name, hash: Secret("x") });
+        apply_change(&mut centre, IdentityChange::CreateUser { name, hash: Secret("x") });
     }
-    change(&mut centre, IdentityChange::AddRole { role: "reader", user: "bob" });
+    apply_change(&mut centre, IdentityChange::AddRole { role: "reader", user: "bob" });
     set_permission(&mut centre, true);
     centre
 }
 
 /// Applies a change and returns the effects on the home side.
-fn change(centre: &mut ConfigFixture, change: IdentityChange<'_>) -> Vec<Effect> {
+fn apply_change(centre: &mut ConfigFixture, change: IdentityChange<'_>) -> Vec<Effect> {
     centre.state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     centre.execute(&[])
 }
@@ -36,7 +36,7 @@ fn md5(content: &str) -> String {
 /// Adds or removes the readers' permission.
 fn set_permission(centre: &mut ConfigFixture, is_granted: bool) -> Vec<Effect> {
     let (role, resource, action) = ("reader", RESOURCE, PermissionAction::Read);
-    change(
+    apply_change(
         centre,
         match is_granted {
             true => IdentityChange::AddPermission { role, resource, action },
@@ -49,7 +49,7 @@ fn authenticate(centre: &mut ConfigFixture, conn: ConnKey, user: &str) {
     assert_eq!(centre.bench.handle(Message::Authenticated { conn, user: &user.into() }), []);
 }
 
-/// A listener with the user `user` that has the current content.
+/// Connects a client as `user` that listens to config `d` and has its current content.
 fn listener(centre: &mut ConfigFixture, slot: u32, user: &str) -> ConnKey {
     let conn = centre.client(slot);
     authenticate(centre, conn, user);
@@ -60,7 +60,7 @@ fn listener(centre: &mut ConfigFixture, slot: u32, user: &str) -> ConnKey {
 
 fn acknowledge(centre: &mut ConfigFixture, effects: &[Effect]) {
     for push in pushes(effects) {
-        assert_eq!(centre.bench.ack(push.0, id(&push), true), []);
+        assert_eq!(centre.bench.ack(push.0, request_id(&push), true), []);
     }
 }
 
@@ -77,9 +77,13 @@ fn notifications_are_withheld_until_permission_returns() {
     assert_eq!(pushes(&centre.publish("d", "three")), []);
     assert_eq!(pushes(&centre.publish("d", "four")), []);
     assert_eq!(centre.bench.home.cx.env.counters.withheld, 1, "checked once, then not again");
-    // An unrelated change.
-    assert_eq!(pushes(&change(&mut centre, IdentityChange::DeleteUser { name: "eve" })), []);
-    assert_eq!(pushes(&centre.bench.pass(15_000)), [], "no retry without a change of permissions");
+    // An unrelated identity change does not resume the pushes.
+    assert_eq!(pushes(&apply_change(&mut centre, IdentityChange::DeleteUser { name: "eve" })), []);
+    assert_eq!(
+        pushes(&centre.bench.advance(15_000)),
+        [],
+        "no retry without a change of permissions"
+    );
 
     let effects = set_permission(&mut centre, true);
     assert_eq!(pushes(&effects).iter().map(|push| push.0).collect::<Vec<_>>(), [conn]);
@@ -125,15 +129,15 @@ fn subscriber_gets_latest_state_when_permission_returns() {
     let conn = centre.bench.client(1);
     authenticate(&mut centre, conn, "bob");
     centre.bench.subscribe(conn, &service, true);
-    centre.bench.subscribed(conn, &service, 1);
+    centre.bench.confirm_subscribe(conn, &service, 1);
     let first = centre.bench.first_push(conn, &service);
     acknowledge(&mut centre, &first);
     set_permission(&mut centre, false);
     for revision in 2..5 {
-        centre.bench.changed(&service, revision);
+        centre.bench.notify_change(&service, revision);
         assert_eq!(pushes(&centre.bench.drain()), []);
     }
-    assert_eq!(pushes(&centre.bench.pass(15_000)), []);
+    assert_eq!(pushes(&centre.bench.advance(15_000)), []);
     let pushed = set_permission(&mut centre, true);
     let pushed = crate::home::fixture::pushes(&pushed);
     assert_eq!(
@@ -149,15 +153,19 @@ fn authorized_request_resumes_withheld_subscription() {
     let conn = centre.bench.client(1);
     authenticate(&mut centre, conn, "eve");
     centre.bench.subscribe(conn, &service, true);
-    centre.bench.subscribed(conn, &service, 1);
-    let first = centre.bench.pass(600);
+    centre.bench.confirm_subscribe(conn, &service, 1);
+    let first = centre.bench.advance(600);
     assert_eq!(pushes(&first), [], "the permission is checked again before the first push");
     authenticate(&mut centre, conn, "bob");
     centre.bench.subscribe(conn, &service, true);
-    let mut effects = centre.bench.subscribed(conn, &service, 1);
+    let mut effects = centre.bench.confirm_subscribe(conn, &service, 1);
     effects.extend(centre.bench.drain());
     assert_eq!(pushes(&effects), [], "the first push is delayed");
-    assert_eq!(pushes(&centre.bench.pass(600)).len(), 1, "the first push is sent after its delay");
+    assert_eq!(
+        pushes(&centre.bench.advance(600)).len(),
+        1,
+        "the first push is sent after its delay"
+    );
 }
 
 #[test]
@@ -167,9 +175,9 @@ fn forbidden_fuzzy_watches_end_in_both_modules() {
     authenticate(&mut centre, conn, "bob");
     let watch = r#"{"groupKeyPattern":"public>>g>>*","watchType":"WATCH","initializing":true}"#;
     centre.call(conn, RequestKind::ConfigFuzzyWatch, watch);
-    let done = centre.bench.pass(1_000);
+    let done = centre.bench.advance(1_000);
     acknowledge(&mut centre, &done);
-    let done = centre.bench.pass(1_000);
+    let done = centre.bench.advance(1_000);
     acknowledge(&mut centre, &done);
     assert_eq!(pushes(&centre.publish("a", "x")).len(), 1);
     set_permission(&mut centre, false);
@@ -184,7 +192,7 @@ fn forbidden_fuzzy_watches_end_in_both_modules() {
     let body = crate::response::naming::health();
     let (waiter, watch, differences) = (*waiter, watch.clone(), Vec::new());
     centre.bench.owner_reply(CoreReply::Watched { waiter, watch, body, differences });
-    let effects = centre.bench.pass(2_000);
+    let effects = centre.bench.advance(2_000);
     assert_eq!(pushes(&effects), []);
     assert!(matches!(requests(&effects)[..], [CoreRequest::Unwatch { .. }]), "{effects:?}");
 }
@@ -193,7 +201,7 @@ fn forbidden_fuzzy_watches_end_in_both_modules() {
 fn withheld_list_is_bounded() {
     let mut listed = Vec::new();
     for round in 0..10_000 {
-        push_withheld(&mut listed, round % 3, 3, |index| *index != 2);
+        add_withheld(&mut listed, round % 3, 3, |index| *index != 2);
         assert!(listed.len() <= WITHHELD_LIST_MIN);
     }
     assert!(listed.contains(&0) && listed.contains(&1));

@@ -1,6 +1,6 @@
 use crate::home::fixture::{Fixture, pushes, service};
 use crate::key::ConnKey;
-use crate::limits::{FAN_SLICE, STORM_SERVICE_MS};
+use crate::limits::{FAN_OUT_SLICE, STORM_SERVICE_MS};
 use crate::message::Message;
 use crate::settings::Settings;
 
@@ -12,13 +12,13 @@ fn revisions(effects: &[crate::message::effect::Effect]) -> Vec<u64> {
 fn first_change_is_pushed_immediately_and_ids_increase() {
     let mut bench = Fixture::new(Settings::default());
     bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     assert!(bench.home.has_work());
     let first = pushes(&bench.drain());
     assert_eq!(first.len(), 1);
     assert!(!bench.home.has_work());
     bench.ack(first[0].1, first[0].0, true);
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     let second = pushes(&bench.drain());
     assert!(second[0].0 > first[0].0);
 }
@@ -27,10 +27,10 @@ fn first_change_is_pushed_immediately_and_ids_increase() {
 fn changes_coalesce_until_the_ack() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     for revision in 3..10 {
-        bench.changed(&service(0), revision);
+        bench.notify_change(&service(0), revision);
         assert_eq!(bench.drain(), []);
     }
     assert_eq!(revisions(&bench.ack(conn, id, true)), [9]);
@@ -41,16 +41,16 @@ fn changes_coalesce_until_the_ack() {
 fn late_ack_delays_change_by_at_most_500_ms() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let early = pushes(&bench.drain())[0].0;
-    bench.pass(200);
-    bench.changed(&service(0), 3);
+    bench.advance(200);
+    bench.notify_change(&service(0), 3);
     assert_eq!(bench.drain(), []);
-    assert_eq!(bench.pass(490), []);
-    let pushed = bench.pass(42);
+    assert_eq!(bench.advance(490), []);
+    let pushed = bench.advance(42);
     assert_eq!(revisions(&pushed), [3]);
     assert_eq!(bench.ack(conn, early, true), [], "it answers a push that was overtaken");
-    bench.changed(&service(0), 4);
+    bench.notify_change(&service(0), 4);
     assert_eq!(bench.drain(), [], "the ack of 3 is awaited");
     assert_eq!(revisions(&bench.ack(conn, pushes(&pushed)[0].0, true)), [4]);
 }
@@ -59,11 +59,11 @@ fn late_ack_delays_change_by_at_most_500_ms() {
 fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     assert_eq!(revisions(&bench.drain()), [2]);
     for _ in 0..3 {
         bench.home.cx.conns.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
-        let repeated = bench.pass(6_000 + 2 * 32);
+        let repeated = bench.advance(6_000 + 2 * 32);
         assert_eq!(revisions(&repeated), [2]);
     }
     assert_eq!(bench.home.cx.env.counters.pushes.failed, 3);
@@ -73,14 +73,14 @@ fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
 fn negative_ack_triggers_retry_with_latest_state() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     assert_eq!(bench.ack(conn, id, false), []);
-    assert_eq!(bench.pass(960), []);
-    let again = bench.pass(80);
+    assert_eq!(bench.advance(960), []);
+    let again = bench.advance(80);
     assert_eq!(revisions(&again), [2]);
     bench.ack(conn, pushes(&again)[0].0, false);
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     assert_eq!(revisions(&bench.drain()), [3], "a change does not wait for a repetition");
 }
 
@@ -90,17 +90,17 @@ fn configured_delay_applies_to_all_pushes_and_ignores_acks() {
     let mut bench = Fixture::new(settings);
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
-    assert!(revisions(&bench.subscribed(conn, &service(0), 1)).is_empty());
-    assert_eq!(bench.pass(480), []);
-    let first = bench.pass(40);
+    assert!(revisions(&bench.confirm_subscribe(conn, &service(0), 1)).is_empty());
+    assert_eq!(bench.advance(480), []);
+    let first = bench.advance(40);
     assert_eq!(revisions(&first), [1]);
-    bench.changed(&service(0), 2);
-    assert_eq!(bench.pass(100), []);
+    bench.notify_change(&service(0), 2);
+    assert_eq!(bench.advance(100), []);
     assert_eq!(bench.ack(conn, pushes(&first)[0].0, true), [], "an ack brings nothing forward");
-    assert_eq!(bench.pass(200), []);
-    bench.changed(&service(0), 3);
-    assert_eq!(bench.pass(180), [], "the first change set the time");
-    assert_eq!(revisions(&bench.pass(40)), [3]);
+    assert_eq!(bench.advance(200), []);
+    bench.notify_change(&service(0), 3);
+    assert_eq!(bench.advance(180), [], "the first change set the time");
+    assert_eq!(revisions(&bench.advance(40)), [3]);
 }
 
 #[test]
@@ -114,68 +114,68 @@ fn backlog_count_stops_above_the_threshold() {
         bench.drain();
     }
     for at in 0..3 {
-        bench.changed(&service(at), 2);
+        bench.notify_change(&service(at), 2);
     }
     assert_eq!(bench.home.pushes_waiting(100), 12);
     assert_eq!(bench.home.pushes_waiting(4), 8, "more than that");
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     assert_eq!(bench.home.pushes_waiting(100), 16, "another round follows");
     bench.drain();
     assert_eq!(bench.home.pushes_waiting(100), 0);
 }
 
 /// A permanent reconnect storm and a new subscriber, whose first push is delayed.
-fn in_storm() -> (Fixture, ConnKey) {
+fn storm_fixture() -> (Fixture, ConnKey) {
     let mut bench = Fixture::new(Settings { storm_arrivals: 0, ..Settings::default() });
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
-    assert!(revisions(&bench.subscribed(conn, &service(0), 1)).is_empty());
+    assert!(revisions(&bench.confirm_subscribe(conn, &service(0), 1)).is_empty());
     (bench, conn)
 }
 
 #[test]
 fn storm_coalesces_changes() {
-    let (mut bench, conn) = in_storm();
+    let (mut bench, conn) = storm_fixture();
     for revision in 2..6 {
-        assert_eq!(bench.pass(640), []);
-        bench.changed(&service(0), revision);
+        assert_eq!(bench.advance(640), []);
+        bench.notify_change(&service(0), revision);
     }
-    let pushed = bench.pass(600);
+    let pushed = bench.advance(600);
     assert_eq!(revisions(&pushed), [5], "once, with all that came meanwhile");
     assert_eq!(bench.ack(conn, pushes(&pushed)[0].0, true), []);
-    bench.changed(&service(0), 6);
-    assert_eq!(bench.pass(2_960), []);
-    assert_eq!(revisions(&bench.pass(80)), [6], "3 s at most");
+    bench.notify_change(&service(0), 6);
+    assert_eq!(bench.advance(2_960), []);
+    assert_eq!(revisions(&bench.advance(80)), [6], "3 s at most");
     assert_eq!(bench.home.cx.env.counters.storm_delays, 3);
 }
 
 #[test]
 fn storm_does_not_delay_recovered_services() {
-    let (mut bench, conn) = in_storm();
-    let first = pushes(&bench.pass(u64::from(STORM_SERVICE_MS)));
+    let (mut bench, conn) = storm_fixture();
+    let first = pushes(&bench.advance(u64::from(STORM_SERVICE_MS)));
     bench.ack(conn, first[0].0, true);
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     assert_eq!(revisions(&bench.drain()), [2]);
 }
 
 #[test]
 fn ack_does_not_shorten_storm_delay() {
-    let (mut bench, conn) = in_storm();
-    let first = pushes(&bench.pass(3_040));
-    bench.changed(&service(0), 2);
+    let (mut bench, conn) = storm_fixture();
+    let first = pushes(&bench.advance(3_040));
+    bench.notify_change(&service(0), 2);
     assert_eq!(bench.ack(conn, first[0].0, true), []);
-    assert_eq!(revisions(&bench.pass(3_040)), [2]);
+    assert_eq!(revisions(&bench.advance(3_040)), [2]);
 }
 
 #[test]
 fn stale_and_duplicate_revisions_are_not_pushed() {
     let mut bench = Fixture::new(Settings::default());
     bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 5);
+    bench.notify_change(&service(0), 5);
     assert_eq!(revisions(&bench.drain()), [5]);
     for revision in [5, 4, 1] {
-        bench.changed(&service(0), revision);
-        assert_eq!(bench.pass(600), []);
+        bench.notify_change(&service(0), revision);
+        assert_eq!(bench.advance(600), []);
     }
 }
 
@@ -186,7 +186,7 @@ fn congested_client_gets_only_the_latest_state_on_recovery() {
     bench.subscriber(2, &service(0));
     bench.handle(Message::Congested { conn, congested: true });
     for revision in 2..50 {
-        bench.changed(&service(0), revision);
+        bench.notify_change(&service(0), revision);
         let pushed = pushes(&bench.drain());
         assert!(pushed.iter().all(|(_, to, _)| *to != conn));
         for (id, to, _) in pushed {
@@ -203,32 +203,36 @@ fn congested_client_gets_only_the_latest_state_on_recovery() {
 fn the_ack_timeout_starts_when_the_push_is_written() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     bench.drain();
     bench.handle(Message::Congested { conn, congested: true });
-    assert_eq!(bench.pass(8_000), []);
+    assert_eq!(bench.advance(8_000), []);
     bench.handle(Message::Congested { conn, congested: false });
-    assert_eq!(bench.pass(4_900), []);
+    assert_eq!(bench.advance(4_900), []);
     assert_eq!(bench.home.cx.env.counters.pushes.failed, 0);
     bench.handle(Message::Congested { conn, congested: true });
     bench.handle(Message::Congested { conn, congested: false });
-    assert_eq!(revisions(&bench.pass(1_200)), [2], "later congestion does not postpone the retry");
+    assert_eq!(
+        revisions(&bench.advance(1_200)),
+        [2],
+        "later congestion does not postpone the retry"
+    );
 }
 
 #[test]
 fn fan_out_is_bounded_per_turn_and_round_robin() {
     let mut bench = Fixture::new(Settings::default());
-    let many = 3 * FAN_SLICE as u32;
+    let many = 3 * FAN_OUT_SLICE as u32;
     for slot in 0..many {
         bench.subscriber(slot, &service(0));
     }
     let small = bench.subscriber(many, &service(1));
-    bench.changed(&service(0), 2);
-    bench.changed(&service(1), 2);
-    let turn = bench.turn(|home, turn| home.drain(FAN_SLICE + 1, turn));
+    bench.notify_change(&service(0), 2);
+    bench.notify_change(&service(1), 2);
+    let turn = bench.turn(|home, turn| home.drain(FAN_OUT_SLICE + 1, turn));
     let pushed = pushes(&turn);
-    assert_eq!(pushed.len(), FAN_SLICE + 1);
-    let half = (FAN_SLICE + 1).div_ceil(2);
+    assert_eq!(pushed.len(), FAN_OUT_SLICE + 1);
+    let half = (FAN_OUT_SLICE + 1).div_ceil(2);
     assert_eq!(pushed[half].1, small, "half of a turn is for others that wait");
     let mut seen: Vec<u32> = pushed.iter().map(|(_, conn, _)| conn.slot).collect();
     while bench.home.has_work() {
@@ -244,7 +248,7 @@ fn fan_out_is_bounded_per_turn_and_round_robin() {
 fn churn_during_fan_out_skips_no_subscriber() {
     let mut bench = Fixture::new(Settings::default());
     let conns: Vec<_> = (0..100).map(|slot| bench.subscriber(slot, &service(0))).collect();
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let mut last = vec![1u64; 100];
     let mut record = |effects: &[crate::message::effect::Effect]| {
         for (_, conn, revision) in pushes(effects) {
@@ -256,12 +260,12 @@ fn churn_during_fan_out_skips_no_subscriber() {
     for slot in [0, 99, 50, 71, 70, 69, 1, 98] {
         bench.handle(Message::Disconnected { conn: conns[slot] });
     }
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     record(&bench.turn(|home, turn| home.drain(30, turn)));
     while bench.home.has_work() {
         record(&bench.turn(|home, turn| home.drain(30, turn)));
     }
-    record(&bench.pass(600));
+    record(&bench.advance(600));
     let closed = [0, 99, 50, 71, 70, 69, 1, 98];
     for (slot, last) in last.iter().enumerate().filter(|(slot, _)| !closed.contains(slot)) {
         assert_eq!(*last, 3, "slot {slot}");
@@ -273,9 +277,9 @@ fn ack_for_another_connections_push_is_ignored() {
     let mut bench = Fixture::new(Settings::default());
     let first = bench.subscriber(1, &service(0));
     let second = bench.subscriber(2, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let pushed = pushes(&bench.drain());
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     bench.drain();
     let of_first = pushed.iter().find(|push| push.1 == first).unwrap().0;
     assert_eq!(bench.ack(second, of_first, true), []);

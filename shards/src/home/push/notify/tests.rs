@@ -1,4 +1,4 @@
-use crate::home::config::fixture::{ConfigFixture, id, pushes};
+use crate::home::config::fixture::{ConfigFixture, pushes, request_id};
 use crate::key::ConnKey;
 use crate::message::Message;
 use crate::message::effect::{CloseReason, Effect};
@@ -6,7 +6,7 @@ use crate::settings::Settings;
 use nacre_proto::request::Kind;
 use serde_json::json;
 
-const NONE: [u64; 0] = [];
+const NO_IDS: [u64; 0] = [];
 
 fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings { idle_ms: u32::MAX, ..Settings::default() })
@@ -16,10 +16,10 @@ fn fixture() -> ConfigFixture {
 fn ids(effects: &[Effect]) -> Vec<u64> {
     let pushes = pushes(effects);
     assert!(pushes.iter().all(|push| push.1 == "ConfigChangeNotifyRequest"), "{pushes:?}");
-    pushes.iter().map(id).collect()
+    pushes.iter().map(request_id).collect()
 }
 
-fn listener(centre: &mut ConfigFixture, slot: u32) -> ConnKey {
+fn add_listener(centre: &mut ConfigFixture, slot: u32) -> ConnKey {
     let conn = centre.client(slot);
     centre.listen(conn, "a", r#""public""#, "");
     conn
@@ -29,12 +29,11 @@ fn query(centre: &mut ConfigFixture, conn: ConnKey) {
     centre.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
 }
 
-/// `config.md` 19: listeners are notified at once, also of a config that did not exist. The tenant
-/// is in the form that each client used.
+/// `config.md` 19: also covers a config that did not exist when the clients started listening.
 #[test]
 fn notification_echoes_each_listeners_tenant_form() {
     let mut centre = fixture();
-    let named = listener(&mut centre, 1);
+    let named = add_listener(&mut centre, 1);
     let blank = centre.client(2);
     centre.listen(blank, "a", r#""""#, "");
     let absent = centre.client(3);
@@ -49,16 +48,16 @@ fn notification_echoes_each_listeners_tenant_form() {
         let tenant = (conn == named).then(|| json!("public"));
         assert_eq!(json.get("tenant"), tenant.as_ref(), "{conn:?}");
     }
-    assert_eq!(ids(&centre.publish("c", "1")), NONE);
+    assert_eq!(ids(&centre.publish("c", "1")), NO_IDS);
 }
 
 #[test]
 fn metadata_only_change_sends_no_notification() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"));
     centre.bench.ack(conn, first[0], true);
-    assert_eq!(ids(&centre.publish_with("a", "1", r#""type":"yaml""#)), NONE);
+    assert_eq!(ids(&centre.publish_with("a", "1", r#""type":"yaml""#)), NO_IDS);
     assert_eq!(ids(&centre.publish_with("a", "x", r#""tag":"t1""#)).len(), 1);
 }
 
@@ -66,11 +65,11 @@ fn metadata_only_change_sends_no_notification() {
 #[test]
 fn unacknowledged_notification_is_retried_with_backoff() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     let mut last = ids(&centre.publish("a", "1"))[0];
     for pause_ms in [2_000, 4_000, 6_000] {
-        assert_eq!(ids(&centre.bench.pass(3_000 + pause_ms - 300)), NONE);
-        let again = ids(&centre.bench.pass(400));
+        assert_eq!(ids(&centre.bench.advance(3_000 + pause_ms - 300)), NO_IDS);
+        let again = ids(&centre.bench.advance(400));
         assert_eq!(again.len(), 1, "{pause_ms}");
         assert!(again[0] > last);
         last = again[0];
@@ -78,16 +77,16 @@ fn unacknowledged_notification_is_retried_with_backoff() {
     assert_eq!(centre.bench.home.cx.env.counters.configs.notifications.failed, 3);
     centre.bench.ack(conn, last, true);
     query(&mut centre, conn);
-    assert_eq!(ids(&centre.bench.pass(60_000)), NONE);
+    assert_eq!(ids(&centre.bench.advance(60_000)), NO_IDS);
     // The number of retries starts again at zero.
     centre.publish("a", "2");
-    assert_eq!(ids(&centre.bench.pass(5_200)).len(), 1);
+    assert_eq!(ids(&centre.bench.advance(5_200)).len(), 1);
 }
 
 #[test]
 fn an_ignored_notification_is_repeated_up_to_the_limit() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     for round in 1..=2 {
         // A burst of changes does not count against the limit.
         for change in 0..10 {
@@ -95,11 +94,11 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
             centre.bench.ack(conn, sent[0], true);
         }
         for delay_ms in [1_000, 2_000, 4_000, 8_000] {
-            assert_eq!(ids(&centre.bench.pass(delay_ms - 100)), NONE);
-            let [repeated] = ids(&centre.bench.pass(200))[..] else { panic!("{delay_ms} ms") };
+            assert_eq!(ids(&centre.bench.advance(delay_ms - 100)), NO_IDS);
+            let [repeated] = ids(&centre.bench.advance(200))[..] else { panic!("{delay_ms} ms") };
             centre.bench.ack(conn, repeated, true);
         }
-        assert_eq!(centre.bench.pass(60_000), []);
+        assert_eq!(centre.bench.advance(60_000), []);
         let counters = centre.bench.home.cx.env.counters.configs;
         assert_eq!((counters.repeated, counters.repeats_exhausted), (4 * round, round));
         centre.listen(conn, "a", "null", "");
@@ -111,37 +110,37 @@ fn query_or_listen_prevents_a_repeated_notification() {
     let listen = |centre: &mut ConfigFixture, conn| _ = centre.listen(conn, "a", "null", "");
     for follow_up in [query as fn(&mut ConfigFixture, ConnKey), listen] {
         let mut centre = fixture();
-        let conn = listener(&mut centre, 1);
+        let conn = add_listener(&mut centre, 1);
         let first = ids(&centre.publish("a", "1"))[0];
         follow_up(&mut centre, conn);
         centre.bench.ack(conn, first, true);
-        assert_eq!(ids(&centre.bench.pass(20_000)), NONE);
+        assert_eq!(ids(&centre.bench.advance(20_000)), NO_IDS);
         let removal = ids(&centre.remove("a"))[0];
         centre.bench.ack(conn, removal, true);
-        assert_eq!(ids(&centre.bench.pass(900)), NONE);
+        assert_eq!(ids(&centre.bench.advance(900)), NO_IDS);
         follow_up(&mut centre, conn);
-        assert_eq!(ids(&centre.bench.pass(20_000)), NONE);
+        assert_eq!(ids(&centre.bench.advance(20_000)), NO_IDS);
     }
 }
 
 #[test]
 fn notification_is_repeated_despite_a_listen_for_another_config() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
     centre.bench.ack(conn, first, true);
     centre.listen(conn, "b", "null", "");
-    assert_eq!(ids(&centre.bench.pass(1_100)).len(), 1);
+    assert_eq!(ids(&centre.bench.advance(1_100)).len(), 1);
 }
 
 #[test]
 fn negative_ack_fails_notification_immediately() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
     centre.bench.ack(conn, first, false);
-    assert_eq!(ids(&centre.bench.pass(1_900)), NONE);
-    assert_eq!(ids(&centre.bench.pass(200)).len(), 1);
+    assert_eq!(ids(&centre.bench.advance(1_900)), NO_IDS);
+    assert_eq!(ids(&centre.bench.advance(200)).len(), 1);
 }
 
 #[test]
@@ -149,9 +148,9 @@ fn connection_is_closed_after_retries_are_exhausted() {
     let mut settings = Settings { idle_ms: u32::MAX, ..Settings::default() };
     settings.config.push_tries_max = 2;
     let mut centre = ConfigFixture::new(settings);
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     centre.publish("a", "1");
-    let effects = centre.bench.pass(3_000 + 2_000 + 3_000 + 4_000 + 3_000 + 200);
+    let effects = centre.bench.advance(3_000 + 2_000 + 3_000 + 4_000 + 3_000 + 200);
     assert_eq!(pushes(&effects).len(), 2);
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert!(effects.contains(&close), "{effects:?}");
@@ -163,42 +162,42 @@ fn connection_is_closed_after_retries_are_exhausted() {
 #[test]
 fn second_change_is_notified_after_the_ack() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
-    assert_eq!(ids(&centre.publish("a", "2")), NONE);
-    assert_eq!(ids(&centre.publish("a", "3")), NONE);
+    assert_eq!(ids(&centre.publish("a", "2")), NO_IDS);
+    assert_eq!(ids(&centre.publish("a", "3")), NO_IDS);
     let second = ids(&centre.bench.ack(conn, first, true));
     assert_eq!(second.len(), 1);
-    assert_eq!(ids(&centre.bench.drain()), NONE);
+    assert_eq!(ids(&centre.bench.drain()), NO_IDS);
     centre.bench.ack(conn, second[0], true);
-    assert_eq!(ids(&centre.bench.drain()), NONE);
+    assert_eq!(ids(&centre.bench.drain()), NO_IDS);
     // Without an ack the change is sent after half a second.
     centre.publish("a", "4");
     centre.publish("a", "5");
-    assert_eq!(ids(&centre.bench.pass(450)), NONE);
-    assert_eq!(ids(&centre.bench.pass(100)).len(), 1);
+    assert_eq!(ids(&centre.bench.advance(450)), NO_IDS);
+    assert_eq!(ids(&centre.bench.advance(100)).len(), 1);
 }
 
 #[test]
 fn stale_and_foreign_acks_are_ignored() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
-    let other = listener(&mut centre, 2);
+    let conn = add_listener(&mut centre, 1);
+    let other = add_listener(&mut centre, 2);
     let pushed = pushes(&centre.publish("a", "1"));
     let own = pushed.iter().find(|push| push.0 == conn).unwrap();
-    centre.bench.ack(other, id(own), true);
-    centre.bench.ack(conn, id(own) + (1 << 30), true);
+    centre.bench.ack(other, request_id(own), true);
+    centre.bench.ack(conn, request_id(own) + (1 << 30), true);
     centre.bench.ack(conn, u64::MAX, true);
-    assert_eq!(ids(&centre.bench.pass(5_200)).len(), 2, "both are repeated");
+    assert_eq!(ids(&centre.bench.advance(5_200)).len(), 2, "both are repeated");
 }
 
 #[test]
 fn congested_client_is_notified_when_it_recovers() {
     let mut centre = fixture();
-    let conn = listener(&mut centre, 1);
+    let conn = add_listener(&mut centre, 1);
     centre.bench.handle(Message::Congested { conn, congested: true });
-    assert_eq!(ids(&centre.publish("a", "1")), NONE);
-    assert_eq!(ids(&centre.publish("a", "2")), NONE);
+    assert_eq!(ids(&centre.publish("a", "1")), NO_IDS);
+    assert_eq!(ids(&centre.publish("a", "2")), NO_IDS);
     centre.bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(ids(&centre.bench.drain()).len(), 1);
 }
@@ -206,7 +205,7 @@ fn congested_client_is_notified_when_it_recovers() {
 #[test]
 fn sliced_fan_out_reaches_every_listener() {
     let mut centre = fixture();
-    let conns: Vec<_> = (0..300).map(|slot| listener(&mut centre, slot)).collect();
+    let conns: Vec<_> = (0..300).map(|slot| add_listener(&mut centre, slot)).collect();
     let changes = {
         let command = crate::durable::command::Command::DeleteNamespace { id: "none" };
         centre.state.apply(1, &command.encode(), &mut Vec::new());
@@ -223,7 +222,7 @@ fn sliced_fan_out_reaches_every_listener() {
         let effects = slice(&mut centre);
         assert!(pushes(&effects).len() <= 10);
         for push in pushes(&effects) {
-            centre.bench.ack(push.0, id(&push), true);
+            centre.bench.ack(push.0, request_id(&push), true);
             notified.push(push.0);
         }
         if turn == 5 {
@@ -231,7 +230,7 @@ fn sliced_fan_out_reaches_every_listener() {
             for conn in &conns[40..60] {
                 centre.bench.handle(Message::Disconnected { conn: *conn });
             }
-            listener(&mut centre, 1_000);
+            add_listener(&mut centre, 1_000);
         }
     }
     notified.sort_by_key(|conn| conn.slot);
@@ -243,7 +242,7 @@ fn sliced_fan_out_reaches_every_listener() {
     for _ in 0..200 {
         centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
         for push in pushes(&slice(&mut centre)) {
-            centre.bench.ack(push.0, id(&push), true);
+            centre.bench.ack(push.0, request_id(&push), true);
             notified.insert(push.0.slot);
         }
     }

@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, pushes, reply, requests, service, subscribe, text, view};
+use crate::home::fixture::{Fixture, only_reply, pushes, requests, service, subscribe, text, view};
 use crate::key::ServiceKey;
 use crate::message::effect::Effect;
 use crate::message::waiter::{QueryPurpose, Waiter};
@@ -14,12 +14,12 @@ fn first_push_follows_response_after_500_ms() {
     let conn = bench.client(1);
     let effects = bench.subscribe(conn, &service(0), true);
     assert!(matches!(requests(&effects)[..], [CoreRequest::Subscribe { .. }]));
-    let effects = bench.subscribed(conn, &service(0), 5);
+    let effects = bench.confirm_subscribe(conn, &service(0), 5);
     let [Effect::Reply { body, stream: 9, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "SubscribeServiceResponse");
     assert_eq!(bench.drain(), [], "the news of the first subscriber's service are its own");
-    assert_eq!(bench.pass(480), []);
-    let effects = bench.pass(60);
+    assert_eq!(bench.advance(480), []);
+    let effects = bench.advance(60);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "NotifySubscriberRequest");
     assert!(text(body).contains("\"lastRefTime\":5"));
@@ -33,22 +33,22 @@ fn early_change_is_pushed_at_once_and_repeated_only_for_affected_sdks() {
         let quirks = &mut bench.home.cx.conns.get_mut(conn).unwrap().quirks;
         quirks.caches_stale_responses = caches_stale_responses;
         bench.subscribe(conn, &service(0), true);
-        reply(&bench.subscribed(conn, &service(0), 5));
+        only_reply(&bench.confirm_subscribe(conn, &service(0), 5));
         for revision in [6, 7] {
-            bench.changed(&service(0), revision);
+            bench.notify_change(&service(0), revision);
             let pushed = pushes(&bench.drain());
             assert_eq!(pushed.iter().map(|push| push.2).collect::<Vec<_>>(), [revision]);
             assert_eq!(bench.ack(conn, pushed[0].0, true), []);
         }
         // A second subscribe request does not cancel the repetition.
         bench.subscribe(conn, &service(0), true);
-        reply(&bench.subscribed(conn, &service(0), 7));
-        assert_eq!(bench.pass(480), []);
+        only_reply(&bench.confirm_subscribe(conn, &service(0), 7));
+        assert_eq!(bench.advance(480), []);
         if caches_stale_responses {
-            let [(id, _, 7)] = pushes(&bench.pass(60))[..] else { panic!("no repetition") };
+            let [(id, _, 7)] = pushes(&bench.advance(60))[..] else { panic!("no repetition") };
             assert_eq!(bench.ack(conn, id, true), []);
         }
-        assert_eq!(bench.pass(2_000), []);
+        assert_eq!(bench.advance(2_000), []);
     }
 }
 
@@ -66,9 +66,9 @@ fn resubscribe_replaces_filter_without_a_push() {
         filter: Box::new(filter),
         view: view_2,
     });
-    reply(&effects);
+    only_reply(&effects);
     assert_eq!(bench.drain(), [], "what was just answered is not pushed");
-    let mut effects = bench.changed(&service(0), 3);
+    let mut effects = bench.notify_change(&service(0), 3);
     effects.extend(bench.drain());
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert!(text(body).contains("\"clusters\":\"east\""));
@@ -91,7 +91,7 @@ fn unsubscribe_ends_interest_and_returns_instances() {
     else {
         panic!("{effects:?}")
     };
-    let mut effects = bench.changed(&service(0), 9);
+    let mut effects = bench.notify_change(&service(0), 9);
     effects.extend(bench.drain());
     assert_eq!(effects, []);
     let effects = bench.subscribe(second, &service(0), false);
@@ -105,17 +105,16 @@ fn unsubscribe_before_the_reply_takes_effect() {
     bench.subscribe(conn, &service(0), true);
     let effects = bench.subscribe(conn, &service(0), false);
     assert!(matches!(requests(&effects)[0], CoreRequest::Uninterested { .. }));
-    reply(&bench.subscribed(conn, &service(0), 1));
+    only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
     assert!(bench.home.subscriptions.records().is_empty());
 
-    // Subscribes again: the first reply activates the subscription, the second contains no newer
-    // state.
+    // Resubscribe: the first reply activates the subscription; the second has no newer state.
     bench.subscribe(conn, &service(0), true);
     bench.subscribe(conn, &service(0), false);
     bench.subscribe(conn, &service(0), true);
-    reply(&bench.subscribed(conn, &service(0), 2));
-    reply(&bench.subscribed(conn, &service(0), 2));
-    assert_eq!(pushes(&bench.pass(2_000)).len(), 1);
+    only_reply(&bench.confirm_subscribe(conn, &service(0), 2));
+    only_reply(&bench.confirm_subscribe(conn, &service(0), 2));
+    assert_eq!(pushes(&bench.advance(2_000)).len(), 1);
 }
 
 /// If the first reply activated the second subscription, no push would follow the second response.
@@ -126,12 +125,17 @@ fn reply_activates_only_its_own_subscription() {
     bench.subscribe(conn, &service(0), true);
     bench.subscribe(conn, &service(0), false);
     bench.call(conn, 11, subscribe(&service(0), true, ""));
-    reply(&bench.subscribed(conn, &service(0), 1));
-    assert_eq!(bench.pass(2_000), []);
+    only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
+    assert_eq!(bench.advance(2_000), []);
     let (waiter, filter) = (Waiter { conn, stream: 11 }, Box::new(Filter::all()));
     let view = view(&service(0), 1);
-    reply(&bench.owner_reply(CoreReply::Subscribed { waiter, service: service(0), filter, view }));
-    assert_eq!(pushes(&bench.pass(2_000)).len(), 1);
+    only_reply(&bench.owner_reply(CoreReply::Subscribed {
+        waiter,
+        service: service(0),
+        filter,
+        view,
+    }));
+    assert_eq!(pushes(&bench.advance(2_000)).len(), 1);
 }
 
 #[test]
@@ -141,7 +145,7 @@ fn disconnect_before_the_reply_leaves_no_state() {
     bench.subscribe(conn, &service(0), true);
     let effects = bench.handle(Message::Disconnected { conn });
     assert!(matches!(requests(&effects)[..], [CoreRequest::Uninterested { .. }]));
-    assert_eq!(bench.subscribed(conn, &service(0), 1), []);
+    assert_eq!(bench.confirm_subscribe(conn, &service(0), 1), []);
     assert!(bench.home.subscriptions.topics().is_empty());
 }
 
@@ -151,11 +155,11 @@ fn newer_state_in_a_reply_is_pushed_to_other_subscribers() {
     let first = bench.subscriber(1, &service(0));
     let second = bench.client(2);
     bench.subscribe(second, &service(0), true);
-    let mut effects = bench.subscribed(second, &service(0), 4);
+    let mut effects = bench.confirm_subscribe(second, &service(0), 4);
     effects.extend(bench.drain());
     let pushed: Vec<_> = pushes(&effects).iter().map(|(_, conn, r)| (*conn, *r)).collect();
     assert_eq!(pushed, [(first, 4)], "the second was answered it");
-    let mut effects = bench.changed(&service(0), 4);
+    let mut effects = bench.notify_change(&service(0), 4);
     effects.extend(bench.drain());
     assert_eq!(effects, [], "known already");
 }
@@ -166,7 +170,7 @@ fn the_number_of_subscriptions_is_bounded() {
     let conn = bench.client(1);
     bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count =
         crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX;
-    let (kind, text, delay) = reply(&bench.subscribe(conn, &service(0), true));
+    let (kind, text, delay) = only_reply(&bench.subscribe(conn, &service(0), true));
     assert_eq!((kind, delay), ("SubscribeServiceResponse", 1_000));
     assert!(text.contains("\"errorCode\":503"), "{text}");
     assert_eq!(bench.home.cx.env.counters.rejections.subscriptions, 1);
@@ -184,21 +188,21 @@ fn query(service: &ServiceKey) -> Request<'static> {
 fn query_response_suppresses_only_older_pushes() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service(0));
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     assert_eq!(bench.drain(), []);
     assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
     let body = crate::response::naming::query(view(&service(0), 4).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
-    reply(&bench.owner_reply(CoreReply::Queried {
+    only_reply(&bench.owner_reply(CoreReply::Queried {
         waiter,
         service: service(0),
         revision: 4,
         body,
     }));
     assert_eq!(bench.ack(conn, id, true), [], "3 is outdated");
-    bench.changed(&service(0), 4);
+    bench.notify_change(&service(0), 4);
     assert_eq!(pushes(&bench.drain())[0].2, 4);
 }
 
@@ -209,19 +213,19 @@ fn query_between_subscribes_does_not_suppress_first_push() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
-    reply(&bench.subscribed(conn, &service(0), 1));
+    only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
     assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
     let body = crate::response::naming::query(view(&service(0), 2).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
-    reply(&bench.owner_reply(CoreReply::Queried {
+    only_reply(&bench.owner_reply(CoreReply::Queried {
         waiter,
         service: service(0),
         revision: 2,
         body,
     }));
     bench.subscribe(conn, &service(0), true);
-    reply(&bench.subscribed(conn, &service(0), 2));
-    bench.changed(&service(0), 2);
-    let pushed: Vec<_> = pushes(&bench.pass(2_000)).iter().map(|push| push.2).collect();
+    only_reply(&bench.confirm_subscribe(conn, &service(0), 2));
+    bench.notify_change(&service(0), 2);
+    let pushed: Vec<_> = pushes(&bench.advance(2_000)).iter().map(|push| push.2).collect();
     assert_eq!(pushed, [2]);
 }

@@ -9,7 +9,7 @@ use crate::message::{CoreReply, CoreRequest, Message};
 use crate::naming::view::Filter;
 use crate::settings::Settings;
 
-/// A service of the other core.
+/// A service that the other core owns.
 fn service() -> ServiceKey {
     let keys = (0..)
         .map(|number| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("s{number}")));
@@ -22,7 +22,7 @@ fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
     bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after } })
 }
 
-fn first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
+fn send_first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
     let waiter = Waiter::for_ticket(crate::key::Home(Core(0)), 0);
     let (service, filter) = (service(), Box::new(Filter::all()));
     let view = view(&service, revision);
@@ -56,26 +56,26 @@ fn watcher_receives_only_newer_revisions() {
     let mut bench = Fixture::new(Settings::default());
     assert_eq!(requests(&watch(&mut bench, 1, 0)), ["subscribe"]);
     assert!(watch(&mut bench, 2, 5).is_empty(), "the owner is asked once");
-    assert_eq!(replies(&first_state(&mut bench, 3)), [(1, 3)]);
+    assert_eq!(replies(&send_first_state(&mut bench, 3)), [(1, 3)]);
     assert_eq!(replies(&watch(&mut bench, 3, 0)), [(3, 3)], "known already");
     assert!(watch(&mut bench, 4, 3).is_empty());
-    let mut completed = replies(&bench.changed(&service(), 6));
+    let mut completed = replies(&bench.notify_change(&service(), 6));
     completed.sort_unstable();
     assert_eq!(completed, [(2, 6), (4, 6)]);
-    assert!(bench.changed(&service(), 7).is_empty(), "nobody waits");
+    assert!(bench.notify_change(&service(), 7).is_empty(), "nobody waits");
 }
 
 #[test]
 fn cancelled_watch_and_idle_service_are_removed() {
     let mut bench = Fixture::new(Settings::default());
     watch(&mut bench, 1, 0);
-    first_state(&mut bench, 3);
+    send_first_state(&mut bench, 3);
     watch(&mut bench, 2, 3);
-    assert!(bench.pass(2 * IDLE_MS).is_empty(), "somebody waits");
+    assert!(bench.advance(2 * IDLE_MS).is_empty(), "somebody waits");
     assert!(bench.handle(Message::ApiCall { ticket: 2, call: Call::CancelWatch }).is_empty());
     assert!(bench.home.watchers.by_ticket.is_empty());
-    assert!(bench.changed(&service(), 4).is_empty());
-    assert_eq!(requests(&bench.pass(2 * IDLE_MS)), ["uninterested"]);
+    assert!(bench.notify_change(&service(), 4).is_empty());
+    assert_eq!(requests(&bench.advance(2 * IDLE_MS)), ["uninterested"]);
     assert!(bench.home.watchers.services.is_empty());
     assert_eq!(requests(&watch(&mut bench, 3, 0)), ["subscribe"], "from the beginning");
 }
@@ -85,7 +85,7 @@ fn unsubscribe_keeps_the_interest_while_a_watcher_remains() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.subscriber(1, &service());
     watch(&mut bench, 7, 0);
-    first_state(&mut bench, 1);
+    send_first_state(&mut bench, 1);
     let left = bench.subscribe(conn, &service(), false);
     assert!(!left.iter().any(|effect| matches!(
         effect,

@@ -1,4 +1,4 @@
-//! Completes calls that wait for a state, and registers the interest with the owner core.
+//! Completes watch calls, and subscribes this core to their services at the owner core.
 
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -62,7 +62,7 @@ impl Watchers {
     }
 
     /// Handles a service's idle timeout: removes the service unless a call is waiting for it.
-    pub(crate) fn watcher_due(
+    pub(crate) fn on_idle_timeout(
         &mut self,
         cx: &mut Context,
         index: u32,

@@ -16,8 +16,8 @@ fn fixture(count: usize) -> Fixture {
 fn subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey {
     let (conn, key) = (bench.client(slot), service(service_number));
     bench.subscribe(conn, &key, true);
-    bench.subscribed(conn, &key, 1);
-    let id = (0..100).find_map(|_| pushes(&bench.pass(16)).pop()).unwrap().0;
+    bench.confirm_subscribe(conn, &key, 1);
+    let id = (0..100).find_map(|_| pushes(&bench.advance(16)).pop()).unwrap().0;
     bench.ack(conn, id, true);
     conn
 }
@@ -28,11 +28,11 @@ fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
     for slot in 0..4 {
         subscriber(&mut bench, slot, 0);
     }
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let first = pushes(&bench.drain());
     assert_eq!(first.len(), 2, "the first change leaves immediately");
     assert!(!bench.home.has_work(), "a full window lets the core sleep");
-    bench.changed(&service(0), 3);
+    bench.notify_change(&service(0), 3);
     let mut received = Vec::new();
     let mut in_flight = first;
     while !in_flight.is_empty() {
@@ -50,13 +50,13 @@ fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
     let mut bench = fixture(1);
     subscriber(&mut bench, 0, 0);
     subscriber(&mut bench, 1, 0);
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     assert_eq!(pushes(&bench.drain()).len(), 1);
-    assert_eq!(bench.pass(480), []);
-    assert_eq!(pushes(&bench.pass(40)).len(), 1);
-    bench.changed(&service(0), 3);
-    assert_eq!(bench.pass(4_000), [], "an unacknowledged large push is not superseded");
-    let retries = pushes(&bench.pass(3_000));
+    assert_eq!(bench.advance(480), []);
+    assert_eq!(pushes(&bench.advance(40)).len(), 1);
+    bench.notify_change(&service(0), 3);
+    assert_eq!(bench.advance(4_000), [], "an unacknowledged large push is not superseded");
+    let retries = pushes(&bench.advance(3_000));
     assert_eq!(retries.iter().map(|push| push.2).collect::<Vec<_>>(), [3, 3]);
 }
 
@@ -67,10 +67,10 @@ fn window_adapts_to_a_slow_link_without_retries() {
     for slot in 0..30 {
         subscriber(&mut bench, slot, 0);
     }
-    bench.changed(&service(0), 2);
+    bench.notify_change(&service(0), 2);
     let mut link = pushes(&bench.drain());
     for _ in 0..30 {
-        link.extend(pushes(&bench.pass(1_000)));
+        link.extend(pushes(&bench.advance(1_000)));
         assert!(link.len() <= 6, "{} lists are queued", link.len());
         let (id, conn, _) = link.remove(0);
         bench.ack(conn, id, true);
@@ -85,8 +85,8 @@ fn large_services_share_the_window() {
         subscriber(&mut bench, slot, 0);
     }
     let other = subscriber(&mut bench, 5, 1);
-    bench.changed(&service(0), 2);
-    bench.changed(&service(1), 2);
+    bench.notify_change(&service(0), 2);
+    bench.notify_change(&service(1), 2);
     let (id, conn, _) = pushes(&bench.drain())[0];
     bench.ack(conn, id, true);
     assert_eq!(pushes(&bench.drain())[0].1, other);
@@ -104,7 +104,7 @@ fn a_large_config_is_paced_by_the_responses_and_a_small_one_is_not() {
     let notified = config::pushes(&node.publish("large", "more than ten bytes"));
     assert_eq!(notified.len(), 1);
     let conn = notified[0].0;
-    node.bench.ack(conn, config::id(&notified[0]), true);
+    node.bench.ack(conn, config::request_id(&notified[0]), true);
     assert_eq!(node.bench.drain(), [], "the client has yet to query");
     assert_eq!(config::pushes(&node.publish("small", "1")).len(), 3);
     node.bench.handle(Message::Congested { conn, congested: true });
@@ -130,9 +130,9 @@ fn listeners_that_never_query_are_charged_only_once() {
     // Long enough for two repetitions.
     for _ in 0..50 {
         for push in config::pushes(&effects) {
-            node.bench.ack(push.0, config::id(&push), true);
+            node.bench.ack(push.0, config::request_id(&push), true);
         }
-        effects = node.bench.pass(100);
+        effects = node.bench.advance(100);
     }
     assert_eq!(node.bench.home.cx.env.counters.configs.notifications.window_stalls, 3);
     assert_eq!(config::pushes(&node.publish("large", "another large content")).len(), 3);

@@ -50,7 +50,7 @@ impl Fixture {
     }
 
     /// The first checks that start within this time.
-    fn started(&mut self, within_ms: u64) -> Vec<Check> {
+    fn next_checks(&mut self, within_ms: u64) -> Vec<Check> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
             let due_ms = self.owner.next_deadline().unwrap_or(end_ms);
@@ -73,14 +73,14 @@ impl Fixture {
     /// Completes the next check with this outcome. Returns the time until it started, ms.
     fn complete(&mut self, outcome: ProbeOutcome) -> u64 {
         let before_ms = self.now.tick_ms;
-        let checks = self.started(30_000);
+        let checks = self.next_checks(30_000);
         let [check] = &checks[..] else { panic!("{checks:?}") };
         self.owner.on_probe_done(self.now, check.id, outcome);
         self.now.tick_ms - before_ms
     }
 
-    /// The instances that clients are shown: the last part of the address, and whether healthy.
-    fn shown(&mut self) -> Vec<(String, bool)> {
+    /// The instances visible to clients, as (last IP octet, healthy).
+    fn visible(&mut self) -> Vec<(String, bool)> {
         let id = self.owner.services.find(&key()).expect("a service");
         let service = self.owner.services.get(id).expect("a service");
         let last = |ip: &str| ip.rsplit('.').next().unwrap_or_default().to_owned();
@@ -88,7 +88,7 @@ impl Fixture {
     }
 }
 
-fn shown(all: &[(&str, bool)]) -> Vec<(String, bool)> {
+fn instances(all: &[(&str, bool)]) -> Vec<(String, bool)> {
     all.iter().map(|(ip, healthy)| ((*ip).to_owned(), *healthy)).collect()
 }
 
@@ -98,12 +98,12 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     let more = ("preserved.health.grpc.port", "90");
     let service = ("preserved.health.grpc.service", "shop.Orders");
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
-    let checks = fixture.started(8_000);
+    let checks = fixture.next_checks(8_000);
     let [Check { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
     assert_eq!(to.to_string(), "10.0.0.1:90");
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
     fixture.owner.on_probe_done(fixture.now, *id, ProbeOutcome::Passed);
-    assert_eq!(fixture.shown(), shown(&[("1", true), ("2", true)]));
+    assert_eq!(fixture.visible(), instances(&[("1", true), ("2", true)]));
     for (outcome, expected) in [
         (ProbeOutcome::BadStatus, &[("1", false), ("2", true)][..]),
         (ProbeOutcome::TimedOut, &[("1", false), ("2", true)]),
@@ -115,7 +115,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     ] {
         let after_ms = fixture.complete(outcome);
         assert!((17_900..=22_100).contains(&after_ms), "{after_ms} ms");
-        assert_eq!(fixture.shown(), shown(expected), "{outcome:?}");
+        assert_eq!(fixture.visible(), instances(expected), "{outcome:?}");
     }
 }
 
@@ -126,12 +126,12 @@ fn instance_without_health_service_stays_healthy() {
     for _ in 0..5 {
         fixture.complete(ProbeOutcome::Unimplemented);
         fixture.complete(ProbeOutcome::NotSent);
-        assert_eq!(fixture.shown(), shown(&[("1", true)]));
+        assert_eq!(fixture.visible(), instances(&[("1", true)]));
     }
     // The health service disappears after a failed check.
     fixture.complete(ProbeOutcome::BadStatus);
     fixture.complete(ProbeOutcome::Unimplemented);
-    assert_eq!(fixture.shown(), shown(&[("1", true)]));
+    assert_eq!(fixture.visible(), instances(&[("1", true)]));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn checks_require_opt_in_and_an_allowed_address() {
         host("orders.example.org", &[GRPC]),
     ];
     fixture.publish(client(1), &hosts);
-    assert_eq!(fixture.started(100_000), []);
+    assert_eq!(fixture.next_checks(100_000), []);
     assert_eq!(fixture.owner.check_counters().unchecked, [2, 1, 0]);
 }
 
@@ -155,19 +155,19 @@ fn checks_end_with_the_last_opted_in_client() {
     let opted_in = [host("10.0.0.1", &[GRPC])];
     fixture.publish(client(1), &opted_in);
     (0..3).for_each(|_| _ = fixture.complete(ProbeOutcome::Refused));
-    assert_eq!(fixture.shown(), []);
+    assert_eq!(fixture.visible(), []);
     // The client restarts, and connects before its old connection is known to be dead.
     fixture.publish(client(2), &opted_in);
-    assert_eq!(fixture.shown(), shown(&[("1", true)]), "a registration counts");
+    assert_eq!(fixture.visible(), instances(&[("1", true)]), "a registration counts");
     fixture.withdraw(client(1));
     fixture.complete(ProbeOutcome::Refused);
-    assert_eq!(fixture.shown(), shown(&[("1", false)]), "and begins anew");
+    assert_eq!(fixture.visible(), instances(&[("1", false)]), "and begins anew");
     fixture.publish(client(2), &[host("10.0.0.1", &[])]);
-    assert_eq!(fixture.started(100_000), [], "it asks no more");
+    assert_eq!(fixture.next_checks(100_000), [], "it asks no more");
     fixture.publish(client(2), &opted_in);
     fixture.withdraw(client(2));
-    assert_eq!(fixture.started(100_000), []);
-    assert!(!fixture.owner.checks().has_clients());
+    assert_eq!(fixture.next_checks(100_000), []);
+    assert!(!fixture.owner.checks().has_ephemeral());
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn grpc_checks_leave_capacity_for_other_checks() {
     fixture.publish(client(1), &hosts.collect::<Vec<_>>());
     let mut started = 0;
     for _ in 0..1_000 {
-        started += fixture.started(100).len();
+        started += fixture.next_checks(100).len();
     }
     assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "none has been answered");
     assert!(fixture.owner.check_counters().postponed > 0);

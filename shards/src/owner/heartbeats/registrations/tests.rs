@@ -27,14 +27,14 @@ fn service() -> ServiceKey {
 /// A single-core node that knows no peers, and so owns all clients.
 fn node(id: u64) -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CoreMap { cores: 1 }, id, NamingSettings::default());
-    owner.replicate();
+    owner.enable_replication();
     execute(&mut owner, 0, Request::Members(Members { local: id, nodes: vec![id] }));
     owner
 }
 
 fn execute(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply> {
     let waiter = Waiter::no_reply(Home(Core(0)));
-    owner.distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
+    owner.handle_distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
 }
 
 /// A host at the client's address, with a label that distinguishes its registrations.

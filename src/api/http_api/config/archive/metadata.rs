@@ -13,8 +13,7 @@ use std::collections::HashMap;
 /// thousand configs with strings of maximum length.
 const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Maximum YAML nodes per config in `.metadata.yml`. Twelve are needed; the rest allow for
-/// additional fields.
+/// Maximum YAML nodes per config in `.metadata.yml`: twelve are needed, the rest allow extensions.
 const NODES_PER_CONFIG_MAX: usize = 32;
 
 /// Maximum nesting of `.metadata.yml`; three levels are needed.
@@ -151,13 +150,13 @@ pub fn encode_app_name(item: &Item) -> String {
     match &*item.app_name {
         "" => String::new(),
         name => {
-            let line = format!("{}={name}", key(&item.group, &item.data_id));
+            let line = format!("{}={name}", app_name_key(&item.group, &item.data_id));
             line.replace(['\r', '\n'], " ") + "\r\n"
         }
     }
 }
 
-/// Parses `.meta.yml`: application names by the [`key`] of their config.
+/// Parses `.meta.yml`: application names by the [`app_name_key`] of their config.
 pub fn parse_app_names(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> {
     let lines = || text.split(['\r', '\n']).filter_map(|line| line.split_once('='));
     if lines().nth(ENTRIES_MAX).is_some() {
@@ -168,7 +167,7 @@ pub fn parse_app_names(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> 
 }
 
 /// The key of a config in `.meta.yml`.
-pub fn key(group: &str, data_id: &str) -> String {
+pub fn app_name_key(group: &str, data_id: &str) -> String {
     match data_id.rsplit_once('.') {
         Some((before, after)) => format!("{group}.{before}~{after}.app"),
         None => format!("{group}.{data_id}.app"),

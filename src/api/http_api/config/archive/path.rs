@@ -8,16 +8,15 @@ use percent_encoding::percent_decode_str;
 use std::fmt::Write;
 
 pub fn encode(group: &str, data_id: &str) -> String {
-    format!("{}/{}", component(group), component(data_id))
+    format!("{}/{}", encode_component(group), encode_component(data_id))
 }
 
-/// Decodes one path component into a name.
 pub fn decode(text: &str) -> String {
     let decoded = percent_decode_str(text).decode_utf8_lossy();
-    if component(&decoded) == text { decoded.into_owned() } else { text.to_owned() }
+    if encode_component(&decoded) == text { decoded.into_owned() } else { text.to_owned() }
 }
 
-fn component(name: &str) -> String {
+fn encode_component(name: &str) -> String {
     // Windows ignores trailing spaces, so `.. ` also refers to the parent directory.
     let is_relative = name.chars().all(|character| matches!(character, '.' | ' '));
     let is_drive = matches!(name.as_bytes(), [letter, b':'] if letter.is_ascii_alphabetic());
@@ -47,7 +46,7 @@ mod tests {
             ("/etc/x", "%2Fetc%2Fx"),
             ("..\\x\n", "..%5Cx%0A"),
         ] {
-            assert_eq!((&*component(name), &*decode(encoded)), (encoded, name));
+            assert_eq!((&*encode_component(name), &*decode(encoded)), (encoded, name));
         }
     }
 }

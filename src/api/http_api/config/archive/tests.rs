@@ -70,7 +70,7 @@ fn pack_and_unpack_round_trip() {
     );
 }
 
-fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
+fn zip_file(entries: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in entries {
         zip.start_file(*name, SimpleFileOptions::default()).unwrap();
@@ -79,8 +79,7 @@ fn file(entries: &[(&str, &[u8])]) -> Vec<u8> {
     zip.finish().unwrap().into_inner()
 }
 
-/// A short form of the result: configs as `group/dataId type content`, then the names of other
-/// entries.
+/// The configs as `group/dataId type content`, and the names of the other entries.
 fn summary(unpacked: &UnpackedArchive) -> (Vec<String>, Vec<&str>) {
     let describe = |item: &Item| {
         format!("{}/{} {} {}", item.group, item.data_id, item.config_type, item.content)
@@ -94,7 +93,7 @@ fn reasons(unpacked: &UnpackedArchive) -> Vec<&str> {
 }
 
 fn metadata_error(metadata: &[u8]) -> String {
-    match unpack(&file(&[(METADATA, metadata), ("G/a", b"x")]), false) {
+    match unpack(&zip_file(&[(METADATA, metadata), ("G/a", b"x")]), false) {
         Err(ArchiveError::Metadata(reason)) => reason,
         other => panic!("{other:?}"),
     }
@@ -126,7 +125,7 @@ fn metadata_accepts_any_yaml_style() {
     ];
     for text in texts {
         let source = String::from_utf8_lossy(&text);
-        let unpacked = unpack(&file(&[(METADATA, &text), ("G/a", b"1")]), false);
+        let unpacked = unpack(&zip_file(&[(METADATA, &text), ("G/a", b"1")]), false);
         let unpacked = unpacked.unwrap_or_else(|bad| panic!("{source}: {bad:?}"));
         assert_eq!(summary(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{source}");
         assert_eq!(unpacked.items[0].description, "x y", "{source}");
@@ -207,7 +206,7 @@ proptest! {
     #[test]
     fn corrupt_archive_does_not_panic(at in any::<prop::sample::Index>(), byte: u8, text in "[-a:{}&*\n ]{0,30}") {
         let metadata = format!("metadata:\n{text}");
-        let mut file = file(&[(METADATA, metadata.as_bytes()), ("a/b", b"x"), ("c\\d", b"y")]);
+        let mut file = zip_file(&[(METADATA, metadata.as_bytes()), ("a/b", b"x"), ("c\\d", b"y")]);
         let _ = unpack(&file, false);
         *at.get_mut(&mut file) = byte;
         let _ = (unpack(&file, false), unpack(&file, true));
@@ -229,7 +228,7 @@ fn non_config_entries_are_reported_and_skipped() {
         ("G/deeper/c", b"x"),
         ("../../etc", b"x"),
     ];
-    let unpacked = unpack(&file(&entries), true).unwrap();
+    let unpacked = unpack(&zip_file(&entries), true).unwrap();
     let (configs, others) = summary(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["../../etc", ".DS_Store", "G/b.yaml", "G/deeper/c"]);
@@ -241,7 +240,7 @@ fn non_config_entries_are_reported_and_skipped() {
                    - {group: G, dataId: a.yaml, type: yaml}\n\
                    - {group: G/deeper, dataId: c, type: text}\n";
     let entries = [&entries[..], &[(METADATA, listed)]].concat();
-    let unpacked = unpack(&file(&entries), false).unwrap();
+    let unpacked = unpack(&zip_file(&entries), false).unwrap();
     let (configs, others) = summary(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "G/gone", "G/deeper/c", "../../etc"]);
@@ -265,7 +264,7 @@ fn type_defaults_to_the_file_extension() {
         ("a.conf", "text"),
         ("yaml", "text"),
     ] {
-        let unpacked = unpack(&file(&[(&format!("G/{data_id}"), b"x")]), true).unwrap();
+        let unpacked = unpack(&zip_file(&[(&format!("G/{data_id}"), b"x")]), true).unwrap();
         assert_eq!(unpacked.items[0].config_type, config_type, "{data_id}");
     }
 }
@@ -277,7 +276,7 @@ fn app_names_accept_any_line_ending() {
     for text in [meta, &meta.replace('\n', "\r\n"), &meta.replace('\n', "\r"), &with_mark] {
         let entries: [(&str, &[u8]); 3] =
             [(OLD_METADATA, text.as_bytes()), ("G/a.yaml", b"1"), ("G/b", b"2")];
-        let unpacked = unpack(&file(&entries), true).unwrap();
+        let unpacked = unpack(&zip_file(&entries), true).unwrap();
         let names: Vec<_> = unpacked.items.iter().map(|item| &*item.app_name).collect();
         assert_eq!(names, ["shop", "till"], "{text:?}");
     }
@@ -301,12 +300,12 @@ fn entry_paths_are_normalized() {
     ];
     for (entries, others) in cases {
         for may_be_old in [false, true] {
-            let unpacked = unpack(&file(entries), may_be_old).unwrap();
+            let unpacked = unpack(&zip_file(entries), may_be_old).unwrap();
             assert_eq!(summary(&unpacked), (vec!["G/a text x".to_owned()], others.to_vec()));
         }
     }
     let configs = |names: [&str; 3]| {
-        let unpacked = unpack(&file(&names.map(|name| (name, &b"x"[..]))), true).unwrap();
+        let unpacked = unpack(&zip_file(&names.map(|name| (name, &b"x"[..]))), true).unwrap();
         summary(&unpacked).0
     };
     assert_eq!(configs(["export/G/a", "export/H/b", "export/.x"]), ["G/a text x", "H/b text x"]);
@@ -323,10 +322,11 @@ fn invalid_archive_is_rejected_with_a_reason() {
     };
     assert!(error_text(b"nonsense", true).starts_with("not a zip file: "));
     assert!(
-        error_text(&file(&[("G/a", b"x")]), false).starts_with("the archive has no .metadata.yml")
+        error_text(&zip_file(&[("G/a", b"x")]), false)
+            .starts_with("the archive has no .metadata.yml")
     );
-    let two = file(&[("G/a", b"12"), ("G/b", b"34")]);
-    assert_eq!(entries(&two, 4).map(|entries| entries.len()), Ok(2));
+    let two = zip_file(&[("G/a", b"12"), ("G/b", b"34")]);
+    assert_eq!(read_entries(&two, 4).map(|entries| entries.len()), Ok(2));
     let reason = "the archive unpacks to more than 3 bytes".to_owned();
-    assert_eq!(entries(&two, 3), Err(ArchiveError::Zip(reason)));
+    assert_eq!(read_entries(&two, 3), Err(ArchiveError::Zip(reason)));
 }

@@ -4,17 +4,15 @@ use nacre_reconcile::diff;
 use serde_json::{Value, json};
 use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
 
-/// Maximum lines of one diff.
-const LINES_MAX: usize = 5_000;
+const DIFF_LINES_MAX: usize = 5_000;
 
 /// Work budget for marking changed words: the sum of the squared sizes of the changes, in bytes.
 /// Further changes are shown without marks.
 const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 
-/// The hunks, and the numbers of added and removed lines.
-///
-/// A line has `parts`: alternating unchanged and changed text, starting with unchanged text.
-pub fn between(before: &str, after: &str) -> Value {
+/// The hunks, and the numbers of added and removed lines. Each line has `parts`: alternating
+/// unchanged and changed text, starting with unchanged text.
+pub fn diff_json(before: &str, after: &str) -> Value {
     let (old, new) = (diff::lines(before), diff::lines(after));
     let edits = diff::diff(&old, &new).edits;
     let added: usize = edits.iter().map(|edit| edit.new.len()).sum();
@@ -28,7 +26,7 @@ pub fn between(before: &str, after: &str) -> Value {
             let (removed, inserted) = (&old[op.old_range()], &new[op.new_range()]);
             let bytes: usize = removed.iter().chain(inserted).map(|line| line.len()).sum();
             let is_replacement = matches!(op, DiffOp::Replace { .. });
-            let lines_left = LINES_MAX - lines - hunk.len();
+            let lines_left = DIFF_LINES_MAX - lines - hunk.len();
             match work_left.checked_sub(bytes.saturating_pow(2)).filter(|_| is_replacement) {
                 Some(left) => {
                     work_left = left;
@@ -47,11 +45,11 @@ pub fn between(before: &str, after: &str) -> Value {
         }
         lines += hunk.len();
         hunks.push(hunk);
-        if lines == LINES_MAX {
+        if lines == DIFF_LINES_MAX {
             break;
         }
     }
-    json!({ "added": added, "cut": removed_count, "isWhole": lines < LINES_MAX, "hunks": hunks })
+    json!({ "added": added, "cut": removed_count, "isWhole": lines < DIFF_LINES_MAX, "hunks": hunks })
 }
 
 /// Encodes one diff line. `start` is added to its positions in the two texts.
@@ -111,10 +109,10 @@ mod tests {
     }
 
     #[test]
-    fn changed_words_are_marked_and_equal_lines_left_out() {
+    fn diff_marks_changed_words_and_omits_distant_lines() {
         let before: String = (1..=20).map(|line| format!("line {line}\n")).collect();
         let after = before.replace("line 10\n", "line ten\n");
-        let changes = between(&before, &after);
+        let changes = diff_json(&before, &after);
         assert_eq!((&changes["added"], &changes["cut"]), (&json!(1), &json!(1)));
         let rendered = lines(&changes);
         assert_eq!(rendered.len(), 8);
@@ -124,12 +122,12 @@ mod tests {
 
     #[test]
     fn line_endings_are_compared() {
-        let changes = between("a\r\nb", "a\nb");
+        let changes = diff_json("a\r\nb", "a\nb");
         assert_eq!(lines(&changes)[..2], ["1 · -a\r", "· 1 +a"]);
-        let changes = between("a\nb", "a\nb\n");
+        let changes = diff_json("a\nb", "a\nb\n");
         let last = &changes["hunks"][0];
         assert_eq!((&last[1]["isOpen"], &last[2]["isOpen"]), (&json!(true), &json!(false)));
-        assert!(between("same\n", "same\n")["hunks"].as_array().expect("hunks").is_empty());
+        assert!(diff_json("same\n", "same\n")["hunks"].as_array().expect("hunks").is_empty());
     }
 
     #[test]
@@ -138,7 +136,7 @@ mod tests {
             let word = |at: u64| (at * seed).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 44;
             (0..60_000).map(|at| format!("{}\n", word(at))).collect::<String>()
         };
-        let changes = between(&text(1), &text(3));
-        assert_eq!((&changes["isWhole"], lines(&changes).len()), (&json!(false), LINES_MAX));
+        let changes = diff_json(&text(1), &text(3));
+        assert_eq!((&changes["isWhole"], lines(&changes).len()), (&json!(false), DIFF_LINES_MAX));
     }
 }

@@ -2,7 +2,7 @@
 //! disabled instances last, so disabling one would move it to another page.
 
 use crate::http_api::input::Input;
-use crate::http_api::{Api, CallError, unexpected, unexpected_reply};
+use crate::http_api::{Api, CallError, unexpected_reply, unexpected_result};
 use nacre_node::jobs;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
@@ -12,12 +12,11 @@ use serde::Serialize;
 use serde_json::Value;
 use std::net::IpAddr;
 
-/// A larger service is filtered and sorted by a job, not on the core.
+/// A service with more instances is filtered and sorted in a background job, not on the core.
 const INLINE_INSTANCES_MAX: usize = 256;
 
 pub struct Listing {
-    /// The number of instances that pass the filter.
-    pub matches: usize,
+    pub match_count: usize,
     /// One page of the matching instances, in Nacos' format.
     pub instances: Vec<Value>,
     pub counts: Counts,
@@ -78,10 +77,10 @@ pub async fn page(
     let call = Call::Service { name: input.name()?, with_instances: true };
     let service = match api.call_shard(call).await? {
         CallResult::Service(service) => service,
-        other => return Err(unexpected(&other)),
+        other => return Err(unexpected_result(&other)),
     };
     let is_small = service.hosts.len() <= INLINE_INSTANCES_MAX;
-    let work = move || select(&service, &filter, start, items);
+    let work = move || build_listing(&service, &filter, start, items);
     let listing = match is_small {
         true => work(),
         false => jobs::run("instance list", work).await?,
@@ -89,7 +88,7 @@ pub async fn page(
     listing.map_err(|_| unexpected_reply())
 }
 
-fn select(
+fn build_listing(
     service: &ServiceDetail,
     filter: &Filter,
     start: usize,
@@ -121,5 +120,9 @@ fn select(
         serde_json::from_slice(&out)
     };
     let instances = matches.iter().skip(start).take(items).map(as_json);
-    Ok(Listing { matches: matches.len(), instances: instances.collect::<Result<_, _>>()?, counts })
+    Ok(Listing {
+        match_count: matches.len(),
+        instances: instances.collect::<Result<_, _>>()?,
+        counts,
+    })
 }

@@ -3,10 +3,9 @@ use crate::local_admin::backup::BackupWriter;
 use crate::local_admin::wire::Sink;
 use serde_json::json;
 
-/// A backup directory, removed when dropped.
-struct Root(PathBuf);
+struct TempBackupDir(PathBuf);
 
-impl Root {
+impl TempBackupDir {
     fn new(test: &str) -> Self {
         let root = std::env::temp_dir().join(format!("nacre-series-{}-{test}", std::process::id()));
         let _ = fs::remove_dir_all(&root);
@@ -21,7 +20,7 @@ impl Root {
     fn back_up(&self, node: &str, index: u64, made_ms: u64, keep: usize) -> PathBuf {
         let mut series = self.open(node).unwrap();
         let staged = series.staging();
-        series.commit(&staged, &write(&staged, node, index, made_ms)).unwrap();
+        series.commit(&staged, &write_backup(&staged, node, index, made_ms)).unwrap();
         series.prune(keep, || ()).unwrap();
         series.path.join(series.backups.last().unwrap().name())
     }
@@ -31,17 +30,17 @@ impl Root {
     }
 }
 
-impl Drop for Root {
+impl Drop for TempBackupDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-fn write(target: &Path, node: &str, index: u64, made_ms: u64) -> Manifest {
-    write_with(target, json!({"node": node, "index": index}), made_ms)
+fn write_backup(target: &Path, node: &str, index: u64, made_ms: u64) -> Manifest {
+    write_backup_with(target, json!({"node": node, "index": index}), made_ms)
 }
 
-fn write_with(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manifest {
+fn write_backup_with(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manifest {
     let mut writer = BackupWriter::new(target, None).unwrap();
     (head["cluster"], head["term"], head["families"]) = (json!("c"), json!(1), json!({}));
     writer.part(head).unwrap();
@@ -52,14 +51,14 @@ fn write_with(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manif
 /// Later versions must recognize these names, or they would never delete such backups.
 #[test]
 fn backup_directory_names_are_stable() {
-    let root = Root::new("layout");
+    let root = TempBackupDir::new("layout");
     let path = root.back_up("n", 1, 1_798_222_976_789, 1);
     assert_eq!(path, root.0.join("c-n/00000001-20261225T182256Z"));
 }
 
 #[test]
 fn retention_ignores_the_clock() {
-    let root = Root::new("clock");
+    let root = TempBackupDir::new("clock");
     for (index, made_ms) in (1..).zip([9_000_000_000_000, 1_800_000_000_000, 0, 0]) {
         root.back_up("n", index, made_ms, 2);
     }
@@ -69,7 +68,7 @@ fn retention_ignores_the_clock() {
 
 #[test]
 fn rollback_keeps_backups_with_higher_log_index() {
-    let root = Root::new("rollback");
+    let root = TempBackupDir::new("rollback");
     for index in [100, 50, 51, 52] {
         root.back_up("n", index, 0, 1);
     }
@@ -78,14 +77,14 @@ fn rollback_keeps_backups_with_higher_log_index() {
 
 #[test]
 fn stale_backups_do_not_displace_current_ones() {
-    let root = Root::new("stale");
+    let root = TempBackupDir::new("stale");
     root.back_up("n", 1, 0, 2);
     root.back_up("n", 2, 0, 2);
     for _ in 0..3 {
         let mut series = root.open("n").unwrap();
         let staged = series.staging();
         let head = json!({"node": "n", "index": 3, "stale": "no quorum"});
-        series.commit(&staged, &write_with(&staged, head, 0)).unwrap();
+        series.commit(&staged, &write_backup_with(&staged, head, 0)).unwrap();
         series.prune(2, || ()).unwrap();
     }
     assert_eq!(root.sequences("n"), [1, 2, 5]);
@@ -95,7 +94,7 @@ fn stale_backups_do_not_displace_current_ones() {
 
 #[test]
 fn retention_ignores_unrecognized_directories() {
-    let root = Root::new("foreign");
+    let root = TempBackupDir::new("foreign");
     let paths = (1..=5).map(|index| root.back_up("n", index, 0, 9));
     let [good, truncated, corrupt, pinned, linked] = paths.collect::<Vec<_>>().try_into().unwrap();
     fs::write(truncated.join(STATE), "").unwrap();
@@ -104,9 +103,9 @@ fn retention_ignores_unrecognized_directories() {
     fs::rename(&linked, root.0.join("moved")).unwrap();
     std::os::unix::fs::symlink(root.0.join("moved"), &linked).unwrap();
     let manual = root.0.join("c-n/1-before-the-upgrade");
-    write(&manual, "n", 1, 0);
+    write_backup(&manual, "n", 1, 0);
     let misplaced = root.0.join("c-n/00000006-19700101T000000Z");
-    write(&misplaced, "other", 1, 0);
+    write_backup(&misplaced, "other", 1, 0);
     let other = root.back_up("other", 1, 0, 1);
 
     root.back_up("n", 6, 0, 2);
@@ -120,10 +119,10 @@ fn retention_ignores_unrecognized_directories() {
 
 #[test]
 fn interrupted_backup_is_removed_and_older_ones_are_kept() {
-    let root = Root::new("interrupted");
+    let root = TempBackupDir::new("interrupted");
     root.back_up("n", 1, 0, 1);
     let staged = root.open("n").unwrap().staging();
-    write(&staged, "n", 2, 0);
+    write_backup(&staged, "n", 2, 0);
     let series = root.open("n").unwrap();
     assert!(!staged.exists());
     assert_eq!(series.backups().len(), 1);
@@ -131,9 +130,9 @@ fn interrupted_backup_is_removed_and_older_ones_are_kept() {
 
 #[test]
 fn series_lock_rejects_second_writer() {
-    let root = Root::new("locked");
+    let root = TempBackupDir::new("locked");
     let first = root.open("n").unwrap();
-    write(&first.staging(), "n", 1, 0);
+    write_backup(&first.staging(), "n", 1, 0);
     assert!(root.open("n").unwrap_err().to_string().starts_with("failed to lock"));
     assert!(first.staging().exists());
 }

@@ -43,10 +43,9 @@ pub fn is_printable(char: char) -> bool {
 #[derive(Debug, Clone, Copy)]
 pub struct Cursor<'a> {
     text: &'a str,
-    /// The position in bytes.
+    /// Byte offset in the text.
     pub offset: usize,
-    /// The position in characters.
-    pub index: usize,
+    pub char_index: usize,
     pub line: usize,
     /// The zero-based column.
     pub column: isize,
@@ -55,14 +54,14 @@ pub struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     pub fn new(text: &'a str) -> Self {
         let offset = text.len() - text.strip_prefix('\u{feff}').unwrap_or(text).len();
-        Self { text, offset, index: 0, line: 0, column: 0 }
+        Self { text, offset, char_index: 0, line: 0, column: 0 }
     }
 
     pub fn rest(&self) -> &'a str {
         &self.text[self.offset..]
     }
 
-    pub fn since(&self, offset: usize) -> &'a str {
+    pub fn text_since(&self, offset: usize) -> &'a str {
         &self.text[offset..self.offset]
     }
 
@@ -77,7 +76,7 @@ impl<'a> Cursor<'a> {
     /// Moves past one character, and returns it.
     pub fn advance(&mut self) -> char {
         let Some(char) = self.rest().chars().next() else { return END };
-        (self.offset, self.index) = (self.offset + char.len_utf8(), self.index + 1);
+        (self.offset, self.char_index) = (self.offset + char.len_utf8(), self.char_index + 1);
         if is_break(char) && (char != '\r' || self.peek() != '\n') {
             (self.line, self.column) = (self.line + 1, 0);
         } else if char != '\u{feff}' {
@@ -92,7 +91,7 @@ impl<'a> Cursor<'a> {
         while self.peek() != END && matches(self.peek()) {
             self.advance();
         }
-        self.since(start)
+        self.text_since(start)
     }
 
     /// Moves past spaces and a comment, to the end of the line if nothing else is on it.
@@ -108,8 +107,7 @@ impl<'a> Cursor<'a> {
         self.column == 0 && self.rest().starts_with(marker) && is_separator(self.peek_at(3))
     }
 
-    /// Creates an error at this position. If the character there is a tab, reports the tab as the
-    /// likelier cause.
+    /// Creates an error at this position. A tab there is reported instead, as the likelier cause.
     pub fn error(&self, reason: &str) -> Error {
         let is_tab = self.peek() == '\t';
         Error::new(

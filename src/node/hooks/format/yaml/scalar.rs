@@ -3,12 +3,12 @@
 use super::cursor::{Cursor, END, Error, Result, ends_line, is_break, is_separator};
 use std::borrow::Cow;
 
-const ESCAPES: &str = "0abtnvfre \"\\N_LP";
-const ESCAPED: &str = "\0\x07\x08\t\n\x0b\x0c\r\x1b \"\\\u{85}\u{a0}\u{2028}\u{2029}";
+const ESCAPE_LETTERS: &str = "0abtnvfre \"\\N_LP";
+const ESCAPE_VALUES: &str = "\0\x07\x08\t\n\x0b\x0c\r\x1b \"\\\u{85}\u{a0}\u{2028}\u{2029}";
 
 /// Moves past a plain scalar and the white space after it, and returns the scalar. Outside of
 /// brackets, it continues on lines that are indented by more than `indent`.
-pub fn plain<'a>(cursor: &mut Cursor<'a>, indent: isize, is_in_flow: bool) -> &'a str {
+pub fn scan_plain<'a>(cursor: &mut Cursor<'a>, indent: isize, is_in_flow: bool) -> &'a str {
     let (start, mut source) = (cursor.offset, "");
     let is_flow_syntax = |char| is_in_flow && matches!(char, ',' | '[' | ']' | '{' | '}');
     let ends_word = |cursor: &Cursor<'_>| match cursor.peek() {
@@ -20,7 +20,7 @@ pub fn plain<'a>(cursor: &mut Cursor<'a>, indent: isize, is_in_flow: bool) -> &'
         while !ends_word(cursor) {
             cursor.advance();
         }
-        source = cursor.since(start);
+        source = cursor.text_since(start);
         cursor.skip_while(|char| matches!(char, ' ' | '\t'));
         cursor.skip_while(|char| char == ' ' || is_break(char));
         let ends_document =
@@ -33,7 +33,7 @@ pub fn plain<'a>(cursor: &mut Cursor<'a>, indent: isize, is_in_flow: bool) -> &'
 }
 
 /// Moves past a scalar in single or double quotes.
-pub fn quoted(cursor: &mut Cursor<'_>) -> Result<()> {
+pub fn scan_quoted(cursor: &mut Cursor<'_>) -> Result<()> {
     let (start, quote) = (cursor.offset, cursor.advance());
     loop {
         if cursor.peek() == END || cursor.is_at_marker("---") || cursor.is_at_marker("...") {
@@ -44,7 +44,7 @@ pub fn quoted(cursor: &mut Cursor<'_>) -> Result<()> {
             '\'' if quote == '\'' && cursor.peek() == '\'' => _ = cursor.advance(),
             '\\' if quote == '"' && !is_break(cursor.peek()) => {
                 let reason = "invalid escape sequence; write \\\\, or use single quotes";
-                escape(cursor).ok_or_else(|| Error::new(offset, reason))?;
+                scan_escape(cursor).ok_or_else(|| Error::new(offset, reason))?;
             }
             char if char == quote => return Ok(()),
             _ => {}
@@ -53,19 +53,19 @@ pub fn quoted(cursor: &mut Cursor<'_>) -> Result<()> {
 }
 
 /// Reads what follows a backslash, and returns its code point.
-fn escape(cursor: &mut Cursor<'_>) -> Option<u32> {
+fn scan_escape(cursor: &mut Cursor<'_>) -> Option<u32> {
     let digits = match cursor.advance() {
         'x' => 2,
         'u' => 4,
         'U' => 8,
-        char => return ESCAPED.chars().nth(ESCAPES.find(char)?).map(u32::from),
+        char => return ESCAPE_VALUES.chars().nth(ESCAPE_LETTERS.find(char)?).map(u32::from),
     };
     let code = (0..digits).try_fold(0, |code, _| Some(code << 4 | cursor.advance().to_digit(16)?));
     code.filter(|code| *code <= u32::from(char::MAX))
 }
 
 /// Moves past a scalar that starts with `|` or `>`, in a collection with this `indent`.
-pub fn block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
+pub fn scan_block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
     cursor.advance();
     let (mut has_chomping, mut increment) = (false, None);
     loop {
@@ -84,8 +84,7 @@ pub fn block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
     }
     let least = (indent + 1).max(1);
     let mut indent = least + increment.map_or(0, |increment| increment as isize - 1);
-    // Without an explicit indentation indicator, use the deepest indentation of the leading blank
-    // lines and the first line of text.
+    // Without an indentation indicator, use the deepest indentation up to the first line of text.
     while increment.is_none() && (cursor.peek() == ' ' || is_break(cursor.peek())) {
         if cursor.advance() == ' ' {
             indent = indent.max(cursor.column);
@@ -103,7 +102,7 @@ pub fn block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
 }
 
 /// The value of a valid scalar, except that line breaks are not folded.
-pub fn text(source: &str) -> Cow<'_, str> {
+pub fn unquote(source: &str) -> Cow<'_, str> {
     let inner = || &source[1..source.len() - 1];
     match source.as_bytes().first() {
         Some(b'\'') if inner().contains('\'') => inner().replace("''", "'").into(),
@@ -112,7 +111,8 @@ pub fn text(source: &str) -> Cow<'_, str> {
             while cursor.peek() != END {
                 match cursor.advance() {
                     '\\' => {
-                        match escape(&mut cursor).map(|code| char::from_u32(code).ok_or(code)) {
+                        match scan_escape(&mut cursor).map(|code| char::from_u32(code).ok_or(code))
+                        {
                             Some(Err(surrogate)) => text += &format!("\u{ffff}{surrogate:x}"),
                             char => text.extend(char.and_then(Result::ok)),
                         }

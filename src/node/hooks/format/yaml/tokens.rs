@@ -49,9 +49,8 @@ impl Token<'_> {
 /// The start of a node that is a key if a colon follows on its line.
 struct KeyCandidate<'a> {
     start: Cursor<'a>,
-    /// The number of tokens before this candidate.
-    number: usize,
-    brackets: usize,
+    token_index: usize,
+    flow_level: usize,
     /// The candidate is indented like its sibling keys, so it must be a key.
     is_required: bool,
 }
@@ -75,7 +74,7 @@ pub struct Tokens<'a> {
     /// The columns of the open blocks.
     indents: Vec<isize>,
     /// The number of open brackets. Indentation has no meaning inside them.
-    brackets: usize,
+    flow_level: usize,
     may_start_key: bool,
 }
 
@@ -92,14 +91,15 @@ impl<'a> Tokens<'a> {
             consumed: 0,
             candidates,
             indents,
-            brackets: 0,
+            flow_level: 0,
             may_start_key: true,
         })
     }
 
     fn peek(&mut self) -> Result<Token<'a>> {
         loop {
-            let is_undecided = self.candidates.front().is_some_and(|it| it.number == self.consumed);
+            let is_undecided =
+                self.candidates.front().is_some_and(|it| it.token_index == self.consumed);
             match self.queue.front() {
                 Some(token) if !is_undecided => return Ok(*token),
                 _ => self.scan()?,
@@ -123,12 +123,12 @@ impl<'a> Tokens<'a> {
         self.peek().map(|token| (token.offset, token.source))
     }
 
-    pub fn is(&mut self, kinds: &[Kind]) -> Result<bool> {
+    pub fn next_is(&mut self, kinds: &[Kind]) -> Result<bool> {
         Ok(kinds.contains(&self.peek()?.kind))
     }
 
     pub fn take(&mut self, kind: Kind) -> Result<Option<Token<'a>>> {
-        self.is(&[kind])?.then(|| self.next()).transpose()
+        self.next_is(&[kind])?.then(|| self.next()).transpose()
     }
 
     pub fn skip(&mut self, kind: Kind) -> Result<bool> {
@@ -145,11 +145,11 @@ impl<'a> Tokens<'a> {
         while is_break(self.cursor.peek()) {
             self.cursor.advance();
             self.cursor.skip_comment();
-            self.may_start_key |= self.brackets == 0;
+            self.may_start_key |= self.flow_level == 0;
         }
         let start = self.cursor;
         while self.candidates.front().is_some_and(|KeyCandidate { start: key, .. }| {
-            key.line != start.line || start.index - key.index > KEY_CHARS_MAX
+            key.line != start.line || start.char_index - key.char_index > KEY_CHARS_MAX
         }) {
             self.candidates.pop_front().map_or(Ok(()), KeyCandidate::discard)?;
         }
@@ -162,7 +162,7 @@ impl<'a> Tokens<'a> {
     }
 
     fn classify(&self) -> Result<Kind> {
-        let (cursor, is_in_flow) = (&self.cursor, self.brackets > 0);
+        let (cursor, is_in_flow) = (&self.cursor, self.flow_level > 0);
         let is_alone = is_separator(cursor.peek_at(1));
         Ok(match cursor.peek() {
             END => Kind::StreamEnd,
@@ -190,7 +190,7 @@ impl<'a> Tokens<'a> {
 
     /// Updates the keys, blocks and brackets for a token that starts at the cursor.
     fn track_structure(&mut self, kind: Kind) -> Result<()> {
-        let is_in_block = self.brackets == 0;
+        let is_in_block = self.flow_level == 0;
         self.may_start_key = match kind {
             Kind::Directive | Kind::DocumentStart | Kind::DocumentEnd | Kind::StreamEnd => {
                 self.close_blocks(-1);
@@ -199,12 +199,12 @@ impl<'a> Tokens<'a> {
             }
             Kind::ListStart | Kind::MappingStart => {
                 self.add_candidate()?;
-                self.brackets += 1;
+                self.flow_level += 1;
                 true
             }
             Kind::ListEnd | Kind::MappingEnd => {
                 self.discard_candidate()?;
-                self.brackets = self.brackets.saturating_sub(1);
+                self.flow_level = self.flow_level.saturating_sub(1);
                 false
             }
             Kind::Item => {
@@ -216,7 +216,8 @@ impl<'a> Tokens<'a> {
                 is_in_block
             }
             Kind::Value => {
-                if let Some(KeyCandidate { start, number, .. }) = self.take_candidate() {
+                if let Some(KeyCandidate { start, token_index: number, .. }) = self.take_candidate()
+                {
                     let key = Token { kind: Kind::Key, offset: start.offset, source: "" };
                     self.queue.insert(number - self.consumed, key);
                     self.open_block(Kind::BlockMapping, start, number - self.consumed);
@@ -263,16 +264,17 @@ impl<'a> Tokens<'a> {
                     return Err(cursor.error("expected a space"));
                 }
             }
-            (Kind::Scalar, '"' | '\'') => scalar::quoted(cursor)?,
-            (Kind::Scalar, '|' | '>') => scalar::block(cursor, indent)?,
+            (Kind::Scalar, '"' | '\'') => scalar::scan_quoted(cursor)?,
+            (Kind::Scalar, '|' | '>') => scalar::scan_block(cursor, indent)?,
             (Kind::Scalar, _) => {
-                let source = scalar::plain(cursor, indent, self.brackets > 0);
-                self.may_start_key = cursor.since(start.offset + source.len()).contains(is_break);
+                let source = scalar::scan_plain(cursor, indent, self.flow_level > 0);
+                self.may_start_key =
+                    cursor.text_since(start.offset + source.len()).contains(is_break);
                 return Ok(source);
             }
             _ => _ = cursor.advance(),
         }
-        Ok(cursor.since(start.offset))
+        Ok(cursor.text_since(start.offset))
     }
 
     fn indent(&self) -> isize {
@@ -281,14 +283,14 @@ impl<'a> Tokens<'a> {
 
     /// Opens a block at `start` if that is indented further; `index` is its place in the queue.
     fn open_block(&mut self, kind: Kind, start: Cursor<'a>, index: usize) {
-        if self.brackets == 0 && start.column > self.indent() {
+        if self.flow_level == 0 && start.column > self.indent() {
             self.indents.push(start.column);
             self.queue.insert(index, Token { kind, offset: start.offset, source: "" });
         }
     }
 
     fn close_blocks(&mut self, column: isize) {
-        while self.brackets == 0 && self.indent() > column {
+        while self.flow_level == 0 && self.indent() > column {
             self.indents.pop();
             let offset = self.cursor.offset;
             self.queue.push_back(Token { kind: Kind::BlockEnd, offset, source: "" });
@@ -297,7 +299,7 @@ impl<'a> Tokens<'a> {
 
     /// Handles an indicator that starts an entry of a `block`.
     fn start_entry(&mut self, block: Kind, reason: &str) -> Result<()> {
-        if self.brackets == 0 && !self.may_start_key {
+        if self.flow_level == 0 && !self.may_start_key {
             return Err(self.cursor.error(reason));
         }
         self.open_block(block, self.cursor, self.queue.len());
@@ -305,12 +307,17 @@ impl<'a> Tokens<'a> {
     }
 
     fn add_candidate(&mut self) -> Result<()> {
-        let (start, brackets) = (self.cursor, self.brackets);
+        let (start, brackets) = (self.cursor, self.flow_level);
         let is_required = brackets == 0 && start.column == self.indent();
         if self.may_start_key {
             self.discard_candidate()?;
             let number = self.consumed + self.queue.len();
-            self.candidates.push_back(KeyCandidate { start, number, brackets, is_required });
+            self.candidates.push_back(KeyCandidate {
+                start,
+                token_index: number,
+                flow_level: brackets,
+                is_required,
+            });
         } else if is_required {
             return Err(start.error("a key must start on a new line"));
         }
@@ -318,7 +325,7 @@ impl<'a> Tokens<'a> {
     }
 
     fn take_candidate(&mut self) -> Option<KeyCandidate<'a>> {
-        let is_current = self.candidates.back()?.brackets == self.brackets;
+        let is_current = self.candidates.back()?.flow_level == self.flow_level;
         if is_current { self.candidates.pop_back() } else { None }
     }
 

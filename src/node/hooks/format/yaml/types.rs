@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The standard tags that SnakeYAML constructs.
-pub const NAMES: [&str; 13] = [
+pub const STANDARD_TAGS: [&str; 13] = [
     "str",
     "int",
     "float",
@@ -69,7 +69,7 @@ impl Node {
         Self { kind, fingerprint: hash(kind == NodeKind::EMPTY_LIST), size: 1 }
     }
 
-    /// Creates a scalar node. `tag` is one of [`NAMES`], `!`, or empty for an unknown tag.
+    /// Creates a scalar node. `tag` is one of [`STANDARD_TAGS`], `!`, or empty if unknown.
     pub fn scalar(text: &str, is_plain: bool, tag: Option<&str>) -> Result<Self, &'static str> {
         let name = match tag {
             None if !is_plain => "str",
@@ -82,8 +82,8 @@ impl Node {
             "" => return Err(UNKNOWN_TAG),
             "str" => Some(hash(text)),
             "bool" => Some(hash(["yes", "true", "on"].contains(&&*text.to_lowercase()))),
-            "int" => integer(&text.replace('_', "")),
-            "float" => float(&text.replace('_', "")),
+            "int" => hash_integer(&text.replace('_', "")),
+            "float" => hash_float(&text.replace('_', "")),
             "binary" => is_base64(text).then(|| hash(text)),
             "timestamp" => is_date(text).then(|| hash(text)),
             _ => None,
@@ -182,8 +182,7 @@ fn split_sign(text: &str) -> (bool, &str) {
     (text.starts_with('-'), text.strip_prefix(['+', '-']).unwrap_or(text))
 }
 
-/// The hash of an integer's value.
-fn integer(text: &str) -> Option<u64> {
+fn hash_integer(text: &str) -> Option<u64> {
     let (is_negative, text) = split_sign(text);
     let (radix, digits) = match text.as_bytes() {
         [b'0', b'b', ..] => (2, &text[2..]),
@@ -203,8 +202,7 @@ fn integer(text: &str) -> Option<u64> {
     Some(hash((is_negative && value != 0, value)))
 }
 
-/// The hash of a floating-point number's value.
-fn float(text: &str) -> Option<u64> {
+fn hash_float(text: &str) -> Option<u64> {
     let (is_negative, text) = split_sign(text.trim());
     let value = match &*text.to_ascii_lowercase() {
         ".inf" => f64::INFINITY,

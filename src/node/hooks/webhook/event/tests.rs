@@ -93,7 +93,7 @@ fn removal_is_encoded_as_cloud_event() {
 }
 
 #[test]
-fn a_batch_has_an_event_for_each_write() {
+fn batch_produces_one_event_per_write() {
     let name = ConfigName { data_id: "kept", ..NAME };
     let mut batch = nacre_shards::durable::batch::BatchBuilder::default();
     batch.write(None, &publish("1"));

@@ -76,8 +76,7 @@ impl FileHeader {
         block
     }
 
-    /// # Errors
-    /// The block is not a valid file header, or was written by a newer version.
+    /// Fails if the block is not a valid file header, or was written by a newer version.
     pub fn decode(block: &[u8; BLOCK_BYTES]) -> Result<Self, DecodeError> {
         let mut rest = &block[..];
         let mut magic = [0; 8];
@@ -113,8 +112,7 @@ impl FileHeader {
         BLOCK_BYTES as u64 + u64::from(slot) * self.slot_bytes as u64
     }
 
-    /// The number of complete slots in a file of this size. The rest is a slot whose creation was
-    /// interrupted.
+    /// The number of complete slots in a file of this size, ignoring a partly created one.
     pub fn slot_count(&self, file_bytes: u64) -> u32 {
         let slots = file_bytes.saturating_sub(BLOCK_BYTES as u64) / self.slot_bytes as u64;
         u32::try_from(slots).unwrap_or(u32::MAX)
@@ -188,8 +186,7 @@ const VOTE_BYTES: usize = 17;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitHeader {
-    /// Sequence number of the containing slot. Distinguishes this commit from stale ones in a
-    /// reused slot.
+    /// Sequence number of the containing slot, to detect stale commits in a reused slot.
     pub slot: u64,
     /// Sequence number of the commit.
     pub number: u64,
@@ -273,10 +270,7 @@ pub fn put_record(into: &mut Vec<u8>, kind: Kind, key: u64, bytes: usize) -> &mu
     &mut into[begin..]
 }
 
-/// Decodes the next record of a commit whose checksum was right.
-///
-/// # Errors
-/// The record was written by a newer version or is invalid.
+/// Decodes the next record of a verified commit. Fails if it is invalid or of a newer version.
 pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, DecodeError> {
     let truncated = || DecodeError::Truncated("log record");
     if body.len() < RECORD_HEAD_BYTES {

@@ -99,8 +99,7 @@ pub fn read(
     replay.finish(slot_count, at, report)
 }
 
-/// Returns the slots in use: the newest slot and its predecessors with consecutive sequence
-/// numbers.
+/// The slots in use: the newest one and its predecessors with consecutive sequence numbers.
 fn live_slots(
     file: &dyn StorageBackend,
     head: &FileHeader,
@@ -133,8 +132,7 @@ struct Replay {
     slots: VecDeque<Slot>,
     next_commit: u64,
     assembly: EntryAssembler,
-    /// Expected index of the next entry; `None` before the first entry. `term` is the lowest term
-    /// that it may have.
+    /// The next entry's expected index (`None` before the first entry); `term` is its lowest term.
     next_index: Option<u64>,
     term: u64,
     /// Index of an entry whose first parts are missing. This is valid only if the entry was purged.

@@ -1,5 +1,4 @@
-//! Tests of the log file on a simulated disk with power cuts: acknowledged entries are never lost
-//! or reordered.
+//! Tests that the log file never loses or reorders acknowledged entries across power cuts.
 
 use super::layout::SLOT_BYTES_MIN;
 use super::*;
@@ -16,7 +15,7 @@ const RUNS: u64 = 60;
 const IDENTITY: Identity = Identity { node: 1, cluster: 2 };
 
 /// A disk with so little free space that slots have the smallest size.
-fn disk() -> SimFiles {
+fn small_disk() -> SimFiles {
     let files = SimFiles::default();
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
     files
@@ -48,7 +47,7 @@ fn log_size(files: &SimFiles) -> usize {
 
 #[test]
 fn reuses_slots_and_shrinks_after_burst() {
-    let files = disk();
+    let files = small_disk();
     let (mut log, _) = open_log(&files).unwrap();
     for round in 0..100 {
         log.append(&entries(round * 10..round * 10 + 10, 3_000)).unwrap();
@@ -75,15 +74,14 @@ fn reuses_slots_and_shrinks_after_burst() {
 
 #[test]
 fn entry_can_span_slots() {
-    let files = disk();
+    let files = small_disk();
     let (mut log, _) = open_log(&files).unwrap();
     let large = entry(1, 1, 10 * SLOT_BYTES_MIN);
     log.append(&[entry(1, 0, 5), large.clone(), entry(1, 2, 5)]).unwrap();
     assert_eq!(log.read(1, 2).unwrap(), std::slice::from_ref(&large));
     let (_, again) = open_log(&files).unwrap();
     assert_eq!(again.entries[1], large);
-    // A power cut loses the last parts of the large entry. The whole entry is dropped, and the log
-    // still accepts appends.
+    // A power cut tears the large entry. It is dropped, and the log still accepts appends.
     let at = log_size(&files) - SLOT_BYTES_MIN;
     let torn = files.copy();
     for byte in at..at + SLOT_BYTES_MIN {
@@ -98,7 +96,7 @@ fn entry_can_span_slots() {
 
 #[test]
 fn reports_corruption_and_drops_torn_tail() {
-    let files = disk();
+    let files = small_disk();
     let (mut log, _) = open_log(&files).unwrap();
     for index in 0..30 {
         log.append(&[entry(1, index, 5_000)]).unwrap();
@@ -250,7 +248,7 @@ fn acknowledged_operations_survive_power_cuts() {
     let runs = std::env::var("NACRE_LOG_LIVES").map_or(RUNS, |text| text.parse().unwrap());
     for run in 0..runs {
         let mut seed = Seed(run);
-        let mut files = disk();
+        let mut files = small_disk();
         let (mut before, mut after) = (Model::default(), Model::default());
         for term in 1..6 {
             files.faults(|faults| faults.calls_left = Some(1 + seed.below(120)));

@@ -1,7 +1,7 @@
 //! Replaces the checkpoint with a snapshot from another member. This happens in one transaction, so
 //! that a crash or an invalid chunk leaves the old checkpoint in place.
 
-use super::{Head, META, RECORDS, StateFile, check_totals, write_head, write_record};
+use super::{CheckpointMeta, META, RECORDS, StateFile, check_totals, write_head, write_record};
 use crate::raft::encoding::{Totals, take_chunk};
 use crate::raft::error::StoreError;
 use crate::raft::store::redb_file::FileError;
@@ -69,7 +69,10 @@ impl StateFile {
                 .map_err(|error| StoreError::Rejected(error.to_string()))?;
         }
         let ended = (|| {
-            write_head(&mut txn.open_table(META)?, &Head { applied, membership, totals })?;
+            write_head(
+                &mut txn.open_table(META)?,
+                &CheckpointMeta { applied, membership, totals },
+            )?;
             txn.commit()?;
             Ok(())
         })();

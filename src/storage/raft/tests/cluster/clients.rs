@@ -1,7 +1,6 @@
-//! Clients of a simulated group. Each writes through a random member and reads back from that
-//! member.
+//! Clients of a simulated group. Each writes through a random member and reads back from it.
 
-use super::history::{History, Observed};
+use super::history::{ClientOutcome, History};
 use super::members::Members;
 use super::registers::Write;
 use super::{CLIENTS, FAULT_PERIOD};
@@ -18,7 +17,7 @@ const KEYS: u8 = 4;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Writes until the fault period has ended. At least one write must succeed afterwards.
-pub async fn write(members: Members, history: Rc<RefCell<History>>) -> Result<(), String> {
+pub async fn run_writer(members: Members, history: Rc<RefCell<History>>) -> Result<(), String> {
     let mut random = simulated::random();
     let until = now() + FAULT_PERIOD + Duration::from_secs(CLIENTS as u64);
     loop {
@@ -48,14 +47,14 @@ async fn write_once(members: &Members, history: &RefCell<History>) -> Result<boo
     let is_same = members.incarnation(at) == Some(incarnation) && members.group(at).is_some();
     let response = match result {
         // A process that has exited sends no response.
-        _ if !is_same => Observed::Unknown,
+        _ if !is_same => ClientOutcome::Unknown,
         None => return Err(format!("member {at} has not answered {write:?} in {WRITE_TIMEOUT:?}")),
-        Some(Ok(outcome)) => Observed::Applied(outcome),
-        Some(Err(ProposeError::Interrupted(_))) => Observed::Unknown,
-        Some(Err(_)) => Observed::Rejected,
+        Some(Ok(outcome)) => ClientOutcome::Applied(outcome),
+        Some(Err(ProposeError::Interrupted(_))) => ClientOutcome::Unknown,
+        Some(Err(_)) => ClientOutcome::Rejected,
     };
     history.borrow_mut().add(write, started_at, now(), response);
-    let Observed::Applied(outcome) = response else { return Ok(false) };
+    let ClientOutcome::Applied(outcome) = response else { return Ok(false) };
     let version = group.with(|state| state.version(key));
     if version < outcome.version.max(seen) {
         return Err(format!("member {at} shows version {version} after {write:?}: {outcome:?}"));

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 /// The outcome of a write, as its client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Observed {
+pub enum ClientOutcome {
     Applied(Outcome),
     /// The write was not applied and never will be.
     Rejected,
@@ -20,7 +20,7 @@ struct Entry {
     write: Write,
     started_at: Instant,
     ended_at: Instant,
-    observed: Observed,
+    observed: ClientOutcome,
 }
 
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl History {
         write: Write,
         started_at: Instant,
         ended_at: Instant,
-        observed: Observed,
+        observed: ClientOutcome,
     ) {
         self.entries.push(Entry { write, started_at, ended_at, observed });
     }
@@ -60,41 +60,40 @@ impl History {
         for entry in &self.entries {
             let applied = versions.get(&entry.write.number).copied();
             let is_consistent = match entry.observed {
-                Observed::Applied(Outcome { version, is_done: true }) => {
+                ClientOutcome::Applied(Outcome { version, is_done: true }) => {
                     let expected = entry.write.expected;
                     applied == Some(version) && expected.is_none_or(|before| before + 1 == version)
                 }
-                Observed::Applied(Outcome { version, is_done: false }) => {
+                ClientOutcome::Applied(Outcome { version, is_done: false }) => {
                     applied.is_none()
                         && entry.write.expected.is_some_and(|before| before != version)
                 }
-                Observed::Rejected => applied.is_none(),
-                Observed::Unknown => true,
+                ClientOutcome::Rejected => applied.is_none(),
+                ClientOutcome::Unknown => true,
             };
             if !is_consistent {
                 return Err(format!("{entry:?} has version {applied:?}; its key: {state:?}"));
             }
             *match entry.observed {
-                Observed::Applied(_) => &mut summary.done,
-                Observed::Rejected => &mut summary.rejected,
-                Observed::Unknown => &mut summary.unknown,
+                ClientOutcome::Applied(_) => &mut summary.applied,
+                ClientOutcome::Rejected => &mut summary.rejected,
+                ClientOutcome::Unknown => &mut summary.unknown,
             } += 1;
         }
         self.check_order(&versions)
     }
 
-    /// Checks real-time order: a write that started after another one ended must be ordered after
-    /// it.
+    /// Checks real-time order: a write that started after another ended must be ordered after it.
     fn check_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
         let version = |entry: &Entry| match entry.observed {
-            Observed::Applied(outcome) => Some((outcome.version, outcome.is_done)),
+            ClientOutcome::Applied(outcome) => Some((outcome.version, outcome.is_done)),
             _ => versions.get(&entry.write.number).map(|version| (*version, true)),
         };
         for later in &self.entries {
             let Some((later_version, is_done)) = version(later) else { continue };
             for earlier in &self.entries {
                 let is_earlier = earlier.write.key == later.write.key
-                    && earlier.observed != Observed::Unknown
+                    && earlier.observed != ClientOutcome::Unknown
                     && earlier.ended_at < later.started_at;
                 let Some((earlier_version, _)) = version(earlier).filter(|_| is_earlier) else {
                     continue;

@@ -2,7 +2,7 @@
 
 use super::network::{Network, SimTransport};
 use super::registers::{Registers, State};
-use super::{Disks, Summary};
+use super::{FsyncMode, Summary};
 use crate::raft::files::sim::{Seed, SimFiles};
 use crate::raft::group::{InitMode, JoinStatus};
 use crate::raft::runtime::spawn;
@@ -64,7 +64,7 @@ pub struct Members(Rc<Inner>);
 struct Inner {
     members: RefCell<Vec<Member>>,
     network: Network,
-    disks: Disks,
+    disks: FsyncMode,
     summary: RefCell<Summary>,
     /// The first startup error of any member.
     failure: RefCell<Option<String>>,
@@ -80,7 +80,7 @@ impl Drop for Inner {
 
 impl Members {
     /// Starts three or five members of a new group.
-    pub async fn start(disks: Disks) -> Result<Self, String> {
+    pub async fn start(disks: FsyncMode) -> Result<Self, String> {
         let count = [3, 3, 5][simulated::random().random_range(0..3)];
         let member =
             |at| Member { id: at + 1, disk: SimFiles::default(), incarnation: 0, group: None };
@@ -137,7 +137,7 @@ impl Members {
     pub fn summary(&self) -> Summary {
         let network = self.network();
         let (lost, late) = (network.lost.get(), network.late.get());
-        Summary { lost, late, ..self.0.summary.borrow().clone() }
+        Summary { lost_messages: lost, late_messages: late, ..self.0.summary.borrow().clone() }
     }
 
     async fn open(&self, at: usize) -> Result<(), String> {
@@ -147,7 +147,7 @@ impl Members {
             (members[at].disk.clone(), members[at].incarnation)
         };
         let is_restart = disk.exists(log_file::NAME).map_err(|error| error.to_string())?;
-        disk.faults(|faults| faults.sync_lies = self.0.disks == Disks::Lying);
+        disk.faults(|faults| faults.sync_lies = self.0.disks == FsyncMode::Lying);
         let identity = Identity { node: self.id(at), cluster: 7 };
         let init_mode = match identity.node {
             _ if is_restart => InitMode::Existing,
@@ -214,8 +214,7 @@ impl Members {
         member.disk = rest;
         member.incarnation += 1;
         if let Some(group) = member.group.take() {
-            // The killed member's tasks are harmless: they can reach neither its disk nor other
-            // members.
+            // The killed member's tasks are harmless: they reach neither its disk nor its peers.
             spawn(async move { group.stop().await });
         }
     }

@@ -1,5 +1,4 @@
-//! The replicated state of the simulation: for each key, the numbers of all writes that changed it,
-//! in order. A key's version is their count.
+//! The simulated state: per key, the ordered list of applied writes. Its length is the version.
 
 use crate::raft::Machine;
 use crate::raft::MachineError;
@@ -63,7 +62,7 @@ impl Machine for Registers {
         Outcome { version: version + 1, is_done: true }
     }
 
-    fn settle(&mut self) {}
+    fn publish_applied(&mut self) {}
 
     fn clear(&mut self) {
         self.state.clear();
@@ -76,5 +75,5 @@ impl Machine for Registers {
         Ok(())
     }
 
-    fn loaded(&mut self) {}
+    fn finish_load(&mut self) {}
 }
