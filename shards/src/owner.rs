@@ -303,10 +303,9 @@ impl OwnerState {
             Request::Retained { peer, from } => distro::remote_page(cx.services, peer, from),
             Request::Apply { peer, items, digests } => {
                 distro::apply_items(cx, heartbeats, retention, peer, &items);
-                let compared = cx.services.exchange_mut().zip(digests);
-                let differ =
-                    compared.map(|(local, digests)| local.mismatched_slots(peer, &digests));
-                Reply::Applied { mismatched: differ.unwrap_or_default() }
+                let both = cx.services.exchange_mut().zip(digests);
+                let slots = both.map(|(local, remote)| local.mismatched_slots(peer, &remote));
+                Reply::Applied { mismatched: slots.unwrap_or_default() }
             }
             Request::Departed { peer, is_departed } => {
                 retention.set_departed(peer, is_departed);

@@ -87,7 +87,8 @@ fn text(settings: &Settings, all: bool) -> String {
 
 fn json(settings: &Settings) -> Value {
     let node = summary(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
-    let effective = settings.inventory.effective.iter().map(|EffectiveSetting { key, value, origin }| {
+    let effective = settings.inventory.effective.iter();
+    let effective = effective.map(|EffectiveSetting { key, value, origin }| {
         json!({ "key": key, "value": value, "source": origin.to_string() })
     });
     let ignored = settings.inventory.ignored.iter().map(|IgnoredSetting { name, origin, reason }| {

@@ -293,10 +293,8 @@ fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
             });
             let min_count = plan.services;
             let test = move |body: &[u8]| check_page(body, min_count);
-            (
-                RequestSource::cycle(requests),
-                ResponseChecker::new("ServiceListResponse", Box::new(test)),
-            )
+            let checker = ResponseChecker::new("ServiceListResponse", Box::new(test));
+            (RequestSource::cycle(requests), checker)
         }
         Request::Subscribe => {
             let requests = (0..plan.services * 2).map(|at| SubscribeServiceRequest {

@@ -96,7 +96,8 @@ proptest! {
                     } else {
                         continue;
                     }
-                    prop_assert_eq!(deleted_rows(&records), model.enforce_limits(config, entries_max, bytes_max));
+                    let expected = model.enforce_limits(config, entries_max, bytes_max);
+                    prop_assert_eq!(deleted_rows(&records), expected);
                 }
                 Action::Sweep { back_ms } => {
                     let before_ms = now.saturating_sub(back_ms);
