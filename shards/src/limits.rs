@@ -499,5 +499,5 @@ pub const LOCK_WAITERS_MAX: u32 = 1_024;
 /// time out after 3 s, and one may have been in flight when the stall began.
 pub const FAILOVER_STALL_MS: u64 = 2_500;
 
-/// How long after a stall of at least [`FAILOVER_STALL_MS`] a disconnect counts as a redirect.
+/// For this long after the node stalls for [`FAILOVER_STALL_MS`], a disconnect is a failover.
 pub const STALL_WINDOW_MS: u64 = 5_000;

@@ -199,7 +199,7 @@ macro_rules! history {
     };
 }
 
-/// Excludes copies between the default namespace's two names. The parameter is their author.
+/// Excludes rows that nacre copied between `''` and `'public'`. The parameter is their `src_user`.
 macro_rules! no_copies {
     () => {
         " AND (src_user IS NULL OR tenant_id NOT IN ('', 'public') OR NOT src_user == ?)"

@@ -200,7 +200,7 @@ fn unread_error_responses_close_the_connection() {
 }
 
 #[test]
-fn idle_frame_floods_close_the_connection() {
+fn floods_of_no_op_frames_close_the_connection() {
     let floods = [
         window_update(0, 1),
         window_update(1, 1),

@@ -25,7 +25,7 @@ pub(super) fn approved(change: NamingChange<'_>) -> CallResult {
     CallResult::Approved(Approved { purpose: Purpose::Http, command })
 }
 
-/// Checks the command's precondition against what clients publish.
+/// Checks the command's precondition against the ephemeral instances that are registered.
 pub(super) fn api_approve(
     cx: &mut Context<'_>,
     log: &mut ReplicatedView,

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn losing_live_instance_fails_on_node_and_cluster() {
+    fn missing_live_instance_is_an_error_standalone_and_in_a_cluster() {
         for is_cluster in [false, true] {
             // Lost: an old instance whose replacement is listed, one without, and a new one.
             assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));

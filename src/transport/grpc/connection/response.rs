@@ -143,7 +143,7 @@ impl Connection {
         }
     }
 
-    /// Responds to `GET` or `HEAD` for a plain path.
+    /// Responds to `GET` or `HEAD` for a path that is not a gRPC method.
     pub(super) fn respond_plain(
         &mut self,
         stream: u32,
