@@ -294,7 +294,8 @@ impl Shard {
         self.owner.interests()
     }
 
-    /// Sends the service and name changes that fit into the queues. Local delivery is unlimited.
+    /// Sends the service, name and config changes that fit into the queues to other cores.
+    /// Local delivery is unlimited.
     fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
         let local = usize::from(self.core.0);
         self.credit.replies.clear();

@@ -40,7 +40,7 @@ struct Subscription {
     user: Option<Box<Subject>>,
     /// Name and version of the client's software.
     agent: Box<str>,
-    /// Time of the last poll, on the run-time clock.
+    /// Time of the last poll, in monotonic time that excludes stalls of the process.
     seen_ms: u64,
     /// The time to send the datagram that repeats a poll's response; 0 for none.
     repeat_ms: u64,
@@ -92,7 +92,7 @@ pub struct PollerInfo<'a> {
     pub to: SocketAddr,
     pub clusters: &'a str,
     pub agent: &'a str,
-    /// Time of the last poll, on the run-time clock.
+    /// Time of the last poll, in monotonic time that excludes stalls of the process.
     pub seen_ms: u64,
 }
 
