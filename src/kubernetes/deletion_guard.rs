@@ -1,15 +1,15 @@
 //! Pauses mass deletions of imported services and of published Services. No I/O.
 
-use super::limits::{DELETIONS_MAX, DELETIONS_WINDOW_MS};
+use super::limits::DELETIONS_MAX;
 use super::objects::Kind;
 use super::problems::{DELETION_PAUSED, Problem};
+use nacre_reconcile::deletions::DeletionWindow;
 use std::collections::BTreeSet;
 
 /// Tracks permitted and paused deletions, keyed by the Kubernetes `namespace/name` of the service.
 #[derive(Debug, Default)]
 pub struct DeletionGuard {
-    /// The times of the deletions that were permitted without confirmation.
-    recent_ms: Vec<u64>,
+    recent: DeletionWindow,
     /// Deletions that are in progress. Their retries do not count again.
     permitted: BTreeSet<String>,
     paused: BTreeSet<String>,
@@ -35,17 +35,11 @@ impl DeletionGuard {
                 new.push(object.clone());
             }
         }
-        self.recent_ms.retain(|at_ms| at_ms + DELETIONS_WINDOW_MS > now_ms);
-        let recent = self.recent_ms.len() + new.len();
-        let must_pause = !new.is_empty()
-            && (recent > DELETIONS_MAX || !self.paused.is_empty() || is_source_empty);
-        let newly_paused = if must_pause { new.len() } else { 0 };
-        if must_pause {
-            self.paused.extend(new);
-        } else {
-            self.recent_ms.resize(recent, now_ms);
-            self.permitted.extend(new);
-        }
+        let is_permitted = self.paused.is_empty()
+            && !is_source_empty
+            && self.recent.admit(new.len(), DELETIONS_MAX, now_ms);
+        let newly_paused = if is_permitted { 0 } else { new.len() };
+        (if is_permitted { &mut self.permitted } else { &mut self.paused }).extend(new);
         batch.retain(|object| !self.paused.contains(object));
         newly_paused
     }
@@ -71,6 +65,7 @@ impl DeletionGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nacre_reconcile::deletions::WINDOW_MS;
     use std::ops::Range;
 
     /// Requests these deletions, and returns how many are permitted.
@@ -87,9 +82,9 @@ mod tests {
         assert_eq!(delete(&mut guard, 0..DELETIONS_MAX, 0), DELETIONS_MAX);
         assert_eq!(delete(&mut guard, 0..1, 1), 1, "a retry");
         assert_eq!(delete(&mut guard, 100..102, 1), 0);
-        assert_eq!(delete(&mut guard, 100..103, DELETIONS_WINDOW_MS), 0, "time confirms nothing");
+        assert_eq!(delete(&mut guard, 100..103, WINDOW_MS), 0, "time confirms nothing");
         assert_eq!(guard.confirm().len(), 3);
-        assert_eq!(delete(&mut guard, 100..104, DELETIONS_WINDOW_MS), 4);
+        assert_eq!(delete(&mut guard, 100..104, WINDOW_MS), 4);
     }
 
     #[test]

@@ -40,10 +40,9 @@ pub const SCAN_SHARE: u64 = 20;
 /// Interval of scanning for changes of configs that belong to Kubernetes objects.
 pub const CONFIG_SCAN_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Maximum deletions per [`DELETIONS_WINDOW_MS`] without confirmation. Applies separately to the
+/// Maximum deletions per minute without confirmation. Applies separately to the
 /// keys of each `DynamicConfiguration`, to imported services and to published Services.
 pub const DELETIONS_MAX: usize = 10;
-pub const DELETIONS_WINDOW_MS: u64 = 60_000;
 
 /// Maximum tombstones per baseline. A restore can revive a deleted key whose tombstone is gone.
 pub const TOMBSTONES_MAX: usize = 2_048;

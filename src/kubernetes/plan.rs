@@ -8,6 +8,7 @@ use super::configurations::md5;
 use super::limits::DELETIONS_MAX;
 use super::objects::Strategy;
 use nacre_proto::list;
+use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::{Conflict, Decision, Observation, Replica};
 use std::collections::BTreeMap;
 
@@ -108,12 +109,13 @@ fn resolve_by_policy(
 
 /// Pauses all deletions if, including the `recent` ones, they exceed the limit, or there are
 /// several and no config is left in nacre. Also pauses them while earlier deletions are paused.
-pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: usize) {
+pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: &DeletionWindow, now_ms: u64) {
     let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
     let was_paused = |item: &&PlannedKey| item.record.as_ref().is_some_and(|record| record.paused);
-    let total = deletions.len() + recent;
+    let total = deletions.len() + recent.count(now_ms);
     let is_emptied = total > 1 && items.iter().all(|item| item.observed.local.digest.is_none());
-    if total > DELETIONS_MAX || is_emptied || deletions.iter().any(was_paused) {
+    let is_allowed = recent.allows(deletions.len(), DELETIONS_MAX, now_ms);
+    if !is_allowed || is_emptied || deletions.iter().any(was_paused) {
         for item in items.iter_mut().filter(|item| item.deletes_from().is_some()) {
             item.action = Action::Paused;
         }
@@ -215,7 +217,9 @@ mod tests {
             let mut items: Vec<_> =
                 sides.iter().map(|it| planned_key(it, CLUSTER, "", true)).collect();
             items[0].record.as_mut().unwrap().paused = was_paused;
-            pause_mass_deletion(&mut items, recent);
+            let mut window = DeletionWindow::default();
+            window.record(recent, 0);
+            pause_mass_deletion(&mut items, &window, 0);
             items.iter().filter(|item| item.is_paused()).count()
         };
         assert_eq!(paused(&["-aa", "-bb", "ccc"], DELETIONS_MAX - 2, false), 0);

@@ -16,6 +16,7 @@ use super::objects::{Configuration, KeyValueObject, Kind, Object, is_base64};
 use super::plan::{self, Action, PlannedKey};
 use super::shard_calls::{ShardCalls, Stopped};
 use nacre_node::hooks::encryption::uses_encryption as is_encrypted;
+use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::{ClusterId, Observation, Replica, Version};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::version::BATCHES;
@@ -51,8 +52,9 @@ pub struct SyncPass<'a> {
     /// The term in which `objects` was listed.
     pub term: u64,
     pub unix_ms: u64,
-    /// Deletions in the mass-deletion guard's window, including those of this pass.
-    pub deletions: usize,
+    /// The monotonic time of `deletions`, to which the pass adds its own.
+    pub now_ms: u64,
+    pub deletions: &'a mut DeletionWindow,
     /// Whether this cluster owned the baseline after the last pass. Updated by the pass.
     pub owns_baseline: bool,
 }
@@ -100,7 +102,7 @@ impl SyncPass<'_> {
             items.extend(self.observe(&group, &keys, (&records, &position), &mut snapshot)?);
         }
         history::verify(&mut items, self.namespace(), self.shards)?;
-        plan::pause_mass_deletion(&mut items, self.deletions);
+        plan::pause_mass_deletion(&mut items, self.deletions, self.now_ms);
         plan::apply_resolutions(&mut items, &self.resource.metadata.annotations);
         for item in &mut items {
             item.record = self.observed_record(item);
@@ -403,7 +405,7 @@ impl SyncPass<'_> {
         match result {
             Ok(()) => {
                 let is_deletion = item.deletes_from().is_some();
-                self.deletions += usize::from(is_deletion && !forced);
+                self.deletions.record(usize::from(is_deletion && !forced), self.now_ms);
                 tracing::info!(
                     target: "nacre::kubernetes::sync_pass",
                     resource = %self.resource.metadata.key(),

@@ -9,8 +9,7 @@ use super::counts::SyncCounters;
 use super::informer_cache::{InformerCache, Scope};
 use super::leader_term::LeaderTerm;
 use super::limits::{
-    BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, DELETIONS_WINDOW_MS, EVENTS_MAX, IDLE_TIMEOUT,
-    backoff_ms,
+    BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, EVENTS_MAX, IDLE_TIMEOUT, backoff_ms,
 };
 use super::namespaces::NamespaceMap;
 use super::objects::{Configuration, Kind, Object};
@@ -21,6 +20,7 @@ use super::shard_calls::{ShardCalls, Stopped};
 use super::sync_pass::{PassError, SyncPass};
 use super::sync_status;
 use super::watch_event::WatchEvent;
+use nacre_reconcile::deletions::DeletionWindow;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::panic::isolate;
 use serde_json::json;
@@ -50,8 +50,7 @@ pub struct Syncer {
 /// The in-memory state of one resource between sync passes.
 #[derive(Default)]
 pub struct ResourceState {
-    /// The times of recent deletions, in milliseconds.
-    deletions_ms: Vec<u64>,
+    deletions: DeletionWindow,
     owns_baseline: bool,
     problems: BTreeSet<Problem>,
 }
@@ -184,8 +183,6 @@ impl Syncer {
         resource: &Configuration,
         state: &mut ResourceState,
     ) -> Result<Vec<PlannedKey>, PassError> {
-        let now_ms = self.epoch.elapsed_ms();
-        state.deletions_ms.retain(|at_ms| at_ms + DELETIONS_WINDOW_MS > now_ms);
         let mut pass = SyncPass {
             api,
             resource,
@@ -195,11 +192,11 @@ impl Syncer {
             leader: &self.leader,
             term: self.cache.term(),
             unix_ms: self.epoch.unix_ms(),
-            deletions: state.deletions_ms.len(),
+            now_ms: self.epoch.elapsed_ms(),
+            deletions: &mut state.deletions,
             owns_baseline: state.owns_baseline,
         };
         let items = pass.run();
-        state.deletions_ms.resize(pass.deletions, now_ms);
         state.owns_baseline = pass.owns_baseline;
         let items = items?;
         for item in &items {

@@ -14,6 +14,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+pub mod deletions;
 pub mod diff;
 pub mod instance;
 pub mod merge;

@@ -17,22 +17,20 @@ use crate::item::Item;
 use crate::side::Server;
 use crate::state::{ImportedItems, StateDirectory, StateError, write_record};
 use nacre_reconcile::Replica;
+use nacre_reconcile::deletions::DeletionWindow;
 use nacre_shards::config::class::AI_RECORD_GROUP;
 use nacre_shards::config::md5::Md5;
 use plan::{Baseline, Clusters, Parts, Plan};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use snapshot::Snapshot;
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{self, Write as _};
 
 const BASELINES_FILE: &str = "ai-resources.json";
 
 /// Interval of listing the records and retrying failures.
 const POLL_INTERVAL_MS: u64 = 3_000;
-
-/// The window of [`BridgeOptions::deletions_max`].
-const DELETION_WINDOW_MS: u64 = 60_000;
 
 /// The content of [`BASELINES_FILE`].
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -79,7 +77,7 @@ pub struct ResourceReconciler<'a> {
     /// The namespace snapshots that [`Self::scan`] has read for [`Self::reconcile`].
     snapshots: Vec<(String, Snapshot<'a>)>,
     requests: HashMap<String, Replica>,
-    deleted_ms: VecDeque<u64>,
+    deletions: DeletionWindow,
     poll_due_ms: u64,
     /// Copies and deletions on the old and the new server since the start.
     copied: [u64; 2],
@@ -102,7 +100,7 @@ impl<'a> ResourceReconciler<'a> {
             namespaces: BTreeMap::new(),
             snapshots: Vec::new(),
             requests: HashMap::new(),
-            deleted_ms: VecDeque::new(),
+            deletions: DeletionWindow::default(),
             poll_due_ms: 0,
             copied: [0; 2],
             removed: [0; 2],
@@ -225,7 +223,6 @@ impl<'a> ResourceReconciler<'a> {
         now_ms: u64,
     ) -> Result<(), StateError> {
         let before = std::mem::replace(&mut self.requests, requests.clone());
-        self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
         for (namespace, snapshot) in std::mem::take(&mut self.snapshots) {
             let state = self.namespaces.entry(namespace.clone()).or_default();
             if let Some(reason) = state.error() {
@@ -267,8 +264,9 @@ impl<'a> ResourceReconciler<'a> {
             let is_valid = baseline.clusters == self.clusters;
             is_valid && !baseline.configs.is_empty() && old.is_empty() != new.is_empty()
         };
-        let deletions = self.deleted_ms.len() + saved.iter().filter(is_deleted).count();
-        let pauses_deletions = deletions > self.options.deletions_max;
+        let deletions = saved.iter().filter(is_deleted).count();
+        let pauses_deletions =
+            !self.deletions.allows(deletions, self.options.deletions_max, now_ms);
         let pass = Pass { namespace, snapshot, pauses_deletions, now_ms };
         let (mut baselines, mut problems) = (BTreeMap::new(), Vec::new());
         for id in snapshot.resources.keys().chain(saved.keys()).collect::<BTreeSet<_>>() {
@@ -378,7 +376,7 @@ impl<'a> ResourceReconciler<'a> {
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{line}");
         (if is_deletion { &mut self.removed } else { &mut self.copied })[to] += 1;
-        self.deleted_ms.extend(is_deletion.then_some(pass.now_ms));
+        self.deletions.record(usize::from(is_deletion), pass.now_ms);
         *baseline = Some(self.baseline(snapshot, id, &parts[from])?);
         Ok(self.omission(snapshot, id))
     }

@@ -17,12 +17,13 @@ use crate::parallel;
 use crate::services::ServiceName;
 use crate::side::{Namespace, Server};
 use crate::state::{StateDirectory, StateError, write_record};
+use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::instance::Registrations;
 use nacre_reconcile::{Baseline, ClusterId, Replica};
 use observed::{Observed, PlannedWrite};
 use plan::{Evidence, Plan, WriteReason};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -35,9 +36,6 @@ const SCAN_INTERVAL_MS: u64 = 900;
 /// Minimum backoff between reads of an item that is not in sync.
 const RETRY_MS_MIN: u64 = 900;
 const RETRY_MS_MAX: u64 = 60_000;
-
-/// The window of [`BridgeOptions::deletions_max`].
-const DELETION_WINDOW_MS: u64 = 60_000;
 
 /// The file that stores paused deletions, so that a restart does not release them.
 const PAUSED_FILE: &str = "paused.json";
@@ -137,7 +135,7 @@ pub struct StoredReconciler<'a> {
     /// Persistent instances that matched their baseline on each server since it last started.
     watched: [HashSet<Item>; 2],
     paused: BTreeSet<Item>,
-    deleted_ms: VecDeque<u64>,
+    deletions: DeletionWindow,
     requests: HashMap<String, Replica>,
     /// The state that was last saved to the state directory.
     saved: (Option<ConflictList>, BTreeSet<Item>),
@@ -168,7 +166,7 @@ impl<'a> StoredReconciler<'a> {
             watched: Default::default(),
             saved: (None, paused.clone()),
             paused,
-            deleted_ms: VecDeque::new(),
+            deletions: DeletionWindow::default(),
             requests: HashMap::new(),
             scan_due_ms: 0,
             report: StoredReport::default(),
@@ -540,12 +538,11 @@ impl<'a> StoredReconciler<'a> {
 
     /// Turns unconfirmed deletions into conflicts if there are too many or some are already paused.
     fn pause_mass_deletion(&mut self, writes: &mut Vec<PlannedWrite>, now_ms: u64) {
-        self.deleted_ms.retain(|ms| now_ms < ms + DELETION_WINDOW_MS);
         let is_counted =
             |write: &PlannedWrite| write.is_deletion() && write.authority != WriteReason::Request;
         let count = writes.iter().filter(|write| is_counted(write)).count();
-        if self.paused.is_empty() && self.deleted_ms.len() + count <= self.options.deletions_max {
-            self.deleted_ms.extend(std::iter::repeat_n(now_ms, count));
+        if self.paused.is_empty() && self.deletions.admit(count, self.options.deletions_max, now_ms)
+        {
             return;
         }
         for PlannedWrite { observed, .. } in writes.extract_if(.., |write| is_counted(write)) {

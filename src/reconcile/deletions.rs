@@ -1,0 +1,31 @@
+//! Detects mass deletions, which wait for an operator's confirmation.
+
+pub const WINDOW_MS: u64 = 60_000;
+
+/// The times of the deletions that were made without confirmation.
+#[derive(Debug, Default)]
+pub struct DeletionWindow(Vec<u64>);
+
+impl DeletionWindow {
+    /// The number of deletions in the last [`WINDOW_MS`].
+    pub fn count(&self, now_ms: u64) -> usize {
+        self.0.iter().filter(|at_ms| now_ms < *at_ms + WINDOW_MS).count()
+    }
+
+    pub fn record(&mut self, count: usize, now_ms: u64) {
+        self.0.retain(|at_ms| now_ms < at_ms + WINDOW_MS);
+        self.0.resize(self.0.len() + count, now_ms);
+    }
+
+    /// Whether `count` more deletions stay within `limit`.
+    pub fn allows(&self, count: usize, limit: usize, now_ms: u64) -> bool {
+        self.count(now_ms) + count <= limit
+    }
+
+    /// Records the deletions and returns true if they are allowed.
+    pub fn admit(&mut self, count: usize, limit: usize, now_ms: u64) -> bool {
+        let is_allowed = self.allows(count, limit, now_ms);
+        self.record(if is_allowed { count } else { 0 }, now_ms);
+        is_allowed
+    }
+}
