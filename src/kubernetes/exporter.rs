@@ -23,6 +23,8 @@ use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::panic::isolate;
+use nacre_shards::auth::resource::for_service;
+use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::{Call, Name};
@@ -44,6 +46,8 @@ pub struct Exporter {
     pub namespaces: BTreeMap<String, String>,
     /// The value of the owner label on exported objects.
     pub owner: String,
+    /// If set, the services of private MCP servers are omitted: any pod can resolve a Service.
+    pub tables: Option<Arc<Tables>>,
     pub cores: u16,
     pub shards: ShardCalls,
     pub epoch: Epoch,
@@ -254,6 +258,10 @@ impl Exporter {
                     .extend(listed.map(|ServiceRow { service, revision, .. }| (service, revision)));
                 next = next_from;
             }
+        }
+        if let Some(tables) = &self.tables {
+            let identities = tables.identities().load();
+            found.retain(|key, _| !identities.is_private(&for_service(key)));
         }
         Ok(Some(found))
     }

@@ -97,6 +97,8 @@ pub struct ExportSettings {
 /// The node resources that the sync threads use.
 pub struct SyncContext {
     pub tables: Arc<Tables>,
+    /// Whether clients authenticate, so that the scopes of AI resources apply.
+    pub has_scopes: bool,
     pub cores: u16,
     pub epoch: Epoch,
     pub redo: RedoWindow,

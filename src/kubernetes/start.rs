@@ -162,6 +162,7 @@ impl Starter<'_> {
             api: self.api.clone(),
             namespaces: settings.namespaces.clone(),
             owner: settings.owner.clone(),
+            tables: self.context.has_scopes.then(|| self.context.tables.clone()),
             cores: self.context.cores,
             shards: self.shard_calls()?,
             epoch: self.context.epoch,

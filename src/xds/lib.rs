@@ -284,7 +284,7 @@ impl Session {
         };
         let changed = async { Event::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
         let withheld = self.is_withholding.get().then(|| self.withholding_left());
-        let permissions = self.access.is_user().then_some(PERMISSION_CHECK_INTERVAL);
+        let permissions = self.access.is_restricted().then_some(PERMISSION_CHECK_INTERVAL);
         let due = async {
             match withheld.into_iter().chain(permissions).min() {
                 Some(time) => sleep(time).await,

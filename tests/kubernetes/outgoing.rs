@@ -75,6 +75,26 @@ fn instances_become_endpoints_and_are_removed() {
 }
 
 #[test]
+fn the_endpoints_of_a_private_mcp_server_are_not_published() {
+    let Some(kube) = Namespace::create() else { return };
+    let auth = [("NACOS_AUTH_ENABLE", "true"), ("NACOS_AUTH_ADMIN_ENABLE", "false")];
+    let node = kube.start_with(&["publish=public=NS"], &auth);
+    let send = |method, path: &str, pairs: &[(&str, &str)]| {
+        let path = format!("/nacos/v3/admin/{path}");
+        nacre_testkit::http::request(&node, method, &path).query(pairs).send_ok();
+    };
+    let server = json!({"name": "m", "protocol": "stdio", "version": "1"}).to_string();
+    send("POST", "ai/mcp", &[("serverSpecification", &server)]);
+    // The instance is ephemeral, so nothing connects to its address.
+    let service = [("groupName", "mcp-endpoints"), ("serviceName", "m::1")];
+    let instance = [("ip", "192.0.2.1"), ("port", "80"), ("ephemeral", "true")];
+    send("POST", "ns/instance", &[&service[..], &instance].concat());
+    until("it is published", || kube.list(SERVICES).len() == 1);
+    send("PUT", "ai/mcp/scope", &[("mcpName", "m"), ("scope", "PRIVATE")]);
+    until("the Service is deleted", || kube.list(SERVICES).is_empty());
+}
+
+#[test]
 fn objects_of_other_owners_are_never_changed() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);

@@ -461,8 +461,45 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     let list = "/nacos/v1/ns/instance/list?namespaceId=dev&serviceName=orders";
     assert_eq!(auth.send("GET", list, "", "").status, 403);
 
+    assert_private_endpoints_are_hidden(&auth);
+
     let unlisted = start("192.0.2.0/24");
     assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
+}
+
+/// An anonymous stream receives the service of an MCP server only once that server is public.
+fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
+    let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
+    let server = nacre_shards::config::entry::url_encode(server);
+    let send = |method, path: &str, form: &str| {
+        let target = format!("/nacos/v3/{path}?namespaceId=dev&{form}");
+        auth.admin_ok(method, &target, "");
+    };
+    send("POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
+    send("PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PRIVATE");
+    let instance = "groupName=mcp-endpoints&serviceName=m::1&ip=127.0.0.1&port=81&ephemeral=false";
+    send("POST", "client/ns/instance", instance);
+    let open = |credentials: &[(&str, &str)]| {
+        let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
+        stream.subscribe(CLUSTERS, &[]);
+        stream
+    };
+    let has_endpoint =
+        |response: &DiscoveryResponse| clusters(response).iter().any(|it| it.contains("|81|"));
+    let wait_for_endpoint = |stream: &mut Stream<DiscoveryResponse>| loop {
+        let response = stream.next();
+        if has_endpoint(&response) {
+            break;
+        }
+        stream.ack(&response, &[]);
+    };
+    wait_for_endpoint(&mut open(&[("accesstoken", &auth.admin)]));
+    let mut anonymous = open(&[]);
+    let response = anonymous.next();
+    assert!(!has_endpoint(&response));
+    anonymous.ack(&response, &[]);
+    send("PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PUBLIC");
+    wait_for_endpoint(&mut anonymous);
 }
 
 /// The target clusters of a response's routes, in order.

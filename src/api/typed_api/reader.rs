@@ -15,7 +15,7 @@ pub struct StreamAccess {
     authenticator: Authenticator,
     metadata: Metadata,
     peer: IpAddr,
-    /// `None` if client authentication is off.
+    /// `None` for an anonymous reader, and if client authentication is off.
     user: Option<Subject>,
     /// The epoch of the permissions at the last check.
     epoch: u64,
@@ -62,8 +62,8 @@ impl StreamAccess {
             namespaces,
         };
         let mut claims = None;
-        if reader.namespaces.is_none() && reader.authenticator.is_enabled_for(Scope::Clients) {
-            reader.epoch = reader.authenticator.identities().load().epoch();
+        reader.epoch = reader.authenticator.identities().load().epoch();
+        if reader.namespaces.is_none() && reader.is_restricted() {
             claims = Some(reader.identify().await?);
             reader.user = claims.as_ref().map(|claims| claims.user.clone());
         }
@@ -86,8 +86,9 @@ impl StreamAccess {
         Ok(self.authenticator.verify_credentials(&self.credentials(), self.peer).await?)
     }
 
-    pub fn is_user(&self) -> bool {
-        self.user.is_some()
+    /// Whether permissions and the scopes of AI resources apply.
+    pub fn is_restricted(&self) -> bool {
+        self.authenticator.is_enabled_for(Scope::Clients)
     }
 
     /// Fails when the user is revoked; never completes otherwise.
@@ -97,34 +98,37 @@ impl StreamAccess {
 
     /// Completes when [`StreamAccess::recheck`] has a change of users or permissions to report.
     pub async fn identities_changed(&self) {
-        match self.user {
-            Some(_) => self.authenticator.identities_changed(self.epoch).await,
-            None => std::future::pending().await,
+        match self.is_restricted() {
+            true => self.authenticator.identities_changed(self.epoch).await,
+            false => std::future::pending().await,
         }
     }
 
     /// Whether permissions changed since the last call. Fails if the token is expired or revoked.
     pub fn recheck(&mut self) -> Result<bool, RpcError> {
-        let Some(user) = &self.user else { return Ok(false) };
         let epoch = self.authenticator.identities().load().epoch();
-        self.authenticator.check_current(user)?;
-        let credentials = self.credentials();
-        if credentials.token().is_some() {
-            self.authenticator.identify(&credentials, self.authenticator.now())?;
+        if let Some(user) = &self.user {
+            self.authenticator.check_current(user)?;
+            let credentials = self.credentials();
+            if credentials.token().is_some() {
+                self.authenticator.identify(&credentials, self.authenticator.now())?;
+            }
         }
-        Ok(std::mem::replace(&mut self.epoch, epoch) != epoch)
+        Ok(std::mem::replace(&mut self.epoch, epoch) != epoch && self.is_restricted())
     }
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {
-        let is_granted = |user: &Subject| {
-            self.authenticator.check_permission(user, Action::Read, resource).is_ok()
+        let is_granted = match &self.user {
+            Some(user) => self.authenticator.check_permission(user, Action::Read, resource).is_ok(),
+            None if !self.is_restricted() => true,
+            None => !self.authenticator.identities().load().is_private(resource),
         };
         let is_listed = |listed: &[String]| match resource {
             Resource::Item { namespace, .. } => listed.iter().any(|name| name == namespace),
             Resource::Named(_) => false,
         };
         self.namespace_access.allows(Action::Read, resource)
-            && self.user.as_ref().is_none_or(is_granted)
+            && is_granted
             && self.namespaces.as_deref().is_none_or(is_listed)
     }
 }
