@@ -3,9 +3,10 @@
 //! config API.
 
 use crate::Verb::{Delete, Get, Post};
+use crate::record::Record;
 use crate::store::{ConfigFile, Key, Precondition};
 use crate::{Context, Error, Response, Result, Route};
-use nacre_shards::config::class::{ConfigClass, INTERNAL_GROUPS};
+use nacre_shards::config::class::{AI_RECORD_GROUP, ConfigClass, INTERNAL_GROUPS};
 use nacre_shards::config::entry::Entry;
 use serde_json::{Value, json};
 
@@ -18,7 +19,8 @@ const TYPES: [&str; 2] = ["json", "text"];
 pub fn routes() -> Vec<Route> {
     const KEY: &str = "groupName! dataId!";
     let routes = [
-        Route::admin_only(Get, "/storage/list", list).parameters("groupName! pageNo:i pageSize:i"),
+        Route::admin_only(Get, "/storage/list", list)
+            .parameters("groupName! excludeDeleted:b pageNo:i pageSize:i"),
         Route::admin_only(Get, "/storage", get).parameters(KEY),
         Route::admin_only(Delete, "/storage", remove).parameters(KEY),
         Route::admin_only(Post, "/storage", put)
@@ -64,7 +66,14 @@ async fn list(cx: &Context) -> Result<Response> {
         return Err(Error::invalid(format!("groupName must be {}", INTERNAL_GROUPS.join(" or "))));
     }
     let (store, namespace) = (cx.store(), cx.namespace());
-    let keys = store.list(namespace, group);
+    let mut keys = store.list(namespace, group);
+    if group == AI_RECORD_GROUP && cx.param("excludeDeleted") == Some("true") {
+        // The search avoids parsing the records that have versions, which may be large.
+        let is_tombstone = |record: &str| {
+            record.contains(r#""versions":[]"#) && Record::parse(record).is_ok_and(|it| it.is_new())
+        };
+        keys.retain(|key| store.get(namespace, key).is_some_and(|it| !is_tombstone(&it.content)));
+    }
     let total = keys.len();
     let entries = page.slice(keys).into_iter().filter_map(|key| store.entry(namespace, &key));
     let items: Vec<_> = entries.filter_map(|entry| describe(&entry, false)).collect();

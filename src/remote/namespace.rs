@@ -152,14 +152,17 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let listed = get("/v3/console/cs/history/configs", &[])?;
     let listed = listed.as_array().map_or(&[][..], Vec::as_slice);
     // If the AI registry's storage is inaccessible, its records are counted as configs.
-    let in_group = |group| {
-        let pairs = [&pairs[..], &[("groupName", group)]].concat();
+    let in_group = |group, exclude_deleted| {
+        let filter = [("groupName", group), ("excludeDeleted", exclude_deleted)];
+        let pairs = [&pairs[..], &filter].concat();
         let page = session.client.call(|http| http.json(Method::Get, AI_STORAGE_PATH, &pairs, &[]));
         page.ok().and_then(|page| page["totalCount"].as_u64()).unwrap_or(0) as usize
     };
-    let (ai_records, ai_contents) = (in_group(AI_RECORD_GROUP), in_group(AI_CONTENT_GROUP));
+    let internal = in_group(AI_RECORD_GROUP, "false") + in_group(AI_CONTENT_GROUP, "false");
+    // The record of a deleted resource stays, and no user can remove it.
+    let ai_records = in_group(AI_RECORD_GROUP, "true");
     let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
-    let configs = configs.saturating_sub(ai_records + ai_contents);
+    let configs = configs.saturating_sub(internal);
     // Nacos ignores this parameter, and lists the published configs.
     let grays = get("/v3/console/cs/config/list", &[("orphanedGrays", "true")])?;
     let has_grays = grays["pageItems"][0]["grayNames"].is_array();

@@ -58,6 +58,8 @@ fn the_records_of_the_ai_registry_are_not_reported_as_configs() {
     cli.ok("namespace create ai");
     request(&server, "POST", "/v3/admin/ai/prompt/draft?namespaceId=ai&promptKey=p&template=t");
     cli.fails(2, "namespace delete ai", "it has 1 AI registry record.");
+    request(&server, "DELETE", "/v3/admin/ai/prompt?namespaceId=ai&promptKey=p");
+    cli.ok("namespace delete ai");
 }
 
 #[test]
