@@ -197,7 +197,11 @@ fn apply_change(
         (_, None) => "delete",
         _ => "update",
     };
-    current.iter().filter(|_| old != new).for_each(Config::warn_about_grays);
+    match &current {
+        _ if old == new => {}
+        Some(config) => config.warn_about_grays(),
+        None => api::warn_about_orphaned_grays(session, &key),
+    }
     let replaces = current.as_ref().map(|config| &*config.md5);
     let pollers = mode.wait.then(|| Pollers::read(session, &key, replaces)).transpose()?;
     let mut md5 = new.map(|(content, _)| content::md5(content));

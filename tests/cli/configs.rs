@@ -79,6 +79,11 @@ fn config_changes_warn_about_active_gray_releases() {
     for line in ["config apply d", "config rollback g", "config delete g --dry-run"] {
         cli.fails(0, line, "has gray releases, which are still served: tag_canary");
     }
+    cli.ok("config delete g");
+    cli.write("e/DEFAULT_GROUP/g", "3");
+    for line in ["config apply e --dry-run", "config put g e/DEFAULT_GROUP/g"] {
+        cli.fails(0, line, "has gray releases, which are still served: tag_canary");
+    }
 }
 
 #[test]

@@ -87,11 +87,26 @@ pub struct Config {
 impl Config {
     /// Warns that a publish or a deletion does not reach the clients of gray releases.
     pub fn warn_about_grays(&self) {
-        if !self.gray_names.is_empty() {
-            let (key, names) = (&self.key, self.gray_names.join(", "));
-            note(&format!("warning: {key} has gray releases, which are still served: {names}"));
-        }
+        warn_about_grays(&self.key, &self.gray_names);
     }
+}
+
+fn warn_about_grays(key: &Key, names: &[String]) {
+    if !names.is_empty() {
+        let names = names.join(", ");
+        note(&format!("warning: {key} has gray releases, which are still served: {names}"));
+    }
+}
+
+/// Like [`Config::warn_about_grays`], for a config that is about to be created. A failed query does
+/// not prevent the write.
+pub fn warn_about_orphaned_grays(session: &Session, key: &Key) {
+    let filter = [("orphanedGrays", "true"), ("pageNo", "1"), ("pageSize", "1")];
+    let pairs = [&key.query_params(session)[..], &filter].concat();
+    let page: Value =
+        session.client.get(&format!("{CONFIG_PATH}/list"), &pairs).unwrap_or_default();
+    let names = Vec::<String>::deserialize(&page["pageItems"][0]["grayNames"]);
+    warn_about_grays(key, &names.unwrap_or_default());
 }
 
 /// A config in a list.

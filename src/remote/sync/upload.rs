@@ -6,10 +6,11 @@ use super::report::Report;
 use super::workspace::{Item, Workspace};
 use super::{download, read_planned};
 use crate::args::Apply;
-use crate::client::Session;
+use crate::client::{JOBS, Session};
 use crate::config::{api, new_metadata};
 use crate::error::Error;
 use crate::output::{count, note};
+use crate::parallel;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 
 /// Performs the planned writes, or only checks them in a dry run.
@@ -71,6 +72,8 @@ fn encode(
     items: &mut [&mut Item],
     comment: Option<&str>,
 ) -> Result<Vec<String>, Error> {
+    let created: Vec<_> = items.iter().filter(|item| item.versions.server.is_none()).collect();
+    parallel::each(&created, JOBS, |item| api::warn_about_orphaned_grays(session, &item.key));
     let mut encoded = Vec::new();
     download(session, items, |item, current| {
         current.inspect(|config| config.warn_about_grays());
