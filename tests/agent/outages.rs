@@ -10,6 +10,7 @@ use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::wait::until;
 use rustix::process::Signal;
 use serde_json::json;
+use std::net::TcpListener;
 
 const PORTS_TEMPLATE: &str = "{% for _, list in services | items %}{{ list[0].port }}{% endfor %}";
 
@@ -48,6 +49,36 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
         home.wait_for(name, content);
     }
     agent.wait_status("/problems", json!([]));
+}
+
+#[test]
+fn without_quorum_only_ephemeral_instances_replace_a_file() {
+    let mut cluster = Nodes::start(3);
+    let backend = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = backend.local_addr().unwrap().port().to_string();
+    let instance = format!("serviceName=stored&ip=127.0.0.1&port={port}&ephemeral=false");
+    let register = format!("/nacos/v1/ns/instance?{instance}");
+    until("the write succeeds", || send(&cluster.nodes[0], "POST", &register).status == 200);
+    change_instance(&cluster.nodes[0], "POST", "127.0.0.1", 7);
+    wait_listed(&cluster.nodes[0], &[7]);
+    let home = AgentEnv::new(&cluster.nodes[0].address());
+    home.write("p", "{{ services.stored[0].port }}");
+    home.write("e", "{{ services.orders[0].port }}");
+    let files = "--watch stored --watch orders --template p=stored --template e=orders";
+    let agent = home.start(files);
+    home.wait_for("stored", &port);
+    drop(agent);
+    cluster.nodes[1..].iter_mut().for_each(Server::kill);
+
+    // Simulate files that were written from changes which this node has missed.
+    ["stored", "orders"].into_iter().for_each(|name| home.write(name, "newer"));
+    let agent = home.start(&format!("{files} --template p=new"));
+    home.wait_for("orders", "7");
+    home.wait_for("new", &port);
+    agent.wait_problem("cannot confirm");
+    assert_eq!(home.read("stored"), "newer");
+    cluster.nodes[1].respawn();
+    home.wait_for("stored", &port);
 }
 
 #[test]

@@ -105,19 +105,25 @@ impl Group {
     }
 
     /// Stores the merged instance list. The first update waits for all services; later updates do
-    /// not wait for a new service.
+    /// not wait for a new service, and a confirmed list includes only confirmed ones.
     fn publish(&self) {
         let (store, members) = (&self.watch.context.store, self.members.borrow());
         let slot = &store.services[&self.watch.key];
-        let is_confirmed = |slot| store::source(slot) == Some(Source::Confirmed);
-        let has_all = || members.values().all(|member| is_confirmed(&member.slot));
-        if is_confirmed(slot) || self.is_complete.get() && has_all() {
+        let sources = members.values().map(|member| store::source(&member.slot));
+        let source = match store::source(slot) {
+            Some(Source::Confirmed) => Some(Source::Confirmed),
+            _ if self.is_complete.get() => sources.min().unwrap_or(Some(Source::Confirmed)),
+            _ => None,
+        };
+        if let Some(source) = source.filter(|source| *source != Source::Cache) {
             let mut all = Vec::new();
-            for (name, member) in members.iter() {
+            for (name, member) in
+                members.iter().filter(|it| store::source(&it.1.slot) >= Some(source))
+            {
                 let named = |it: &Instance| Instance { service: name.clone(), ..it.clone() };
                 all.extend(store::get(&member.slot).unwrap_or_default().iter().map(named));
             }
-            store.update(slot, all, Source::Confirmed);
+            store.update(slot, all, source);
         }
     }
 }

@@ -3,19 +3,24 @@
 //! A server keeps a service for some time after its last instance has left. If a stream begins with
 //! an empty list of a service that the server does not have, the server may have lost its data, so
 //! the last list is retained.
+//!
+//! A server without a quorum rejects the stream if it may have missed changes of persistent
+//! instances. If the agent has no list, a query provides an unconfirmed one instead.
 
 use super::Watch;
 use crate::client::Connection;
-use crate::client::grpc::{CallError, PERMISSION_DENIED, Responses};
+use crate::client::grpc::{CallError, PERMISSION_DENIED, Responses, UNAVAILABLE};
 use crate::store::{self, Instance, Slot, Source};
 use nacre_proto::typed::naming::{
-    ListServicesRequest, ListServicesResponse, Service, SubscribeRequest, SubscribeResponse,
+    ListServicesRequest, ListServicesResponse, QueryInstancesRequest, QueryInstancesResponse,
+    Service, SubscribeRequest, SubscribeResponse,
 };
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 const SUBSCRIBE: &str = "/nacre.naming.v1.NamingService/Subscribe";
+const QUERY_INSTANCES: &str = "/nacre.naming.v1.NamingService/QueryInstances";
 const LIST_SERVICES: &str = "/nacre.naming.v1.NamingService/ListServices";
 
 /// The largest page that a server accepts.
@@ -58,9 +63,18 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
             // providers have had time to re-register. Send 1, because the real revision could be
             // ahead of the server's clock.
             after_revision: last_list().is_some().into(),
+            require_current: true,
             ..SubscribeRequest::default()
         };
-        context.client.stream(connection, SUBSCRIBE, &request, read).await
+        let result = context.client.stream(connection, SUBSCRIBE, &request, read).await;
+        let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
+        if is_rejected && store::source(&slot).is_none() {
+            let request = QueryInstancesRequest { service: request.service, ..Default::default() };
+            let query = context.client.unary(connection, QUERY_INSTANCES, &request, Duration::ZERO);
+            let QueryInstancesResponse { instances, .. } = query.await?;
+            context.store.update(&slot, store::enabled_instances(instances), Source::Unconfirmed);
+        }
+        result
     };
     watch.run(attempt).await;
 }

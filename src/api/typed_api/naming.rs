@@ -37,6 +37,9 @@ use std::time::Duration;
 const LEASE_MS_DEFAULT: u32 = 30_000;
 const LEASE_RANGE_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
+const STALE_SERVER_ERROR: &str =
+    "this server cannot confirm that its instance list is current; retry on another server";
+
 const PAGE_SIZE_DEFAULT: u32 = 100;
 const PAGE_SIZE_MAX: u32 = 1_000;
 
@@ -273,6 +276,7 @@ struct Update {
 }
 
 pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+    Box::pin(confirm_current(caller, message)).await?;
     let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
     let mut position = None;
@@ -321,6 +325,28 @@ fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, 
         caller.api.metrics.inc(Counter::LimitSubscribedServices);
     })?;
     Ok((feed, filter, request.after_revision, request.deltas))
+}
+
+/// Implements `require_current`: waits until this node has applied all committed changes, unless the
+/// service has only ephemeral instances, which do not depend on the Raft log.
+async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
+    let Some(barrier) = &caller.api.read_barrier else { return Ok(()) };
+    let request: SubscribeRequest = decode(message)?;
+    if !request.require_current {
+        return Ok(());
+    }
+    let name = parse_name(request.service)?;
+    caller.authorize_service(Action::Read, &name).await?;
+    let entry = caller.api.tables.services().get(&key_of(&name, true)?);
+    if entry.is_none_or(|entry| entry.instances.is_empty()) {
+        let (clusters, needs) = (String::new(), MustExist::Nothing);
+        let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
+        let reply = caller.api.call_shard(call).await?;
+        if matches!(reply, CallResult::Instances { view, .. } if !view.is_empty()) {
+            return Ok(());
+        }
+    }
+    barrier.wait().await.map_err(|_| CallError::busy(STALE_SERVER_ERROR).into())
 }
 
 /// Waits until a service has instances again, or until the re-registration period ends.
