@@ -126,6 +126,7 @@ fn env_config_is_parsed_according_to_its_format() {
             "{\n\t\"a\": {\"b\":[1e3, \"\\ud83d\\ude00\"]}}",
             "A_B_0=1e3 A_B_1=\u{1f600}",
         ),
+        ("list", "properties", "a[0]=x\nb[0].ip=y", "A_0=x B_0_IP=y"),
         ("d", "text", "a: [1]\nb.c: 2\nb_c: 2", "A=[1] B_C=2"),
     ] {
         let mut agent = publish_as(data_id, kind, content);

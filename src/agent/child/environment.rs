@@ -97,7 +97,9 @@ impl Builder<'_> {
     fn add(&mut self, key: &str, value: &str) -> Result<(), EnvironmentError> {
         let upper =
             |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' };
-        let name: String = self.prefix.chars().chain(key.chars().map(upper)).collect();
+        // Spring's `hosts[0]` gets the same name as the first item of a YAML list.
+        let key = key.chars().filter(|it| *it != ']').map(upper);
+        let name: String = self.prefix.chars().chain(key).collect();
         // Checked here, because a restart would stop the old child before the new one fails.
         self.bytes += name.len() + value.len() + 2;
         if self.bytes > ENVIRONMENT_BYTES_MAX {
