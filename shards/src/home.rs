@@ -243,6 +243,7 @@ impl HomeState {
     /// Sends queued requests and at most `pushes` pushes. Call once per event-loop turn.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         self.cx.env.queues.flush(turn);
+        self.cx.conns.withdraw_some(&mut self.cx.env, turn);
         if self.cx.env.phase == Phase::Stopping {
             let mut left = pushes;
             while let Err(close) = self.cx.conns.reset_some(&mut self.cx.env, &mut left, turn) {
@@ -330,6 +331,7 @@ impl HomeState {
     /// Returns true if [`HomeState::drain`] has work to do.
     pub fn has_work(&self) -> bool {
         match self.cx.env.phase {
+            _ if self.cx.conns.has_withdrawals() => true,
             Phase::Stopping => self.cx.conns.has_pending_resets(),
             _ => {
                 let configs = self.listeners.has_work() || self.config_watches.has_work();
@@ -374,7 +376,7 @@ impl HomeState {
         self.cx.conns.remove(conn);
     }
 
-    /// Closes a connection and immediately withdraws its publications and subscriptions.
+    /// Closes a connection and withdraws its publications and subscriptions.
     pub(crate) fn close(&mut self, Close(conn, reason): Close, turn: &mut Turn<'_>) {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;

@@ -15,6 +15,9 @@ pub const REJECTION_DELAY_MS: u32 = 1_000;
 /// Pushes per event-loop turn, so that a service with 100,000 subscribers does not delay others.
 pub const PUSHES_PER_TURN_MAX: usize = 1_024;
 
+/// Publications of a closed connection that are withdrawn per event-loop turn, in about 1 ms.
+pub const WITHDRAWALS_PER_TURN_MAX: usize = 256;
+
 /// Filtered bodies cached per service and core. The filter is the client's `clusters` text, so
 /// there can be any number; further ones are built for each use.
 pub const FILTERED_BODIES_MAX: usize = 16;

@@ -31,6 +31,7 @@ use crate::message::profile::Profile;
 use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use ahash::RandomState;
+use std::collections::VecDeque;
 
 /// The connections of one home core.
 pub struct Connections {
@@ -42,6 +43,8 @@ pub struct Connections {
     reset_cursor: u32,
     /// Running time in ms until which a disconnect is attributed to a stall of this process.
     stall_window_until_ms: u64,
+    /// Closed connections with more publications than are withdrawn in one turn.
+    withdrawals: VecDeque<setup::Withdrawal>,
 }
 
 /// A request from a component to close a connection. The caller must do so before anything else,
@@ -58,6 +61,7 @@ impl Connections {
             setup_rate: storm,
             reset_cursor: 0,
             stall_window_until_ms: 0,
+            withdrawals: VecDeque::new(),
         }
     }
 

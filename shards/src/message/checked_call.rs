@@ -101,7 +101,7 @@ pub enum CheckedCall {
     },
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct InstanceAddr {
     pub ip: Box<str>,
     pub port: i32,

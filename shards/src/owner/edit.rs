@@ -12,6 +12,7 @@ use crate::naming::replicated::{Checker, pairs_json};
 use crate::owner::settings::approved;
 use crate::owner::table::ServiceTable;
 use nacre_proto::code::Code;
+use std::collections::HashSet;
 
 type Outcome = Result<CallResult, CallError>;
 
@@ -80,6 +81,7 @@ pub(super) fn api_addresses(
         |host: &Host| ephemeral.is_none_or(|ephemeral| ephemeral == host.ephemeral());
     let all = service.hosts().filter(|host| matches_kind(host));
     let all = all.map(|host| (addr(host.ip(), host.port(), host.cluster()), host.ephemeral()));
+    let addresses: HashSet<_> = addresses.iter().collect();
     let selected = all.filter(|(addr, _)| addresses.is_empty() || addresses.contains(addr));
     CallResult::InstanceRefs(selected.collect())
 }

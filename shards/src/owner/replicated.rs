@@ -17,7 +17,7 @@ use crate::owner::heartbeats::Heartbeats;
 use crate::owner::proposals::Proposals;
 use crate::time::Now;
 use std::cmp::Ordering;
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 /// How long ephemeral registrations are rejected after a persistent one was approved. Exceeds the
@@ -298,10 +298,8 @@ fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec
         entry.overrides.iter().filter(|over| !is_registered(over)).cloned().collect();
     let Some(part) = &mut service.replicated else { return Vec::new() };
     let old = std::mem::take(&mut part.expired_overrides);
-    let since = |over: &Arc<Override>| {
-        let previous = old.iter().find(|(previous, _)| Arc::ptr_eq(previous, over));
-        previous.map_or(now_ms, |(_, since_ms)| *since_ms)
-    };
+    let previous: HashMap<_, _> = old.iter().map(|(over, ms)| (Arc::as_ptr(over), *ms)).collect();
+    let since = |over: &Arc<Override>| previous.get(&Arc::as_ptr(over)).copied().unwrap_or(now_ms);
     part.expired_overrides = unused.iter().map(|over| (over.clone(), since(over))).collect();
     let due = part.expired_overrides.iter().filter(|(_, since_ms)| now_ms >= since_ms + expired_ms);
     due.map(|(over, _)| over.clone()).take(OVERRIDE_REMOVALS_MAX).collect()

@@ -7,8 +7,8 @@ use crate::home::conns::published::PublishedServices;
 use crate::home::conns::{Close, Connections};
 use crate::home::env::Env;
 use crate::home::turn::{Phase, Turn};
-use crate::key::ConnKey;
-use crate::limits::CLIENT_IP_BYTES_MAX;
+use crate::key::{ConnKey, ServiceKey};
+use crate::limits::{CLIENT_IP_BYTES_MAX, WITHDRAWALS_PER_TURN_MAX};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::{Module, Profile, Source};
 use crate::message::waiter::Waiter;
@@ -19,6 +19,13 @@ use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::quirks::Quirks;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
+
+/// The publications of a closed connection that are still to be withdrawn.
+pub(super) struct Withdrawal {
+    conn: ConnKey,
+    services: std::vec::IntoIter<ServiceKey>,
+    is_redirected: bool,
+}
 
 impl Connection {
     pub fn record_activity(&mut self, now_ms: u64) {
@@ -106,11 +113,27 @@ impl Connections {
         is_redirected: bool,
         turn: &mut Turn<'_>,
     ) {
-        let waiter = Waiter::without_response(conn);
-        if env.phase == Phase::Stopping {
-            return;
+        if env.phase != Phase::Stopping {
+            let services = published.into_list().into_iter();
+            self.withdraw_slice(env, Withdrawal { conn, services, is_redirected }, turn);
         }
-        for service in published.into_list() {
+    }
+
+    pub(crate) fn has_withdrawals(&self) -> bool {
+        !self.withdrawals.is_empty()
+    }
+
+    /// Continues the withdrawals of one closed connection.
+    pub(crate) fn withdraw_some(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
+        if let Some(withdrawal) = self.withdrawals.pop_front() {
+            self.withdraw_slice(env, withdrawal, turn);
+        }
+    }
+
+    fn withdraw_slice(&mut self, env: &mut Env, mut rest: Withdrawal, turn: &mut Turn<'_>) {
+        let Withdrawal { conn, is_redirected, .. } = rest;
+        let waiter = Waiter::without_response(conn);
+        for service in rest.services.by_ref().take(WITHDRAWALS_PER_TURN_MAX) {
             let owner = env.map.owner(&service);
             if env.settings.has_bug(PlantedBug::WithdrawIsRefusable)
                 && !env.queues.has_capacity(owner, turn)
@@ -122,6 +145,9 @@ impl Connections {
                 false => CoreRequest::Withdraw { waiter, service },
             };
             env.queues.send_or_queue(owner, request, turn);
+        }
+        if !rest.services.as_slice().is_empty() {
+            self.withdrawals.push_back(rest);
         }
     }
 

@@ -1,4 +1,5 @@
 use crate::home::fixture::{Fixture, conn_key, only_reply, requests, service, setup, text};
+use crate::limits::WITHDRAWALS_PER_TURN_MAX;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
 use crate::message::waiter::Waiter;
@@ -77,6 +78,20 @@ fn disconnect_withdraws_publications_and_subscriptions() {
         [],
         "a second disconnect has no effect"
     );
+}
+
+#[test]
+fn many_publications_are_withdrawn_in_slices() {
+    let mut bench = Fixture::new(Settings::default());
+    let conn = bench.client(1);
+    for n in 0..2 * WITHDRAWALS_PER_TURN_MAX + 1 {
+        bench.register(conn, &service(n), "registerInstance");
+    }
+    let mut slices = vec![requests(&bench.handle(Message::Disconnected { conn })).len()];
+    while bench.home.has_work() {
+        slices.push(requests(&bench.drain()).len());
+    }
+    assert_eq!(slices, [WITHDRAWALS_PER_TURN_MAX, WITHDRAWALS_PER_TURN_MAX, 1]);
 }
 
 #[test]
