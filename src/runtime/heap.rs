@@ -137,6 +137,11 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     Some(Reservation(bytes as isize)).filter(|_| admit(0))
 }
 
+/// Reserves memory for `copies` copies of a stored value. A small value is always admitted.
+pub fn reserve_copies(bytes: usize, copies: usize) -> Option<Reservation> {
+    reserve(if bytes > UNCHECKED_BYTES { bytes.saturating_mul(copies) } else { 0 })
+}
+
 /// Reserves memory for the parsed form of a request.
 pub fn reserve_parsed(bytes: usize) -> Result<Reservation, RequestError> {
     let error = || if bytes as u64 > limit() { RequestError::TooLarge } else { RequestError::Busy };

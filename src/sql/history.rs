@@ -5,6 +5,7 @@ use super::limits::HISTORY_SEARCHED_MAX;
 use super::rows::{COPIER, Tenants, read_comment, read_extras};
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
+use nacre_runtime::heap;
 use nacre_shards::config::details::{self, Details, PackedDetails};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
@@ -52,7 +53,7 @@ pub fn execute(
         StateQuery::Row { key, number } => {
             let rows = session.read(sql::HISTORY_ROW, &[(*number).into()])?;
             let row = read_all(rows, tenants, true).pop().filter(|row| row.key == *key);
-            StateReply::Row(row.map(Box::new))
+            row_reply(row)
         }
         StateQuery::Previous { key, id } => {
             let values = [vec![(*id).into()], named(key), vec![COPIER.into()]].concat();
@@ -60,7 +61,7 @@ pub fn execute(
             if rows.is_empty() {
                 rows = session.read(sql::HISTORY_BEFORE, &values)?;
             }
-            StateReply::Row(read_all(rows, tenants, true).pop().map(Box::new))
+            row_reply(read_all(rows, tenants, true).pop())
         }
         StateQuery::Namespaces
         | StateQuery::Baselines { .. }
@@ -70,6 +71,16 @@ pub fn execute(
             StateReply::Failed("this query is served from memory, not from the database".to_owned())
         }
     })
+}
+
+/// Drops a row that the memory budget has no room for. Its size is unknown until it has been read,
+/// but this thread reads one row at a time.
+fn row_reply(row: Option<HistoryRow>) -> StateReply {
+    let bytes = row.as_ref().and_then(|row| row.content.as_ref()).map_or(0, String::len);
+    match heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES - 1) {
+        Some(_) => StateReply::Row(row.map(Box::new)),
+        None => StateReply::NoMemory,
+    }
 }
 
 fn read_all(rows: Vec<Row>, tenants: Tenants, with_content: bool) -> Vec<HistoryRow> {

@@ -60,6 +60,46 @@ fn typed_readers_of_a_large_config_fit_in_memory() {
 }
 
 #[test]
+fn small_requests_that_copy_a_large_config_fit_in_memory() {
+    let server = limited_server();
+    let content = "y".repeat(8 * MB);
+    for version in 1..=2 {
+        let content = format!("\n{content}{version}");
+        until("the write fits", || publish(&server, "public", "c", &content).status == 200);
+    }
+    let call = |method, route: &str, body: &str| {
+        let target = format!("/nacos/v3/{route}&dataId=c&groupName=g");
+        send_with(&server, method, &target, "content-type: application/json\r\n", body.as_bytes())
+    };
+    let rows = call("GET", "admin/cs/history/list?pageNo=1&pageSize=9", "").data();
+    let [update, insert] = [0, 1].map(|at| rows["pageItems"][at]["id"].as_str().unwrap());
+    let id = call("GET", "admin/cs/config?", "").data()["id"].as_str().unwrap().to_owned();
+    let clone = json!([{"cfgId": id, "dataId": "copy"}]).to_string();
+    let requests = [
+        ("GET", format!("admin/cs/history?nid={update}"), ""),
+        ("GET", format!("admin/cs/history?nid={insert}"), ""),
+        ("GET", format!("admin/cs/history/previous?id={id}"), ""),
+        ("GET", format!("console/cs/history/detail?nid={update}"), ""),
+        ("POST", "console/nacre/review?content=x".to_owned(), ""),
+        ("PUT", "admin/cs/config/metadata?desc=d".to_owned(), ""),
+        (
+            "POST",
+            "console/cs/config/clone?targetNamespaceId=public&policy=SKIP".to_owned(),
+            &*clone,
+        ),
+    ];
+    for (method, route, body) in &requests {
+        send_concurrently(32, |_| call(method, route, body).status);
+    }
+    // The rejections are temporary.
+    until("an update fits", || call("PUT", &requests[5].1, "").status == 200);
+    until("a history row fits", || {
+        let row = call("GET", &requests[0].1, "");
+        row.status == 200 && row.data()["content"] == format!("\n{content}1")
+    });
+}
+
+#[test]
 fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let mut server = Server::start();
     // Each control character is stored as a six-byte escape. Only one copy fits in memory.

@@ -4,7 +4,7 @@
 use crate::codec::DecodeError;
 use crate::config::class::{ConfigClass, is_encoded_group, is_internal_group};
 use crate::config::details::PackedDetails;
-use crate::config::entry::Entry;
+use crate::config::entry::{Entry, Variant};
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::durable::baseline::{BaselinesUnsupported, Sources};
@@ -92,6 +92,8 @@ pub enum StateReply {
     Baselines(Result<Sources, BaselinesUnsupported>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     Current,
+    /// There is no memory for the row's content now.
+    NoMemory,
     /// The rows cannot be read now.
     Failed(String),
 }
@@ -138,6 +140,10 @@ pub struct HistoryGray {
 }
 
 impl HistoryRow {
+    /// A content is loaded only if this many copies fit, so that loaded rows leave enough memory to
+    /// decrypt and encode them.
+    pub const CONTENT_COPIES: usize = 4;
+
     pub fn class(&self) -> ConfigClass {
         ConfigClass::new(self.key.name().group, self.key.name().data_id, self.details.get().tags)
     }
@@ -184,15 +190,14 @@ impl HistoryRow {
         name(self) == name(newer)
     }
 
-    /// The content of the row's variant in the current config.
-    pub fn content_in(&self, entry: &Entry) -> Option<String> {
+    /// The variant of the current config that has the row's content.
+    pub fn variant_in<'a>(&self, entry: &'a Entry) -> Option<&'a Variant> {
         let variant = match &self.gray {
             None => entry.formal.as_ref(),
             Some(gray) => entry.gray(&gray.name).map(|gray| &gray.variant),
         };
         // A different md5 means that a history row between this one and the config was lost.
-        let same = variant.filter(|variant| variant.md5 == self.md5);
-        same.map(|variant| variant.content().into_owned())
+        variant.filter(|variant| variant.md5 == self.md5)
     }
 }
 
@@ -425,8 +430,8 @@ mod tests {
         assert_eq!((gray.content.as_deref(), plain.gray.is_none()), (None, true));
         assert_eq!((plain.location, plain.is_same_variant(gray)), (ContentLocation::After, false));
         let entry = state.kinds.configs.entries.get(key().name()).unwrap();
-        assert_eq!(plain.content_in(entry).as_deref(), Some("one"));
-        assert_eq!(gray.content_in(entry).as_deref(), Some("two"));
+        assert_eq!(plain.variant_in(entry).map(Variant::content).as_deref(), Some("one"));
+        assert_eq!(gray.variant_in(entry).map(Variant::content).as_deref(), Some("two"));
         assert!(
             HistoryRow::read(1, b"\x01", true).is_err()
                 && HistoryRow::read_content(b"\x02x").is_err()

@@ -276,7 +276,8 @@ impl ScratchState {
     fn fill_content(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());
-            row.content = entry.and_then(|entry| row.content_in(entry));
+            row.content =
+                entry.and_then(|entry| Some(row.variant_in(entry)?.content().into_owned()));
         }
     }
 

@@ -87,6 +87,12 @@ impl Document {
         self
     }
 
+    /// Accounts for large strings in the document's values.
+    pub fn with_held_bytes(mut self, bytes: usize) -> Self {
+        self.held_bytes += bytes;
+        self
+    }
+
     /// Wraps the document in a successful `Result`.
     pub fn in_envelope(self) -> Self {
         self.prepend(r#"{"code":0,"message":"success","data":"#).text("}")

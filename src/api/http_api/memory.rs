@@ -53,6 +53,11 @@ pub(super) fn reserve(bytes: usize) -> Result<Reservation, CallError> {
     heap::reserve(bytes).ok_or_else(exhausted)
 }
 
+/// Reserves memory for `copies` copies of a stored value.
+pub(super) fn reserve_copies(bytes: usize, copies: usize) -> Result<Reservation, CallError> {
+    heap::reserve_copies(bytes, copies).ok_or_else(exhausted)
+}
+
 /// Fails if a list that is being collected is long, and the memory budget is exhausted.
 pub(super) fn check_collected(rows: usize) -> Result<(), CallError> {
     const UNCHECKED_ROWS: usize = 512;

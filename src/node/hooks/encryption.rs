@@ -5,8 +5,10 @@
 
 mod aes;
 
+use nacre_runtime::heap::{self, Reservation};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
+use nacre_shards::message::result::CallError;
 use std::borrow::Cow;
 
 /// The dataId prefix of encrypted configs; the algorithm name follows.
@@ -56,7 +58,18 @@ pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
     aes::encrypt(key, content)
 }
 
-/// Returns a variant's decrypted content, for readers without an encryption plugin.
+/// Reserves memory to decode or decrypt a stored content of `bytes`, and to copy the result.
+pub fn reserve_decoding(bytes: usize) -> Result<Reservation, CallError> {
+    heap::reserve_copies(bytes, 2).ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))
+}
+
+/// [`plaintext`] within the memory budget.
+pub fn try_plaintext<'a>(data_id: &str, variant: &'a Variant) -> Result<Cow<'a, str>, CallError> {
+    reserve_decoding(variant.escaped.len()).map(|_reservation| plaintext(data_id, variant))
+}
+
+/// Returns a variant's decrypted content, for readers without an encryption plugin. The caller must
+/// have accounted for its memory.
 pub fn plaintext<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
     decrypted(data_id, variant.details().encrypted_data_key, variant.content())
 }
@@ -85,18 +98,18 @@ pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
 ///
 /// As in Nacos, the MD5 of an encrypted config is that of the ciphertext, but an HTTP client may
 /// send the MD5 of the plaintext. `None` if it must be compared as sent.
-pub fn stored_md5(entry: &Entry, client_md5: &str) -> Option<String> {
+pub fn stored_md5(entry: &Entry, client_md5: &str) -> Result<Option<String>, CallError> {
     let data_id = entry.key.name().data_id;
-    if !uses_encryption(data_id) {
-        return None;
+    let variants = || entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
+    if !uses_encryption(data_id) || variants().any(|variant| variant.md5.eq_hex(client_md5)) {
+        return Ok(None);
     }
-    let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
-    let is_copy = |variant: &&Variant| {
-        let is_encrypted = !variant.details().encrypted_data_key.is_empty();
-        is_encrypted && Md5::digest(&plaintext(data_id, variant)).eq_hex(client_md5)
-    };
-    let copy = variants.into_iter().find(is_copy)?;
-    Some(String::from_utf8_lossy(&copy.md5.hex()).into_owned())
+    for variant in variants().filter(|variant| !variant.details().encrypted_data_key.is_empty()) {
+        if Md5::digest(&try_plaintext(data_id, variant)?).eq_hex(client_md5) {
+            return Ok(Some(variant.md5.to_hex()));
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::jobs::{self, Deadline, JobError};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
 use nacre_runtime::executor::cooperate;
-use nacre_runtime::panic;
+use nacre_runtime::{heap, panic};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::gray::{BETA, TAG_PREFIX};
 use nacre_shards::config::md5::Md5Hasher;
@@ -45,7 +45,7 @@ impl Plugins {
             self.check_format(request).await?;
         }
         if self.encryption && !has_key {
-            encrypt(tables, request);
+            encrypt(tables, request).await?;
         }
         hash_content(request).await;
         Ok(())
@@ -60,7 +60,9 @@ impl Plugins {
     ) -> Result<(), CallError> {
         for item in &mut batch.items {
             let entry = current_entry(tables, &item.request).filter(|_| self.encryption);
-            if let Some(stored) = entry.and_then(|it| encryption::stored_md5(&it, &item.base_md5)) {
+            if let Some(entry) = entry
+                && let Some(stored) = encryption::stored_md5(&entry, &item.base_md5)?
+            {
                 item.base_md5 = stored;
             }
             if item.action == BatchAction::Publish {
@@ -93,23 +95,50 @@ impl Plugins {
     }
 }
 
-fn encrypt(tables: &Tables, request: &mut Request) {
-    let data_id = request.data_id.as_deref().unwrap_or_default();
-    if !encryption::uses_encryption(data_id) {
-        return;
+/// Encrypts the content if the dataId selects encryption: in a job, if it or a content that it is
+/// compared with is large.
+async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
+    /// The binary ciphertext, and its hex encoding of twice the size.
+    const COPIES: usize = 3;
+    if !encryption::uses_encryption(request.data_id.as_deref().unwrap_or_default()) {
+        return Ok(());
     }
     let entry = current_entry(tables, request);
-    let current = entry.as_deref().and_then(|entry| replaced_variant(entry, request));
-    let content = request.content.as_deref().unwrap_or_default();
-    let encrypted = encryption::encrypt(data_id, content, current);
-    let to_stored_md5 = |md5: &Text<'_>| encryption::stored_md5(entry.as_deref()?, md5);
-    if let Some(stored) = request.cas_md5.as_ref().and_then(to_stored_md5) {
+    let stored = |entry: &Entry| {
+        let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
+        variants.map(|variant| variant.escaped.len() / 2).max()
+    };
+    let bytes = request.content.as_deref().map_or(0, str::len);
+    let bytes = bytes.max(entry.as_deref().and_then(stored).unwrap_or(0));
+    if bytes <= heap::UNCHECKED_BYTES {
+        return encrypt_content(entry.as_deref(), request);
+    }
+    // The request keeps its name, which the error of a batch reports.
+    let content = request.content.take();
+    let mut owned = Request { content, ..request.clone() };
+    let job = move || {
+        let busy = || CallError::busy("not enough memory to encrypt the content; retry later");
+        let _reservation = heap::reserve_copies(bytes, COPIES).ok_or_else(busy)?;
+        encrypt_content(entry.as_deref(), &mut owned).map(|()| owned)
+    };
+    *request = jobs::run("encryption", job).await??;
+    Ok(())
+}
+
+fn encrypt_content(entry: Option<&Entry>, request: &mut Request) -> Result<(), CallError> {
+    if let (Some(entry), Some(md5)) = (entry, &request.cas_md5)
+        && let Some(stored) = encryption::stored_md5(entry, md5)?
+    {
         request.cas_md5 = Some(stored.into());
     }
-    if let Some(encrypted) = encrypted {
+    let data_id = request.data_id.as_deref().unwrap_or_default();
+    let current = entry.and_then(|entry| replaced_variant(entry, request));
+    let content = request.content.as_deref().unwrap_or_default();
+    if let Some(encrypted) = encryption::encrypt(data_id, content, current) {
         request.content = Some(encrypted.content.into());
         request.addition.0.push((Text::from(DATA_KEY_FIELD), encrypted.key.into()));
     }
+    Ok(())
 }
 
 fn current_entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {

@@ -2,10 +2,19 @@
 
 use super::limits::HISTORY_ROWS_PER_JOB;
 use super::replica::Replica;
+use nacre_runtime::heap;
 use nacre_shards::durable::Table;
 use nacre_shards::durable::history::ContentLocation;
 use nacre_shards::durable::query::{HistoryRow, RowsToRead, StateQuery, StateReply};
 use nacre_storage::raft::{Group, StoreError};
+
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("{}", heap::RESPONSE_REJECTED)]
+    NoMemory,
+}
 
 /// Executes a history query over the selected rows.
 pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToRead) -> StateReply {
@@ -18,28 +27,27 @@ pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToR
         StateQuery::Previous { id, .. } => {
             read_previous(group, *id, selection).await.map(StateReply::Row)
         }
-        StateQuery::Recent { .. } => read_rows(group, &selection.numbers, false)
+        StateQuery::Recent { .. } => read_rows(group, &selection.numbers)
             .await
             .map(|rows| StateReply::Recent { rows, rest: selection.rest }),
-        _ => read_rows(group, &selection.numbers, false)
+        _ => read_rows(group, &selection.numbers)
             .await
             .map(|rows| StateReply::Page { total: selection.total, rows }),
     };
-    reply.unwrap_or_else(|error| StateReply::Failed(error.message().to_owned()))
+    reply.unwrap_or_else(|error| match error {
+        ReadError::Store(error) => StateReply::Failed(error.message().to_owned()),
+        ReadError::NoMemory => StateReply::NoMemory,
+    })
 }
 
-/// Reads history rows by number, skipping rows that have been deleted.
-async fn read_rows(
-    group: &Group<Replica>,
-    numbers: &[u64],
-    with_content: bool,
-) -> Result<Vec<HistoryRow>, StoreError> {
+/// Reads history rows by number, without contents, skipping rows that have been deleted.
+async fn read_rows(group: &Group<Replica>, numbers: &[u64]) -> Result<Vec<HistoryRow>, ReadError> {
     let mut all = Vec::with_capacity(numbers.len());
     for numbers in numbers.chunks(HISTORY_ROWS_PER_JOB) {
         let keys = numbers.iter().map(|number| HistoryRow::key(*number)).collect();
         let numbers = numbers.to_vec();
         let read = move |at: usize, value: Option<&[u8]>| {
-            let read = value.map(|value| HistoryRow::read(numbers[at], value, with_content));
+            let read = value.map(|value| HistoryRow::read(numbers[at], value, false));
             read.transpose().map_err(|error| format!("history row {}: {error}", numbers[at]))
         };
         all.extend(group.records(Table::History, keys, read).await?.into_iter().flatten());
@@ -52,23 +60,24 @@ async fn row_with_content(
     group: &Group<Replica>,
     number: u64,
     selection: &RowsToRead,
-) -> Result<Option<Box<HistoryRow>>, StoreError> {
-    let Some(mut row) = read_rows(group, &[number], true).await?.pop() else { return Ok(None) };
+) -> Result<Option<Box<HistoryRow>>, ReadError> {
+    let Some(mut row) = read_rows(group, &[number]).await?.pop() else { return Ok(None) };
     row.content = match row.location {
-        ContentLocation::Inline => row.content,
-        ContentLocation::Separate => read_content(group, number).await?,
+        ContentLocation::Inline | ContentLocation::Separate => read_content(group, &row).await?,
         ContentLocation::After => match read_successor(group, &row, selection).await? {
             Successor::Row(next) if next.md5 != row.md5 => return Err(missing_content(number)),
-            Successor::Row(next) => match next.location {
-                ContentLocation::Inline => next.content,
-                _ => read_content(group, next.number).await?,
-            },
-            Successor::None => selection.entry.as_ref().and_then(|entry| row.content_in(entry)),
+            Successor::Row(next) => read_content(group, &next).await?,
+            Successor::None => {
+                let current = selection.entry.as_ref().and_then(|entry| row.variant_in(entry));
+                current
+                    .map(|it| load(it.escaped.len(), || it.content().into_owned()))
+                    .transpose()?
+            }
             Successor::Dropped => None,
         },
     };
     // Content is deleted together with its row, so an existing row without content is an error.
-    if row.content.is_none() && !read_rows(group, &[number], false).await?.is_empty() {
+    if row.content.is_none() && !read_rows(group, &[number]).await?.is_empty() {
         return Err(missing_content(number));
     }
     Ok(row.content.is_some().then(|| Box::new(row)))
@@ -88,11 +97,11 @@ async fn read_successor(
     group: &Group<Replica>,
     row: &HistoryRow,
     selection: &RowsToRead,
-) -> Result<Successor, StoreError> {
+) -> Result<Successor, ReadError> {
     let newer: Vec<u64> =
         selection.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
     for numbers in newer.chunks(HISTORY_ROWS_PER_JOB) {
-        let found = read_rows(group, numbers, true).await?;
+        let found = read_rows(group, numbers).await?;
         if found.len() < numbers.len() {
             return Ok(Successor::Dropped);
         }
@@ -103,21 +112,36 @@ async fn read_successor(
     Ok(Successor::None)
 }
 
-/// The content of a row whose content is stored separately.
-async fn read_content(group: &Group<Replica>, number: u64) -> Result<Option<String>, StoreError> {
-    let read = move |_, value: Option<&[u8]>| {
-        let read = value.map(HistoryRow::read_content).transpose();
-        read.map_err(|error| format!("content of history row {number}: {error}"))
+/// The content that is stored in or beside a row.
+async fn read_content(
+    group: &Group<Replica>,
+    row: &HistoryRow,
+) -> Result<Option<String>, ReadError> {
+    let (number, is_inline) = (row.number, row.location == ContentLocation::Inline);
+    let decode = move |value: &[u8]| match is_inline {
+        true => HistoryRow::read(number, value, true).map(|row| row.content),
+        false => HistoryRow::read_content(value).map(Some),
     };
-    let mut contents =
-        group.records(Table::HistoryRow, vec![HistoryRow::key(number)], read).await?;
-    Ok(contents.pop().flatten())
+    let read = move |_, value: Option<&[u8]>| match value
+        .map(|value| load(value.len(), || decode(value)))
+        .transpose()
+    {
+        Ok(Some(Err(error))) => Err(format!("content of history row {number}: {error}")),
+        loaded => Ok(loaded.map(|content| content.and_then(Result::ok).flatten())),
+    };
+    let table = if is_inline { Table::History } else { Table::HistoryRow };
+    group.records(table, vec![HistoryRow::key(number)], read).await?.pop().unwrap_or(Ok(None))
 }
 
-fn missing_content(number: u64) -> StoreError {
-    StoreError::Rejected(format!(
-        "the content of history row {number} is missing; run `nacre verify`"
-    ))
+/// Copies a content of `bytes` if the memory budget allows it.
+fn load<T>(bytes: usize, copy: impl FnOnce() -> T) -> Result<T, ReadError> {
+    let reservation = heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES);
+    reservation.map(|_reservation| copy()).ok_or(ReadError::NoMemory)
+}
+
+fn missing_content(number: u64) -> ReadError {
+    let text = format!("the content of history row {number} is missing; run `nacre verify`");
+    StoreError::Rejected(text).into()
 }
 
 /// Reads the row with `id`, or else the newest with a lower number, including its content.
@@ -125,11 +149,11 @@ async fn read_previous(
     group: &Group<Replica>,
     id: u64,
     selection: RowsToRead,
-) -> Result<Option<Box<HistoryRow>>, StoreError> {
+) -> Result<Option<Box<HistoryRow>>, ReadError> {
     let mut before = None;
     let mut found = None;
     for chunk in selection.numbers.chunks(HISTORY_ROWS_PER_JOB) {
-        for row in read_rows(group, chunk, false).await? {
+        for row in read_rows(group, chunk).await? {
             if row.id == id {
                 found = Some(row.number);
                 break;

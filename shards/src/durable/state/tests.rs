@@ -137,7 +137,7 @@ impl Fixture {
                     None => {
                         let entry =
                             self.state.kinds.configs.entries.get(target.key.name()).unwrap();
-                        target.content_in(entry).unwrap()
+                        target.variant_in(entry).unwrap().content().into_owned()
                     }
                 }
             }

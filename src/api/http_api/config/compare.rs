@@ -56,7 +56,7 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let group = input.get("groupName").map(|group| group.trim().to_owned());
     let _searching = api.searches.acquire()?;
     let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
-    let result = jobs::run("search", move || comparison.run(from)).await?;
+    let result = jobs::run("search", move || comparison.run(from)).await??;
     Ok(response::result(result.to_string().as_bytes()))
 }
 
@@ -97,7 +97,7 @@ impl Comparison {
         side
     }
 
-    fn run(&self, from: Option<(String, String)>) -> Value {
+    fn run(&self, from: Option<(String, String)>) -> Result<Value, CallError> {
         let names = self.tables.names();
         let [mut left, mut right] = [0, 1].map(|at| self.open_cursor(&names, at, from.as_ref()));
         let (mut rows, mut same, mut next) = (Vec::new(), 0, None);
@@ -117,7 +117,7 @@ impl Comparison {
                 next = Some(<[&str; 2]>::from(group_and_data_id(key)).join("/"));
                 break;
             }
-            match self.difference(group_and_data_id(key)) {
+            match self.difference(group_and_data_id(key)).transpose()? {
                 Some(Value::Null) => same += 1,
                 row => rows.extend(row),
             }
@@ -128,12 +128,12 @@ impl Comparison {
                 right.step();
             }
         }
-        json!({ "items": rows, "same": same, "next": next })
+        Ok(json!({ "items": rows, "same": same, "next": next }))
     }
 
     /// Compares one config in both namespaces. Returns JSON null if it is equal, and `None` if it
     /// is a projection or the user may not read it.
-    fn difference(&self, (group, data_id): (&str, &str)) -> Option<Value> {
+    fn difference(&self, (group, data_id): (&str, &str)) -> Option<Result<Value, CallError>> {
         let [left, right] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
         });
@@ -150,14 +150,14 @@ impl Comparison {
             return None;
         }
         let [left, right] = [&left, &right].map(|entry| formal_variant(entry.as_deref()));
-        if is_same(data_id, left, right) {
-            return Some(Value::Null);
-        }
-        Some(json!({
-            "groupName": group,
-            "dataId": data_id,
-            "here": left.map(summary_json),
-            "there": right.map(summary_json),
+        Some(is_same(data_id, left, right).map(|is_same| match is_same {
+            true => Value::Null,
+            false => json!({
+                "groupName": group,
+                "dataId": data_id,
+                "here": left.map(summary_json),
+                "there": right.map(summary_json),
+            }),
         }))
     }
 }
@@ -173,13 +173,18 @@ fn formal_variant(entry: Option<&Entry>) -> Option<&Variant> {
 }
 
 /// Encrypted contents are compared after decryption, because each has its own key.
-fn is_same(data_id: &str, left: Option<&Variant>, right: Option<&Variant>) -> bool {
-    let (Some(left), Some(right)) = (left, right) else { return left.is_none() == right.is_none() };
+fn is_same(
+    data_id: &str,
+    left: Option<&Variant>,
+    right: Option<&Variant>,
+) -> Result<bool, CallError> {
+    let (Some(left), Some(right)) = (left, right) else {
+        return Ok(left.is_none() == right.is_none());
+    };
     let is_encrypted = |variant: &Variant| !variant.details().encrypted_data_key.is_empty();
-    left.details().config_type == right.details().config_type
-        && (left.md5 == right.md5
-            || is_encrypted(left)
-                && encryption::plaintext(data_id, left) == encryption::plaintext(data_id, right))
+    let plaintext = |variant| encryption::try_plaintext(data_id, variant);
+    Ok(left.details().config_type == right.details().config_type
+        && (left.md5 == right.md5 || is_encrypted(left) && plaintext(left)? == plaintext(right)?))
 }
 
 fn summary_json(formal: &Variant) -> Value {

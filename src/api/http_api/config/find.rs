@@ -68,7 +68,7 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
     let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
     let search = Search { tables, reader, namespace, text, in_contents, rows_max };
-    let mut result = jobs::run("search", move || search.run(from)).await?;
+    let mut result = jobs::run("search", move || search.run(from)).await??;
     result["servicesTruncated"] = (services.len() > rows_max).into();
     let row = |service: &ServiceKey| {
         json!({
@@ -143,7 +143,7 @@ async fn find_services(
 }
 
 impl Search {
-    fn run(&self, from: Option<Position>) -> Value {
+    fn run(&self, from: Option<Position>) -> Result<Value, CallError> {
         let names = self.tables.names();
         let all = match &self.namespace {
             _ if !self.tables.modules().local().serves(Module::Config) => 0..0,
@@ -174,17 +174,23 @@ impl Search {
             }
             searched += 1;
             if self.in_contents {
-                rows.extend(self.search_content(&key, &mut bytes));
+                let entry = self.tables.get(name);
+                let Some(formal) = entry.as_ref().and_then(|it| it.formal.as_ref()) else {
+                    continue;
+                };
+                let content = encryption::try_plaintext(name.data_id, formal)?;
+                bytes += content.len();
+                rows.extend(self.search_content(&key, &content));
             } else if contains_ignore_case(name.data_id.as_bytes(), self.text.as_bytes()) {
                 rows.push(name_json(&key));
             }
         }
-        json!({
+        Ok(json!({
             "configs": rows,
             "next": next,
             "searched": count(all.start..start) + searched,
             "total": count(all.clone()),
-        })
+        }))
     }
 
     /// Whether the user may read every config that is searched.
@@ -198,10 +204,7 @@ impl Search {
     }
 
     /// The first match in a config's content, and the number of matches.
-    fn search_content(&self, key: &ConfigKey, bytes: &mut usize) -> Option<Value> {
-        let entry = self.tables.get(key.name())?;
-        let content = encryption::plaintext(key.name().data_id, entry.formal.as_ref()?);
-        *bytes += content.len();
+    fn search_content(&self, key: &ConfigKey, content: &str) -> Option<Value> {
         // ASCII lowercasing preserves byte offsets.
         let lower = content.to_ascii_lowercase();
         let mut hits = lower.match_indices(&self.text);

@@ -43,23 +43,24 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
             _ => Err(config_not_found().into()),
         };
     };
-    let json = match input.version {
+    let document = match input.version {
         Version::V3 => {
             // nacre adds `hasBeta` and `grayNames`; Nacos' console queries each config's beta.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(render::gray_names);
             let more = json!({ "hasBeta": has_beta, "grayNames": names });
-            render::merge_fields(render::detail_info(name, formal), more)
+            let json = render::merge_fields(render::detail_info(name, formal), more);
+            render::detail_with_content(json, name.data_id, formal)?
         }
         _ => {
             let tenant = render::tenant(input, name.namespace);
-            render::merge_fields(
+            let json = render::merge_fields(
                 render::info(name, tenant, formal, false),
                 render::advanced_info_json(formal),
-            )
+            );
+            render::with_content(json, name.data_id, formal)?
         }
     };
-    let document = render::with_content(json, name.data_id, formal)?;
     Ok(document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)?)
 }
 

@@ -6,6 +6,7 @@ use super::{HandlerError, HandlerResult, NameParams, render, required};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
+use crate::http_api::unsent::exhausted;
 use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
@@ -106,21 +107,17 @@ pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let number = id_param(input, "nid")?;
-    let row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
+    let mut row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
         StateReply::Row(Some(row)) => row,
         other => return row_response(input, other, number),
     };
-    let before = match row.operation {
-        Operation::Insert => None,
-        Operation::Update | Operation::Delete => Some(render::row_state(&row)),
+    let state = Some(render::take_state(&mut row)?);
+    let (before, after) = match row.operation {
+        Operation::Insert => (None, state),
+        Operation::Delete => (state, None),
+        Operation::Update => (state, state_after(api, &key, &row).await?),
     };
-    let after = match row.operation {
-        Operation::Insert => Some(render::row_state(&row)),
-        Operation::Delete => None,
-        Operation::Update => state_after(api, &key, &row).await?,
-    };
-    let json = render::change_json(input, &row, before.as_ref(), after.as_ref());
-    Ok(response::versioned_json(input.version, json.to_string().into()))
+    Ok(render::change_document(input, &row, before, after).into_reply(input.deadline)?)
 }
 
 /// The state after an update. Each row stores the state before its change, so this is in the next
@@ -145,7 +142,7 @@ async fn state_after(
     }
     if let Some(number) = next {
         return match query_state(api, StateQuery::Row { key: key.clone(), number }).await? {
-            StateReply::Row(Some(next)) => Ok(Some(render::row_state(&next))),
+            StateReply::Row(Some(mut next)) => Ok(Some(render::take_state(&mut next)?)),
             _ => Ok(None),
         };
     }
@@ -154,7 +151,7 @@ async fn state_after(
         None => entry.formal.as_ref(),
         Some(name) => entry.grays.iter().find(|gray| gray.name == *name).map(|gray| &gray.variant),
     };
-    Ok(current.map(|current| render::current_state(key.name().data_id, current)))
+    Ok(current.map(|current| render::current_state(key.name().data_id, current)).transpose()?)
 }
 
 pub async fn previous(api: &Api, input: &Input<'_>) -> HandlerResult {
@@ -166,8 +163,7 @@ pub async fn previous(api: &Api, input: &Input<'_>) -> HandlerResult {
 fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult {
     match state {
         StateReply::Row(Some(row)) => {
-            let json: Value = render::history_row(input, &row);
-            Ok(response::versioned_json(input.version, json.to_string().into()))
+            Ok(render::history_document(input, *row)?.into_reply(input.deadline)?)
         }
         // A row of another config gives the same response as a missing one.
         StateReply::Row(None) if input.version == Version::V1 => {
@@ -226,6 +222,7 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
             StateReply::Failed(reason) => {
                 Err(CallError::new(ErrorKind::Failed, Code::DataAccessError, reason))
             }
+            StateReply::NoMemory => Err(exhausted()),
             reply => Ok(reply),
         },
         other => Err(unexpected_result(&other)),

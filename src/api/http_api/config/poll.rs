@@ -50,7 +50,9 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     for item in &mut watched {
         let name = item.key.name();
         let entry = encryption::uses_encryption(name.data_id).then(|| api.tables.get(name));
-        if let Some(md5) = entry.flatten().and_then(|it| encryption::stored_md5(&it, &item.md5)) {
+        if let Some(entry) = entry.flatten()
+            && let Some(md5) = encryption::stored_md5(&entry, &item.md5)?
+        {
             item.md5 = md5.into();
         }
     }

@@ -7,10 +7,10 @@ use crate::http_api::{CallError, memory};
 use bytes::Bytes;
 use nacre_node::hooks::encryption;
 use nacre_proto::json;
-use nacre_runtime::heap::UNCHECKED_BYTES;
 use nacre_shards::config::class::ConfigClass;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Gray, Variant};
+use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::query::HistoryRow;
 use nacre_shards::key::{ConfigName, PUBLIC};
@@ -27,8 +27,7 @@ pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallEr
         return Ok(variant.escaped.clone());
     }
     // Three copies: the ciphertext, the plain text and its encoding.
-    let bytes = variant.escaped.len();
-    let _reservation = memory::reserve(if bytes > UNCHECKED_BYTES { 3 * bytes } else { 0 })?;
+    let _reservation = memory::reserve_copies(variant.escaped.len(), 3)?;
     let mut escaped = Vec::new();
     json::write_escaped(&mut escaped, &encryption::plaintext(data_id, variant));
     Ok(escaped.into())
@@ -36,15 +35,33 @@ pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallEr
 
 /// An object with the members of `fields`, and the variant's decrypted content in `content`.
 pub fn with_content(
+    fields: Value,
+    data_id: &str,
+    variant: &Variant,
+) -> Result<Document, CallError> {
+    Ok(object_with_content(fields, escaped_content(data_id, variant)?))
+}
+
+/// [`with_content`] for v3, which marks content that only clients can decrypt.
+pub fn detail_with_content(
     mut fields: Value,
     data_id: &str,
     variant: &Variant,
 ) -> Result<Document, CallError> {
+    let content = escaped_content(data_id, variant)?;
+    if !variant.details().encrypted_data_key.trim().is_empty()
+        && (!encryption::uses_encryption(data_id) || content == variant.escaped)
+    {
+        fields["isCiphertext"] = true.into();
+    }
+    Ok(object_with_content(fields, content))
+}
+
+fn object_with_content(mut fields: Value, escaped: Bytes) -> Document {
     fields.as_object_mut().and_then(|fields| fields.remove("content"));
     let mut rest = fields.to_string();
     rest.replace_range(..1, "\",");
-    let content = escaped_content(data_id, variant)?;
-    Ok(Document::default().text(r#"{"content":""#).text(content).text(rest))
+    Document::default().text(r#"{"content":""#).text(escaped).text(rest)
 }
 
 /// The namespace as the client sent it: up to v2, the default namespace may be blank.
@@ -121,11 +138,7 @@ pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
         "effect": details.effect,
         "schema": details.schema,
     });
-    let mut detail = merge_fields(basic_info(name, variant), more);
-    if encryption::is_opaque_variant(name.data_id, variant) {
-        detail["isCiphertext"] = true.into();
-    }
-    detail
+    merge_fields(basic_info(name, variant), more)
 }
 
 pub fn gray_names(entry: &Entry) -> Vec<&str> {
@@ -143,7 +156,7 @@ pub fn gray_info(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallErro
     });
     let more = json!({ "grayName": gray.name, "grayRule": rule.to_string() });
     let fields = merge_fields(detail_info(name, &gray.variant), more);
-    Ok(with_content(fields, name.data_id, &gray.variant)?.in_envelope())
+    Ok(detail_with_content(fields, name.data_id, &gray.variant)?.in_envelope())
 }
 
 /// Adds the fields of `extra` to `target`.
@@ -159,13 +172,38 @@ pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
     Some((entry.key.name(), entry.formal.as_ref()?))
 }
 
-/// A history row, with its content if that was read.
-pub fn history_row(input: &Input<'_>, history: &HistoryRow) -> Value {
-    let mut row = nacos_history_row(input, history);
-    if is_ciphertext(history) {
-        row["isCiphertext"] = true.into();
+/// A history row without its content.
+pub fn history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
+    with_comment(nacos_history_row(input, row), row)
+}
+
+/// A history row with its content.
+pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Document, CallError> {
+    let state = take_state(&mut row)?;
+    let mut json = history_row(input, &row);
+    if input.version == Version::V3 {
+        json["encryptedDataKey"] = state.data_key.into();
+        json["grayName"] = row.gray.as_ref().map(|gray| &*gray.name).into();
+        json["extInfo"] = state.ext_info.into();
     }
-    with_comment(row, history)
+    if state.is_ciphertext {
+        json["isCiphertext"] = true.into();
+    }
+    Ok(with_contents(input, json, [("content", Some(state.content))]))
+}
+
+/// Moves large strings into an object, from which they are encoded while the response is sent.
+fn with_contents<const N: usize>(
+    input: &Input<'_>,
+    mut json: Value,
+    contents: [(&str, Option<String>); N],
+) -> Document {
+    let mut bytes = 0;
+    for (name, content) in contents {
+        bytes += content.as_ref().map_or(0, String::capacity);
+        json[name] = content.into();
+    }
+    Document::from(json).with_held_bytes(bytes).in_envelope_if(input.version != Version::V1)
 }
 
 /// Adds the `comment` field, a nacre extension, only if the row has a comment.
@@ -176,11 +214,6 @@ fn with_comment(mut json: Value, row: &HistoryRow) -> Value {
     json
 }
 
-fn is_ciphertext(row: &HistoryRow) -> bool {
-    let (data_id, key) = (row.key.name().data_id, row.details.get().encrypted_data_key);
-    row.content.as_deref().is_some_and(|content| encryption::is_opaque(data_id, key, content))
-}
-
 fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     let name = row.key.name();
     let details = row.details.get();
@@ -189,7 +222,7 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     let publish_type = if row.gray.is_some() { "gray" } else { "formal" };
     let gray_name = row.gray.as_ref().map(|gray| &*gray.name);
     if input.version == Version::V3 {
-        let basic = json!({
+        return json!({
             "id": row.number.to_string(),
             "namespaceId": name.namespace,
             "groupName": name.group,
@@ -204,14 +237,6 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
             "opType": operation,
             "publishType": publish_type,
         });
-        let Some(content) = content(row) else { return basic };
-        let more = json!({
-            "content": content,
-            "encryptedDataKey": details.encrypted_data_key,
-            "grayName": gray_name,
-            "extInfo": row_ext_info(row),
-        });
-        return merge_fields(basic, more);
     }
     json!({
         "id": row.number.to_string(),
@@ -221,7 +246,7 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
         "tenant": tenant(input, name.namespace),
         "appName": details.app_name,
         "md5": md5,
-        "content": content(row),
+        "content": null,
         "srcIp": row.source_ip,
         "srcUser": row.source_user,
         "opType": operation,
@@ -237,43 +262,57 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
 pub struct ConfigState {
     app: String,
     md5: String,
-    content: Option<String>,
+    pub content: String,
     data_key: String,
     is_ciphertext: bool,
     ext_info: String,
 }
 
-pub fn row_state(row: &HistoryRow) -> ConfigState {
-    ConfigState {
-        app: row.details.get().app_name.to_owned(),
-        md5: String::from_utf8_lossy(&row.md5.hex()).into_owned(),
-        content: content(row).map(Cow::into_owned),
-        data_key: row.details.get().encrypted_data_key.to_owned(),
-        is_ciphertext: is_ciphertext(row),
-        ext_info: row_ext_info(row),
-    }
+/// Moves the content out of a history row, and decrypts it.
+pub fn take_state(row: &mut HistoryRow) -> Result<ConfigState, CallError> {
+    let stored = row.content.take().unwrap_or_default();
+    let (data_id, details) = (row.key.name().data_id, row.details.get());
+    new_state(data_id, &details, row.md5, stored, row_ext_info(row))
 }
 
-/// The decrypted content of a history row.
-fn content(row: &HistoryRow) -> Option<Cow<'_, str>> {
-    let content = Cow::Borrowed(row.content.as_deref()?);
-    let key = row.details.get().encrypted_data_key;
-    Some(encryption::decrypted(row.key.name().data_id, key, content))
-}
-
-pub fn current_state(data_id: &str, variant: &Variant) -> ConfigState {
+pub fn current_state(data_id: &str, variant: &Variant) -> Result<ConfigState, CallError> {
+    let stored = memory::reserve_copies(variant.escaped.len(), 2)
+        .map(|_reservation| variant.content().into_owned())?;
     let details = variant.details();
-    ConfigState {
-        app: details.app_name.to_owned(),
-        md5: variant.md5.to_hex(),
-        content: Some(encryption::plaintext(data_id, variant).into_owned()),
-        data_key: details.encrypted_data_key.to_owned(),
-        is_ciphertext: encryption::is_opaque_variant(data_id, variant),
-        ext_info: current_ext_info(&details),
-    }
+    new_state(data_id, &details, variant.md5, stored, current_ext_info(&details))
 }
 
-pub fn change_json(
+fn new_state(
+    data_id: &str,
+    details: &Details<'_>,
+    md5: Md5,
+    stored: String,
+    ext_info: String,
+) -> Result<ConfigState, CallError> {
+    let key = details.encrypted_data_key;
+    let has_key = !key.trim().is_empty();
+    let _reservation = encryption::reserve_decoding(if has_key { stored.len() } else { 0 })?;
+    let (content, is_ciphertext) = match encryption::decrypted(data_id, key, Cow::from(&*stored)) {
+        Cow::Owned(plain) => (plain, false),
+        Cow::Borrowed(_) => (stored, has_key),
+    };
+    let (app, data_key) = (details.app_name.to_owned(), key.to_owned());
+    Ok(ConfigState { app, md5: md5.to_hex(), content, data_key, is_ciphertext, ext_info })
+}
+
+/// One change, with the states before and after it.
+pub fn change_document(
+    input: &Input<'_>,
+    row: &HistoryRow,
+    before: Option<ConfigState>,
+    after: Option<ConfigState>,
+) -> Document {
+    let json = change_json(input, row, before.as_ref(), after.as_ref());
+    let [before, after] = [before, after].map(|state| state.map(|state| state.content));
+    with_contents(input, json, [("originalContent", before), ("updatedContent", after)])
+}
+
+fn change_json(
     input: &Input<'_>,
     row: &HistoryRow,
     before: Option<&ConfigState>,
@@ -293,11 +332,11 @@ pub fn change_json(
         "srcIp": row.source_ip,
         "srcUser": row.source_user,
         "originalMd5": before.map(|state| &state.md5),
-        "originalContent": before.map(|state| &state.content),
+        "originalContent": null,
         "originalEncryptedDataKey": before.map(|state| &state.data_key),
         "originalExtInfo": before.map(|state| &state.ext_info),
         "updatedMd5": after.map(|state| &state.md5),
-        "updatedContent": after.map(|state| &state.content),
+        "updatedContent": null,
         "updatedEncryptedDataKey": after.map(|state| &state.data_key),
         "updateExtInfo": after.map(|state| &state.ext_info),
         "createdTime": iso_date(row.at_ms),

@@ -6,7 +6,7 @@
 mod changes;
 
 use super::history::{query_state, read};
-use super::{HandlerResult, NameParams, required};
+use super::{HandlerResult, NameParams, render, required};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, response};
 use nacre_node::hooks::{encryption, format};
@@ -66,7 +66,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     validate::read::check_ready(&api.tables)?;
     let key = ConfigKey::new(name).map_err(CallError::from)?;
     let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
-    let published = entry.as_deref().map(plaintext).unwrap_or_default();
+    let published = entry.as_deref().map(plaintext).transpose()?.unwrap_or_default();
     let (mut base, mut deleted) = (None, Value::Null);
     let base_md5 = input.get("baseMd5").filter(|md5| !Md5::digest("").eq_hex(md5));
     if entry.is_none() || base_md5.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
@@ -128,10 +128,9 @@ fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
     }))
 }
 
-fn plaintext(entry: &Entry) -> String {
-    let data_id = entry.key.name().data_id;
-    let text = entry.formal.as_ref().map(|formal| encryption::plaintext(data_id, formal));
-    text.unwrap_or_default().into_owned()
+fn plaintext(entry: &Entry) -> Result<String, CallError> {
+    let Some(formal) = &entry.formal else { return Ok(String::new()) };
+    Ok(encryption::try_plaintext(entry.key.name().data_id, formal)?.into_owned())
 }
 
 fn is_published(entry: Option<&Entry>, md5: &str) -> bool {
@@ -161,8 +160,8 @@ async fn base_of_release(
     content: &str,
 ) -> Result<Option<MergeBase>, CallError> {
     let data_id = entry.key.name().data_id;
-    if entry.gray(name).is_none_or(|gray| encryption::plaintext(data_id, &gray.variant) != content)
-    {
+    let Some(gray) = entry.gray(name) else { return Ok(None) };
+    if encryption::try_plaintext(data_id, &gray.variant)? != content {
         return Ok(None);
     }
     let rows = history(api, input, &entry.key).await?;
@@ -173,7 +172,7 @@ async fn base_of_release(
     // Each later history row of the formal config holds the content that it replaced.
     let mut changes = rows[..start].iter().rev().filter(|row| row.gray.is_none());
     let text = match changes.next() {
-        None => Some(plaintext(entry)),
+        None => Some(plaintext(entry)?),
         Some(row) if row.operation == Operation::Insert => Some(String::new()),
         Some(row) => history_content(api, &entry.key, row.number).await?,
     };
@@ -235,13 +234,10 @@ async fn history_content(
     key: &ConfigKey,
     number: u64,
 ) -> Result<Option<String>, CallError> {
-    let StateReply::Row(Some(row)) =
+    let StateReply::Row(Some(mut row)) =
         query_state(api, StateQuery::Row { key: key.clone(), number }).await?
     else {
         return Ok(None);
     };
-    let (details, data_id) = (row.details.get(), key.name().data_id);
-    let content = row.content.as_deref().map(Into::into);
-    let readable = |text| encryption::decrypted(data_id, details.encrypted_data_key, text);
-    Ok(content.map(readable).map(|text| text.into_owned()))
+    Ok(Some(render::take_state(&mut row)?.content))
 }

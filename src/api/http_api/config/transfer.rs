@@ -7,6 +7,7 @@ use super::archive::{
 use super::history::query_state;
 use super::permits::Permit;
 use super::search::{export_filter, namespace, scan_all};
+use super::write::reserve_rewrite;
 use super::{
     HandlerError, HandlerResult, NameParams, bulk_author, commit_result, render, required,
 };
@@ -233,7 +234,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Ok(failure_reply_with(input, TransferError::Empty, &reason, report));
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
-    let items = items.into_iter().map(|item| (item, PublishOptions::default()));
+    let items = items.into_iter().map(|item| Ok((item, PublishOptions::default())));
     let mut report = publish_all(api, input, &target, (names, items), policy).await?;
     add_unrecognized(input, &mut report, unrecognized);
     Ok(report_response(input, &report))
@@ -285,6 +286,25 @@ struct PublishOptions {
     /// The MD5 that the target must have. The MD5 of empty content means that it must not exist.
     cas_md5: Option<String>,
 }
+
+impl PublishOptions {
+    fn with_cas(mut self, policy: ConflictPolicy, is_present: bool) -> Result<Self, CallError> {
+        let absent = Md5::digest("");
+        if policy != ConflictPolicy::Overwrite {
+            // Use a CAS: another writer may create the config before this publish is applied.
+            self.cas_md5 = Some(absent.to_hex());
+        }
+        // Fail here, because a CAS accepts any MD5 for a config that does not exist.
+        if !is_present && self.cas_md5.as_ref().is_some_and(|md5| !absent.eq_hex(md5)) {
+            let text = "the target was deleted after its MD5 was read";
+            return Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text));
+        }
+        Ok(self)
+    }
+}
+
+/// A config to publish, or the reason why its content could not be copied.
+type LoadedItem = Result<(Item, PublishOptions), CallError>;
 
 impl CloneItem {
     /// The id may be a number or a string.
@@ -341,12 +361,13 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
     let names = items.iter().map(|(data_id, group, ..)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
     let copies = items.iter().map(|&(data_id, group, (name, formal), cas_md5)| {
+        let _reservation = reserve_rewrite(formal)?;
         let copy = Item {
             data_id: data_id.to_owned(),
             group: group.to_owned(),
             ..archive_item((name, formal))
         };
-        (copy, PublishOptions { data_key: data_key(name, formal), cas_md5: cas_md5.clone() })
+        Ok((copy, PublishOptions { data_key: data_key(name, formal), cas_md5: cas_md5.clone() }))
     });
     Ok(report_response(
         input,
@@ -411,7 +432,7 @@ async fn publish_all(
     api: &Api,
     input: &Input<'_>,
     target: &str,
-    (names, items): (Vec<(String, String)>, impl Iterator<Item = (Item, PublishOptions)>),
+    (names, items): (Vec<(String, String)>, impl Iterator<Item = LoadedItem>),
     policy: ConflictPolicy,
 ) -> Result<Value, HandlerError> {
     for (data_id, group) in &names {
@@ -422,14 +443,15 @@ async fn publish_all(
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
-    for ((item, mut options), _) in items.zip(names.by_ref()) {
+    for (loaded, (data_id, group)) in items.zip(names.by_ref()) {
         // A skipped config awaits nothing, but copying it may take milliseconds, so yield.
         nacre_runtime::executor::yield_now().await;
-        let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
+        let name = ConfigName { data_id, group, namespace: target };
         let is_present =
             name.is_valid() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
-        let mut named = json!({ "dataId": item.data_id, "group": item.group });
-        if let Err(error) = validate::config::check_user_config(name, &item.tags, &api.tables) {
+        let mut named = json!({ "dataId": data_id, "group": group });
+        let tags = loaded.as_ref().map_or("", |(item, _)| &item.tags);
+        if let Err(error) = validate::config::check_user_config(name, tags, &api.tables) {
             named["reason"] = error.text.into();
             skipped.push(named);
             continue;
@@ -438,15 +460,12 @@ async fn publish_all(
             skipped.push(named);
             continue;
         }
-        if policy != ConflictPolicy::Overwrite {
-            // Use a CAS: another writer may create the config before this publish is applied.
-            options.cas_md5 = Some(String::from_utf8_lossy(&Md5::digest("").hex()).into_owned());
-        }
-        if !is_present && options.cas_md5.as_ref().is_some_and(|md5| !Md5::digest("").eq_hex(md5)) {
-            // Fail here, because a CAS accepts any MD5 for a config that does not exist.
-            named["reason"] = "the target was deleted after its MD5 was read".into();
-        } else if !is_present || policy != ConflictPolicy::Abort {
-            match publish_item(api, input, target, item, options).await {
+        if !is_present || policy != ConflictPolicy::Abort {
+            let publish = async {
+                let (item, options) = loaded?;
+                publish_item(api, input, target, item, options.with_cas(policy, is_present)?).await
+            };
+            match publish.await {
                 Ok(()) => {
                     done += 1;
                     continue;
@@ -481,6 +500,8 @@ fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
 fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
     let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+    let formal = formal.filter(|formal| !formal.details().encrypted_data_key.is_empty());
+    let _reservation = encryption::reserve_decoding(formal.map_or(0, |it| it.escaped.len()))?;
     match formal.and_then(|formal| Some((formal, data_key(name, formal)?))) {
         None => Ok(String::new()),
         Some((formal, key)) if formal.content() == content => Ok(key),
@@ -504,7 +525,7 @@ async fn publish_item(
         None => retained_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?,
     };
     let parts = NameParams { data_id, group, tenant: Some(target) };
-    let mut request = parts.publish_request(item.content.clone());
+    let mut request = parts.publish_request(item.content);
     request.cas_md5 = options.cas_md5.map(Into::into);
     let source = input.either("srcUser", "src_user").unwrap_or_default();
     let members = [

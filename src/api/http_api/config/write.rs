@@ -6,9 +6,11 @@ use super::{
 };
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, encoding, response};
+use crate::http_api::{Api, CallError, encoding, memory, response};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
+use nacre_runtime::heap::Reservation;
+use nacre_shards::config::entry::Variant;
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::key::{ConfigName, PUBLIC};
@@ -103,7 +105,9 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(config_not_found().into());
     };
     let details = formal.details();
-    let mut request = parts.publish_request(formal.content().into_owned());
+    let content = reserve_rewrite(formal).map(|_reservation| formal.content().into_owned())?;
+    let mut request = parts.publish_request(content);
+    nacre_node::hooks::hash_content(&mut request).await;
     request.cas_md5 = Some(owned_text(&String::from_utf8_lossy(&formal.md5.hex())));
     let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
     let members = [
@@ -120,6 +124,14 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
     commit_result(api.call_shard(Call::Config(call)).await?)?;
     Ok(true_response(input.version))
+}
+
+/// Reserves memory before a stored content is copied to be published again. The reservation ends
+/// with the copy, because the admission of the write reserves the same memory.
+pub fn reserve_rewrite(source: &Variant) -> Result<Reservation, CallError> {
+    /// The request, and the copies of its command.
+    const COPIES: usize = 7;
+    memory::reserve_copies(source.escaped.len(), COPIES)
 }
 
 fn addition_fields(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
