@@ -327,8 +327,8 @@ fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, 
     Ok((feed, filter, request.after_revision, request.deltas))
 }
 
-/// Implements `require_current`: waits until this node has applied all committed changes, unless the
-/// service has only ephemeral instances, which do not depend on the Raft log.
+/// Implements `require_current`: waits until this node has applied all committed changes, unless
+/// the service has only ephemeral instances, which do not depend on the Raft log.
 async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
     let Some(barrier) = &caller.api.read_barrier else { return Ok(()) };
     let request: SubscribeRequest = decode(message)?;
