@@ -225,6 +225,13 @@ impl Kind {
     pub const fn index(self) -> usize {
         self as usize
     }
+
+    /// Whether the response depends on the node's lists of services and instances. That holds for
+    /// every naming request that is not exempted here.
+    pub const fn reads_lists(self) -> bool {
+        matches!(self.module(), Module::Naming)
+            && !matches!(self, Kind::Instance | Kind::BatchInstance | Kind::PersistentInstance)
+    }
 }
 
 /// Maximum elements of an HTTP parameter or a typed request. A core parses them in about 3 ms.
@@ -388,6 +395,14 @@ mod tests {
         ] {
             assert_eq!(Kind::of(name), kind, "{name}");
         }
+    }
+
+    #[test]
+    fn queries_subscriptions_and_fuzzy_watches_read_lists() {
+        let kinds: Vec<_> = Kind::ALL.into_iter().filter(|kind| kind.reads_lists()).collect();
+        let expected =
+            [Kind::ServiceQuery, Kind::SubscribeService, Kind::ServiceList, Kind::NamingFuzzyWatch];
+        assert_eq!(kinds, expected);
     }
 
     #[test]

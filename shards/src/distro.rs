@@ -196,6 +196,8 @@ pub struct Reachability {
     pub awaits_clients: bool,
     /// This node must not propose to delete the settings of absent instances and services.
     pub blocks_cleanup: bool,
+    /// A new subscriber may have a different list, with a higher revision, from another node.
+    pub peers_may_differ: bool,
 }
 
 impl Reachability {

@@ -133,7 +133,9 @@ pub enum CoreRequest {
     /// Reads the current state, filtered.
     Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
     /// Reads the current state, and atomically subscribes the requesting home core to its changes.
-    Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter> },
+    /// `age_ms` is the age of the client's connection; `None` if the subscriber does not compare
+    /// revisions across nodes.
+    Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, age_ms: Option<u32> },
     /// The home core has no subscriber of the service left. Mandatory.
     Uninterested { service: ServiceKey },
     /// Executes a read-only call on behalf of a gRPC request. The reply is `Response`.

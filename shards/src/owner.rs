@@ -201,15 +201,8 @@ impl OwnerState {
             CoreRequest::Query { waiter, service, filter, purpose } => {
                 requests::query(cx, (from, waiter), &service, &filter, purpose)
             }
-            CoreRequest::Subscribe { waiter, service, filter } => {
-                debug_assert_eq!(
-                    cx.env.map.owner(&service).0,
-                    cx.env.core,
-                    "another core's service"
-                );
-                let (_, record) = cx.services.get_or_create(&service, now.unix_ms);
-                record.subscribed_cores.insert(from);
-                let view = record.view(cx.env.view_context());
+            CoreRequest::Subscribe { waiter, service, filter, age_ms } => {
+                let view = requests::subscribe(cx, from, &service, age_ms);
                 CoreReply::Subscribed { waiter, service, filter, view }
             }
             CoreRequest::Uninterested { service } => {

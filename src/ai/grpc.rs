@@ -120,7 +120,9 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
         ["namespaceId", rpc.name_field].map(|it| parameters.get(it).cloned().unwrap_or_default());
     let namespace = context::namespace_or_default(&namespace);
     let (resource, connection) = (for_ai(namespace, &name), Some(connection));
-    let session = Session { backend, claims: claims.clone(), source: peer, connection };
+    let is_client_read = rpc.action == Action::Read;
+    let session =
+        Session { backend, claims: claims.clone(), source: peer, connection, is_client_read };
     if let Some(claims) = &claims {
         denial = authenticator.check_permission(&claims.user, rpc.action, &resource).err();
     }

@@ -158,7 +158,11 @@ impl Route {
         response.into_reply()
     }
 
-    fn authorized_request(&self, request: HttpRequest<'_>) -> Result<AuthorizedRequest> {
+    fn authorized_request(
+        &self,
+        surface: Surface,
+        request: HttpRequest<'_>,
+    ) -> Result<AuthorizedRequest> {
         let HttpRequest { backend, input, is_anonymous } = request;
         let caller = match &input.claims {
             Some(claims) => Caller::User(claims.user.clone()),
@@ -169,8 +173,10 @@ impl Route {
         let mut values = wildcard_parameters(&self.path, input.path)?;
         values.extend(input.form.iter().map(|(name, value)| (name.to_owned(), value.into())));
         let (claims, source) = (input.claims.clone(), input.source);
+        let is_client_read =
+            self.action == Action::Read && !matches!(surface, Surface::Admin | Surface::Console);
         Ok(AuthorizedRequest {
-            session: Session { backend, claims, source, connection: None },
+            session: Session { backend, claims, source, connection: None, is_client_read },
             caller,
             action: self.action,
             is_durable: self.action == Action::Write && !self.is_ephemeral,
@@ -196,7 +202,7 @@ impl Route {
         };
         let path = format!("{prefix}{}", self.path).leak();
         let handler = extension::handler(self.requirement, scope, move |request| {
-            Box::pin(self.serve(surface, self.authorized_request(request)))
+            Box::pin(self.serve(surface, self.authorized_request(surface, request)))
         });
         Operation::new(handler)
             .anonymous(self.allows_anonymous)

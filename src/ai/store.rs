@@ -334,8 +334,17 @@ impl Store {
 
     /// Sends a call to the shard of the request's core.
     pub async fn call_shard(&self, call: Call) -> Result<CallResult> {
-        let send =
-            |session: Rc<Session>| async move { session.backend.shard_client.call(call).await };
+        let send = |session: Rc<Session>| async move {
+            // Only the reads that need instances are rejected, so prompts and skills stay
+            // available.
+            if session.is_client_read
+                && matches!(call, Call::List { .. })
+                && let Err(rejection) = session.backend.check_lists()
+            {
+                return CallResult::Rejected(rejection);
+            }
+            session.backend.shard_client.call(call).await
+        };
         match self.core.call(send).await? {
             CallResult::Rejected(rejection) => Err(rejection.into()),
             reply => Ok(reply),

@@ -35,6 +35,8 @@ pub struct Session {
     pub source: IpAddr,
     /// `None` for HTTP.
     pub connection: Option<Connection>,
+    /// The request is a client's read, so it must not see instance lists that are wrong.
+    pub is_client_read: bool,
 }
 
 impl Session {

@@ -368,7 +368,7 @@ impl Api {
         input: &Input<'_>,
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
-        let reply = match scope(audited.clone(), pin!(self.call(route.operation, input))).await {
+        let reply = match scope(audited.clone(), pin!(self.call(route, input))).await {
             Ok(reply) => reply,
             Err(rejection) => {
                 if rejection.reason == ErrorKind::Busy {
@@ -394,7 +394,11 @@ impl Api {
         }
     }
 
-    async fn call(&self, operation: &Operation, input: &Input<'_>) -> Outcome {
+    async fn call(&self, route: &Route, input: &Input<'_>) -> Outcome {
+        let operation = route.operation;
+        let requires_complete =
+            route.is_for_operators() && input.flag(admission::REQUIRE_COMPLETE)? == Some(true);
+        admission::check_lists(self, route, requires_complete)?;
         if !operation.parses_off_core {
             memory::check_elements(self, input)?;
         }

@@ -83,6 +83,16 @@ enum Op {
 }
 
 impl Op {
+    /// Whether the response depends on the node's lists of services and instances.
+    fn reads_lists(self) -> bool {
+        match self {
+            Op::Query | Op::List | Op::Subscribe => true,
+            Op::Register | Op::Deregister | Op::Renew | Op::Hold | Op::Events => false,
+            Op::Publish | Op::Get | Op::Remove | Op::Batch | Op::Watch => false,
+            Op::AcquireLock | Op::RenewLock | Op::ReleaseLock | Op::GetLock => false,
+        }
+    }
+
     /// The rate limit point of the call, which is that of the equivalent Nacos request.
     fn point(self) -> Option<Point> {
         Some(match self {
@@ -167,7 +177,7 @@ impl Handler for TypedApi {
         let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         let is_inline = matches!(op, Op::Query | Op::Register) && !is_large(message);
-        if !is_inline || self.is_auth_enabled() || is_limited() {
+        if !is_inline || self.is_auth_enabled() || is_limited() || self.check_lists(op).is_err() {
             return Some(reply);
         }
         let prepared = match op {
@@ -224,6 +234,9 @@ fn serve<M: Into<EncodedMessage>>(
             sleep(Duration::from_millis(REJECTION_DELAY_MS.into())).await;
             let (status, text) = (Status::ResourceExhausted, over.to_string());
             return call.client.end(CallOutput::Fail { status, text, details: Vec::new() });
+        }
+        if let Err(error) = api.check_lists(op) {
+            return call.client.end(to_response::<EncodedMessage>(Err(error)));
         }
         let is_stream = call.method.kind == Kind::Bidi;
         let grant = (is_stream && api.authenticator.is_enabled_for(Scope::Clients))
@@ -299,6 +312,10 @@ impl TypedApi {
             result::CallResult::Rejected(rejection) => Err(rejection.into()),
             reply => Ok(reply),
         }
+    }
+
+    fn check_lists(&self, op: Op) -> Outcome<()> {
+        if op.reads_lists() { Ok(self.readiness.check_lists()?) } else { Ok(()) }
     }
 
     /// Whether authentication or external authorization is enabled.

@@ -122,6 +122,7 @@ fn only_listed_namespaces_are_served() {
 fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
     readiness.impair(Impairment::IncompleteView, true);
+    readiness.set_replacement(message::reset::ServerAddr::from_member("127.0.0.1:8848"));
     let dns = Rc::into_inner(dns(settings()).0).unwrap().with_readiness(readiness);
     let response = respond_udp(&dns, &query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert_eq!(rcode_and_answers(&response), (2, 0));

@@ -168,7 +168,8 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let has_grays = grays["pageItems"][0]["grayNames"].is_array();
     let configs =
         configs + grays["totalCount"].as_u64().filter(|_| has_grays).unwrap_or(0) as usize;
-    let services = get("/v3/console/ns/service/list", &[])?["totalCount"].as_u64().unwrap_or(0);
+    let services = get("/v3/console/ns/service/list", &[crate::service::REQUIRE_COMPLETE])?;
+    let services = services["totalCount"].as_u64().unwrap_or(0);
     let counts =
         [(configs, "config"), (ai_records, "AI registry record"), (services as usize, "service")];
     let counts = counts.iter().filter(|(number, _)| *number > 0);

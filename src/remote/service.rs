@@ -11,6 +11,9 @@ use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+/// Makes a node whose lists are wrong reject the request, which then goes to the next node.
+pub const REQUIRE_COMPLETE: Pair<'static> = ("requireComplete", "true");
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Service {
@@ -58,6 +61,7 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
         ("namespaceId", &*session.namespace),
         ("groupNameParam", group.unwrap_or_default()),
         ("serviceNameParam", name.unwrap_or_default()),
+        REQUIRE_COMPLETE,
     ];
     let all = session.client.get_paged("/v3/console/ns/service/list", &pairs, usize::MAX);
     let mut all: Vec<Service> = all.map_err(|error| {
@@ -77,11 +81,8 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
 
 /// All instances of a service, sorted by address.
 pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
-    let all = session.client.get_paged(
-        "/v3/console/ns/instance/list",
-        &query_params(session, name),
-        usize::MAX,
-    );
+    let pairs = [&query_params(session, name)[..], &[REQUIRE_COMPLETE]].concat();
+    let all = session.client.get_paged("/v3/console/ns/instance/list", &pairs, usize::MAX);
     let mut all: Vec<Instance> = all.map_err(|error| match error {
         Error::NotFound(_) => Error::NotFound(format!(
             "service {}/{} does not exist in namespace {}",

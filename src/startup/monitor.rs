@@ -2,7 +2,7 @@
 
 use crate::startup::cluster::Node;
 use crate::startup::redirect;
-use nacre_node::cluster::hello::ClusterView;
+use nacre_node::cluster::hello::{ClusterView, Hello};
 use nacre_node::cluster::lag::Lag;
 use nacre_node::cluster::limits::LAG_MAX;
 use nacre_node::cluster::routes;
@@ -13,7 +13,7 @@ use nacre_node::telemetry::health::{Impairment, State};
 use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Phase;
-use nacre_shards::config::function_mode::Module;
+use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
 use nacre_shards::distro::retention::Visibility;
 use nacre_shards::message::reset::ServerAddr;
@@ -121,7 +121,8 @@ impl Monitor {
         let inputs = AssessmentInputs {
             node: cluster.status.node,
             is_serving: node.me.is_serving.get(),
-            is_healthy: readiness.get() != State::Stopping && !readiness.has_stale_store(),
+            is_running: readiness.get() != State::Stopping,
+            has_stale_store: readiness.has_stale_store(),
             leader: cluster.leader(),
             voters: &cluster.voters(|member, incarnation| node.distro.inbound(member, incarnation)),
             retention_ms: node.settings.unreachable_retention_ms,
@@ -165,16 +166,17 @@ impl Monitor {
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
         readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
         readiness.impair(Impairment::Forked, cluster.status.is_forked);
-        let mode = self.node.shared.tables.modules().local();
-        let replacements = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
-        let replacement = replacements
-            .filter(|hello| mode.serves(Module::Naming) && hello.view.function_mode.includes(mode))
-            .min_by_key(|hello| hello.clients);
-        readiness
-            .set_replacement(replacement.and_then(|hello| ServerAddr::from_member(&hello.address)));
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);
         }
+        let mode = self.node.shared.tables.modules().local();
+        let complete = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
+        let complete = least_loaded(complete, mode);
+        readiness.impair(Impairment::IncompleteView, complete.is_some());
+        // Persistent instances and overrides are replicated state. A ready member has no
+        // impairment, so at least one node always keeps serving lists.
+        let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());
+        readiness.set_replacement(complete.or_else(|| least_loaded(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             Phase::Running => {
                 (readiness.get() == State::Impaired).then_some("the node is not ready")
@@ -337,6 +339,17 @@ impl Monitor {
             }
         }
     }
+}
+
+/// The peer with the fewest clients among those that can take over the naming clients of a node
+/// in this `mode`.
+fn least_loaded<'a>(
+    peers: impl Iterator<Item = &'a Hello>,
+    mode: FunctionMode,
+) -> Option<ServerAddr> {
+    let eligible = peers
+        .filter(|hello| mode.serves(Module::Naming) && hello.view.function_mode.includes(mode));
+    ServerAddr::from_member(&eligible.min_by_key(|hello| hello.clients)?.address)
 }
 
 fn addresses_of(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String {

@@ -44,6 +44,8 @@ fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
         assert!(!endpoint.is_ready(), "ready with {:?} of {version}", endpoint.read("app"));
     });
     assert_eq!(bed[frozen].status().code, Some(1));
+    let list = bed[frozen].endpoint().instance_count("orders");
+    assert!(list.as_ref().is_err_and(|error| error.starts_with("HTTP 503")), "{list:?}");
     wait_until("a redirect", || {
         client.drain_pushes().iter().any(|push| push.kind == "ConnectResetRequest")
     });

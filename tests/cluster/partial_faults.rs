@@ -3,10 +3,14 @@
 use super::availability::{ALL, assert_listed, connect, register_provider, wait_listed};
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, ServiceName};
-use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
+use nacre_proto::typed::naming::{
+    ListServicesRequest, ListServicesResponse, Service, SubscribeRequest, SubscribeResponse,
+};
 use nacre_testkit::http::{Client as HttpClient, Response};
+use nacre_testkit::server::binary;
 use nacre_testkit::testbed::firewall::Rule;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, assert_throughout, wait_until};
+use std::process::Command;
 use std::time::Duration;
 
 const INSTANCE_PATH: &str = "/nacos/v1/ns/instance";
@@ -37,6 +41,67 @@ fn subscribe_typed(bed: &Testbed, node: usize, name: &str) -> GrpcStream<Subscri
     call
 }
 
+/// Creates an MCP server whose endpoints are the instances of `orders`.
+fn create_mcp_server(bed: &Testbed, node: usize) {
+    let server = r#"{"name":"m","protocol":"mcp-sse","frontProtocol":"mcp-sse",
+        "versionDetail":{"version":"1.0.0"},"remoteServerConfig":{"exportPath":"/sse"}}"#;
+    let endpoint = r#"{"type":"REF",
+        "data":{"namespaceId":"public","groupName":"DEFAULT_GROUP","serviceName":"orders"}}"#;
+    let query =
+        [("mcpName", "m"), ("serverSpecification", server), ("endpointSpecification", endpoint)];
+    let response = send(bed, node, "POST", "/nacos/v3/admin/ai/mcp", &query);
+    assert_eq!(response.status, 200, "{response:?}");
+}
+
+/// The checks run concurrently, because each rejection is delayed by a second.
+fn assert_only_operators_see_lists(bed: &Testbed, node: usize) {
+    let endpoint = &bed[node].endpoint();
+    std::thread::scope(|scope| {
+        for (path, expected) in [
+            ("/nacos/v1/ns/instance/list?serviceName=orders", 503),
+            ("/nacos/v3/client/ns/instance/list?serviceName=orders", 503),
+            ("/nacos/v2/ns/instance?serviceName=orders&ip=192.0.2.1&port=80", 503),
+            ("/nacos/v2/ns/service/list", 503),
+            ("/nacos/v1/ns/api/allDomNames", 503),
+            ("/nacos/v3/client/ai/mcp?mcpName=m", 503),
+            ("/v1/catalog/services", 503),
+            ("/v1/health/service/orders", 503),
+            ("/v1/status/leader", 200),
+            ("/nacos/v3/admin/ns/service/list", 200),
+            ("/nacos/v3/admin/ai/mcp?mcpName=m", 200),
+        ] {
+            let status = move || endpoint.get(path).map(|(status, _)| status);
+            scope.spawn(move || assert_eq!(status(), Ok(expected), "{path}"));
+        }
+        let [watcher, agent] = [node; 2].map(|node| connect(bed, node));
+        let query = br#"{"namespaceId":"public","mcpName":"m"}"#;
+        let response = agent.call_raw("QueryMcpServerRequest", query, &[]).expect("a response");
+        assert_eq!(response.outcome().expect("JSON").error_code, 503);
+        let path = "/nacre.naming.v1.NamingService/ListServices";
+        let mut list: GrpcStream<ListServicesResponse> =
+            GrpcStream::open(endpoint.grpc(), path, &[], DEADLINE).expect("open");
+        list.send(&ListServicesRequest::default()).expect("send");
+        list.half_close().expect("end the request");
+        assert!(list.status(DEADLINE).expect("a status").starts_with("14 "));
+        assert!(watcher.fuzzy_watch("public>>DEFAULT_GROUP>>*", &[], true).is_err());
+    });
+}
+
+fn assert_cli_skips(bed: &Testbed, unready: usize, ready: usize) {
+    let servers = [unready, ready].map(|node| bed[node].endpoint().http().to_string()).join(",");
+    let output = Command::new(binary()).args(["service", "list", "--server", &servers]).output();
+    let output = output.expect("run nacre");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("orders"), "{output:?}");
+}
+
+/// A subscriber that has left an unready node may have a revision up to the current time.
+fn assert_new_subscriber_raises_revision(bed: &Testbed, node: usize) {
+    let list = bed[node].endpoint().instance_list("orders").expect("a list");
+    let moved = connect(bed, node).subscribe(&ServiceName::public("orders"), "");
+    let before = list["lastRefTime"].as_i64().expect("a revision");
+    assert!(moved.expect("subscribe").last_ref_time > before);
+}
+
 #[test]
 fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     let (bed, [leader, first, second]) = Testbed::running(&[
@@ -46,6 +111,7 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
         "nacos.naming.clean.expired-metadata.expired-time=2000",
         "nacre.consul.enabled=true",
     ]);
+    create_mcp_server(&bed, leader);
     let subscriber = connect(&bed, first);
     subscriber.subscribe(&ServiceName::public("other"), "").expect("subscribe");
     let mut stream = subscribe_typed(&bed, first, "other");
@@ -61,16 +127,9 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
         [first, second].iter().all(|follower| !bed[*follower].endpoint().is_ready())
     });
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
-    for path in [
-        "/nacos/v1/ns/instance/list?serviceName=orders",
-        "/nacos/v3/client/ns/instance/list?serviceName=orders",
-        "/nacos/v2/ns/instance?serviceName=orders&ip=192.0.2.1&port=80",
-        "/nacos/v2/ns/service/list",
-        "/v1/catalog/services",
-        "/v1/health/service/orders",
-    ] {
-        assert_eq!(bed[first].endpoint().get(path).map(|(status, _)| status), Ok(503), "{path}");
-    }
+    assert_only_operators_see_lists(&bed, first);
+    assert_cli_skips(&bed, first, leader);
+    assert_new_subscriber_raises_revision(&bed, leader);
     let [querier, newcomer] = [first; 2].map(|node| connect(&bed, node));
     assert!(querier.query(&ServiceName::public("orders"), "", false).is_err());
     assert!(newcomer.subscribe(&ServiceName::public("orders"), "").is_err());
@@ -120,9 +179,17 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     let heartbeat = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", "1")];
     let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &heartbeat);
     assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
+    let poll = HttpClient::new(bed[2].endpoint().http(), DEADLINE);
+    let poll = std::thread::spawn(move || {
+        let request = poll.request("POST", "/nacos/v1/cs/configs/listener");
+        let request = request.header("User-Agent", "Nacos-Java-Client:v1.4.8");
+        let request = request.header("Long-Pulling-Timeout", "10000");
+        request.form(&[("Listening-Configs", "app\u{2}g\u{2}\u{1}")]).send().status
+    });
     wait_listed(&bed, &[0, 1], "dead", 0);
     // Together with the wait above, this exceeds the retention time of a stopped node's instances.
     assert_throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));
+    assert_eq!(poll.join().expect("a response"), 503, "the listener moves to another node");
     assert!(bed[2].endpoint().is_ready());
     assert!(provider.query(&ServiceName::public("live"), "", false).is_ok());
 }

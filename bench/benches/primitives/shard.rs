@@ -92,8 +92,12 @@ impl Fixture {
         };
         let (service, filter, _) =
             subscribe_service::check(&request, &self.rules).expect("a plain name");
-        let core_request =
-            CoreRequest::Subscribe { waiter: waiter(at), service, filter: Box::new(filter) };
+        let core_request = CoreRequest::Subscribe {
+            waiter: waiter(at),
+            service,
+            filter: Box::new(filter),
+            age_ms: None,
+        };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 }

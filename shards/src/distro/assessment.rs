@@ -36,6 +36,9 @@ pub enum ListState {
     Incomplete,
     /// The node does not exchange instances with a quorum.
     Isolated,
+    /// The node is behind or has diverged, so its persistent instances may be wrong, and it cannot
+    /// record the results of their health checks.
+    Stale,
 }
 
 /// The assessment summary that a node reports to its peers.
@@ -73,8 +76,10 @@ pub struct AssessmentInputs<'a> {
     pub node: u64,
     /// This node has finished starting.
     pub is_serving: bool,
-    /// This node would be ready if the assessment were ignored.
-    pub is_healthy: bool,
+    /// This node is not shutting down.
+    pub is_running: bool,
+    /// This node is not ready because of its replicated state.
+    pub has_stale_store: bool,
     /// The leader from which this node receives heartbeats, unless it reports a lost quorum.
     pub leader: Option<u64>,
     pub voters: &'a [Voter<'a>],
@@ -130,6 +135,8 @@ struct Timers {
     better_leader_since_ms: Option<u64>,
     /// The period during which another voter has reported complete lists.
     replacement: Option<Streak>,
+    /// The period during which a voter's lists may have differed from this node's.
+    disagreement: Option<Streak>,
 }
 
 /// The period in which a condition has held, except for short interruptions.
@@ -234,10 +241,23 @@ impl AssessmentInputs<'_> {
         (most > links).then_some(node)
     }
 
+    /// The state of this node's lists. `is_incomplete`: a member has been missing for a while.
+    fn lists(&self, is_incomplete: bool) -> ListState {
+        let is_active = self.is_serving && self.is_running && self.has_quorum();
+        match () {
+            () if !self.is_connected() => ListState::Isolated,
+            () if is_incomplete => ListState::Incomplete,
+            () if self.is_serving && self.has_stale_store => ListState::Stale,
+            () if is_active && !self.any_has_presence(Presence::Missing) => ListState::Complete,
+            () => ListState::Unknown,
+        }
+    }
+
     fn excluded(&self, is_complete: bool) -> Vec<u64> {
         let has_complete = is_complete || self.any_reports(ListState::Complete);
         let lacks_instances = |voter: &Voter<'_>| {
-            voter.reports(ListState::Incomplete) || voter.reports(ListState::Isolated)
+            let states = [ListState::Incomplete, ListState::Isolated, ListState::Stale];
+            states.into_iter().any(|lists| voter.reports(lists))
         };
         // A starting voter counts as idle, so it must not own the instances of HTTP clients.
         self.nodes(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
@@ -270,6 +290,12 @@ impl Assessment {
         self.is_in_minority && self.report.lists == ListState::Isolated
     }
 
+    /// Returns true if a client may arrive with a list that differs from this node's: a voter is
+    /// unreachable or does not report complete lists, or did so until just now.
+    pub fn peers_may_differ(&self) -> bool {
+        self.timers.disagreement.is_some()
+    }
+
     /// Computes the assessment at `now_ms`. `self`, the previous one, only supplies how long each
     /// condition has held.
     pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
@@ -291,18 +317,12 @@ impl Assessment {
         let unreachable =
             inputs.nodes(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
         let is_incomplete = has_held(timers.missing, INCOMPLETE_REPORT_MS);
-        let lists = match () {
-            () if !is_connected => ListState::Isolated,
-            () if is_incomplete => ListState::Incomplete,
-            () if missing.is_empty() && has_quorum && inputs.is_serving && inputs.is_healthy => {
-                ListState::Complete
-            }
-            () => ListState::Unknown,
-        };
+        let lists = inputs.lists(is_incomplete);
         // Delayed because, when a partition heals, one node becomes complete just before the rest.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_MS);
         let mut excluded = inputs.excluded(lists == ListState::Complete);
-        excluded.extend((is_incomplete && is_replaced).then_some(inputs.node));
+        let lacks_instances = is_incomplete || lists == ListState::Stale;
+        excluded.extend((lacks_instances && is_replaced).then_some(inputs.node));
         let is_source =
             |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
         let may_have_quorum = |voter: &Voter<'_>| match voter.response {
@@ -369,8 +389,18 @@ impl Timers {
             let grace_ms = isolation.duration_ms() * RECONNECT_GRACE_FACTOR;
             isolation.last_ms + grace_ms.min(RECONNECT_GRACE_MS)
         };
+        let absent_since_ms: BTreeMap<_, _> =
+            inputs.voters.iter().filter_map(absent_since).collect();
+        let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
+        let may_differ = |voter: &Voter<'_>| {
+            let is_serving = !voter.is_starting() && voter.inbound != Inbound::ShutDown;
+            absent_since_ms.get(&voter.node).is_some_and(is_recent)
+                || is_serving && voter.report().is_some() && !voter.reports(ListState::Complete)
+        };
+        let any_may_differ = inputs.voters.iter().any(may_differ);
         Self {
-            absent_since_ms: inputs.voters.iter().filter_map(absent_since).collect(),
+            disagreement: Streak::next(self.disagreement, now_ms, any_may_differ),
+            absent_since_ms,
             missing: Streak::next(self.missing, now_ms, is_missing || is_repairing)
                 .filter(|_| !is_resolved),
             was_complete: self.was_complete || inputs.is_serving && !is_missing,

@@ -16,7 +16,7 @@ pub enum ResetScope {
     Listed(Vec<ConnKey>),
     /// This many connections, chosen round-robin.
     Any(usize),
-    /// As many service subscribers as the limit of one request allows.
+    /// As many subscribers and fuzzy watchers of services as the limit of one request allows.
     Subscribers,
     /// As many clients as one request allows; those that ignore the redirect stay connected.
     Optional,

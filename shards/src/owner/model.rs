@@ -161,7 +161,9 @@ impl Harness {
         let conn = ConnKey { home: Home(Core(home)), slot: 9, generation: 0 };
         let (waiter, key) = (Waiter { conn, stream: 1 }, self.keys[service].clone());
         let filter = Box::new(Filter::all());
-        match self.request(home, CoreRequest::Subscribe { waiter, service: key, filter }) {
+        match self
+            .request(home, CoreRequest::Subscribe { waiter, service: key, filter, age_ms: None })
+        {
             CoreReply::Subscribed { view, .. } => {
                 assert_eq!(view_ports(&view), self.expected_ports(service), "read your writes");
                 self.record_view(home, service, &view);

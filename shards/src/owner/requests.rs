@@ -1,4 +1,5 @@
-//! Requests of gRPC connections: publishing, withdrawing and querying. The handlers have no state.
+//! Requests of gRPC connections: publishing, withdrawing, subscribing and querying. The handlers
+//! have no state.
 
 use crate::key::{Core, ServiceKey};
 use crate::message::event::Cause;
@@ -58,6 +59,24 @@ pub fn withdraw(
         }
     }
     success_reply(waiter, response::naming::deregistered)
+}
+
+/// Records a home core's interest, and returns the view for a subscriber whose connection is
+/// `age_ms` old.
+pub fn subscribe(
+    cx: &mut Context<'_>,
+    from: Core,
+    key: &ServiceKey,
+    age_ms: Option<u32>,
+) -> Arc<View> {
+    debug_assert_eq!(cx.env.map.owner(key).0, cx.env.core, "another core's service");
+    let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms);
+    if let Some(age_ms) = age_ms.filter(|_| cx.env.reachability.peers_may_differ) {
+        cx.services.refresh_revision(cx.now, id, age_ms);
+    }
+    let service = cx.services.get(id).expect("indexed services exist");
+    service.subscribed_cores.insert(from);
+    service.view(cx.env.view_context())
 }
 
 pub fn query(

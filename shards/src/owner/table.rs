@@ -206,6 +206,20 @@ impl ServiceTable {
         }
     }
 
+    /// Gives a service a new revision, unless it got one in the last `age_ms`. A client that left
+    /// another node that long ago ignores a list with a lower revision than that node's. One new
+    /// revision covers all clients that have connected so far, so they share its view.
+    pub fn refresh_revision(&mut self, now: Now, id: ServiceId, age_ms: u32) {
+        // The floor stands in for the clock of a peer that is ahead.
+        let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
+        if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
+            let changed_ms = service.changed_ms;
+            self.changes.record(now, id, service);
+            // The publishers are the same, so the cleanup of an empty service is not postponed.
+            service.changed_ms = changed_ms;
+        }
+    }
+
     /// Stores a publication. Returns its service, and whether the publication has changed.
     pub fn put_version(
         &mut self,

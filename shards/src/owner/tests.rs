@@ -57,7 +57,8 @@ fn withdraw(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
 }
 
 fn subscribe(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
-    CoreRequest::Subscribe { waiter, service: service.clone(), filter: Box::new(Filter::all()) }
+    let filter = Box::new(Filter::all());
+    CoreRequest::Subscribe { waiter, service: service.clone(), filter, age_ms: None }
 }
 
 fn body_of(core_reply: CoreReply) -> Body {

@@ -92,6 +92,7 @@ fn blocked_changes_are_retried_soon() {
         waiter,
         service: service.clone(),
         filter: Box::new(crate::naming::view::Filter::all()),
+        age_ms: None,
     };
     let effects = handle(&mut shard, 1, Message::CoreRequest { from: Core(1), core_request });
     let [Effect::CoreReply { to, core_reply: CoreReply::Subscribed { .. } }] = &effects[..] else {

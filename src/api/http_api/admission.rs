@@ -1,7 +1,8 @@
-//! Rejects requests by function mode or rate limit, before the body is read.
+//! Rejects requests before their handler: by function mode, by rate limit, or because the node's
+//! lists are wrong.
 
 use super::route::Route;
-use super::{Api, REJECT_DELAY, Reply, response, unsupported};
+use super::{Api, CallError, REJECT_DELAY, Reply, response, unsupported};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_transport::http1::{StatusCode, header, pause, reply};
 
@@ -17,6 +18,18 @@ pub async fn reject(route: &Route, module: Module) -> Reply {
         pause(REJECT_DELAY).await;
     }
     response::rejection_reply(&unsupported(module.disabled_message()), route.version())
+}
+
+/// The parameter with which a caller of an operators' route asks to be rejected like a client.
+pub const REQUIRE_COMPLETE: &str = "requireComplete";
+
+/// Rejects a read of services or instances while another node has better lists. Operators get this
+/// node's own view, unless they require a complete one.
+pub fn check_lists(api: &Api, route: &Route, requires_complete: bool) -> Result<(), CallError> {
+    match route.reads_lists() && (requires_complete || !route.is_for_operators()) {
+        true => api.info.readiness.check_lists(),
+        false => Ok(()),
+    }
 }
 
 /// Rejects a request over its rate limit after a one-second delay, as Nacos does.

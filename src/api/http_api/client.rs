@@ -32,6 +32,7 @@ const LIST_ROWS_MAX: usize = 100_000;
 
 pub(super) static OPERATIONS: &[Operation] = &[
     naming!(|api, _| list(api).await)
+        .describes_node()
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -39,6 +40,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/client/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     naming!(detail)
+        .describes_node()
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -47,6 +49,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/client", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     naming!(list_publications)
+        .describes_node()
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -55,6 +58,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/client/publish/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     naming!(list_subscriptions)
+        .describes_node()
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -63,6 +67,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/client/subscribe/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     naming!(service::publishers)
+        .describes_node()
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -71,6 +76,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/client/service/publisher/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     naming!(service::subscriber_clients)
+        .describes_node()
         .target(Target::Path)
         .exceeds_target()
         .search()
@@ -79,6 +85,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/client/service/subscriber/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     naming!(|_, input| responsible_server(input))
+        .describes_node()
         .on("naming/switches")
         .exceeds_target()
         .search()

@@ -26,55 +26,55 @@ const RAFT_GROUPS: [&str; 4] = [
 /// Maximum number of members in a request: more than any cluster has.
 const MEMBERS_MAX: usize = 1_000;
 
-pub(super) static OPERATIONS: &[Operation] = &[
-    handler!(|api, input| enveloped(input, &local_node(api, input)))
-        .v1_format(Format::RestResult)
-        .legacy(Get, "/v1/core/cluster/self", Admin, READ)
-        .legacy(Get, "/v2/core/cluster/node/self", Admin, READ)
-        .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
-    handler!(|api, input| enveloped(input, &state(api).into()))
-        .v1_format(Format::RestResult)
-        .legacy(Get, "/v1/core/cluster/health", Admin, READ)
-        .legacy(Get, "/v2/core/cluster/node/self/health", Admin, READ),
-    handler!(|api, input| list(api, input))
-        .v1_format(Format::RestResult)
-        .takes(&["23/address 23/state keyword"])
-        .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
-        .with_resource("/v1/core/cluster")
-        .legacy(Get, "/v1/core/cluster/nodes", Console, READ)
-        .legacy(Get, "/v2/core/cluster/node/list", Admin, READ)
-        .route(Get, "/v3/admin/core/cluster/node/list", READ_ADMIN),
-    handler!(|_, input| update(input))
-        .takes(&["{}"])
-        .legacy(Put, "/v2/core/cluster/node/list", Admin, WRITE)
-        .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
-    handler!(|api, input| enveloped(input, &addresses(api, input).into()))
-        .v1_format(Format::RestResult)
-        .legacy(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
-    naming!(|api, input| servers(api, input))
-        .on("naming/switches")
-        .v1_format(Format::RestResult)
-        .takes(&["healthy:b"])
-        .legacy(Get, "/v1/ns/operator/servers", Admin, READ)
-        .legacy(Get, "/v1/ns/ops/servers", Admin, READ),
-    naming!(|api, input| leader(api, input)).v1_format(Format::RestResult).legacy(
-        Get,
-        "/v1/ns/raft/leader",
-        Admin,
-        READ,
-    ),
-    handler!(|_, input| switch_lookup(input))
-        .v1_format(Format::RestResult)
-        .takes(&["type!"])
-        .legacy(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
-        .legacy(Put, "/v2/core/cluster/lookup", Admin, WRITE)
-        .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
-    handler!(|_, input| response::rest_failure(405, leave_disabled_message(input)))
-        .v1_format(Format::RestResult)
-        .takes(&["addresses"])
-        .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
-        .legacy(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
-];
+pub(super) static OPERATIONS: &[Operation] =
+    &[
+        handler!(|api, input| enveloped(input, &local_node(api, input)))
+            .v1_format(Format::RestResult)
+            .legacy(Get, "/v1/core/cluster/self", Admin, READ)
+            .legacy(Get, "/v2/core/cluster/node/self", Admin, READ)
+            .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
+        handler!(|api, input| enveloped(input, &state(api).into()))
+            .v1_format(Format::RestResult)
+            .legacy(Get, "/v1/core/cluster/health", Admin, READ)
+            .legacy(Get, "/v2/core/cluster/node/self/health", Admin, READ),
+        handler!(|api, input| list(api, input))
+            .v1_format(Format::RestResult)
+            .takes(&["23/address 23/state keyword"])
+            .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
+            .with_resource("/v1/core/cluster")
+            .legacy(Get, "/v1/core/cluster/nodes", Console, READ)
+            .legacy(Get, "/v2/core/cluster/node/list", Admin, READ)
+            .route(Get, "/v3/admin/core/cluster/node/list", READ_ADMIN),
+        handler!(|_, input| update(input))
+            .takes(&["{}"])
+            .legacy(Put, "/v2/core/cluster/node/list", Admin, WRITE)
+            .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
+        handler!(|api, input| enveloped(input, &addresses(api, input).into()))
+            .v1_format(Format::RestResult)
+            .legacy(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
+        naming!(|api, input| servers(api, input))
+            .describes_node()
+            .on("naming/switches")
+            .v1_format(Format::RestResult)
+            .takes(&["healthy:b"])
+            .legacy(Get, "/v1/ns/operator/servers", Admin, READ)
+            .legacy(Get, "/v1/ns/ops/servers", Admin, READ),
+        naming!(|api, input| leader(api, input))
+            .describes_node()
+            .v1_format(Format::RestResult)
+            .legacy(Get, "/v1/ns/raft/leader", Admin, READ),
+        handler!(|_, input| switch_lookup(input))
+            .v1_format(Format::RestResult)
+            .takes(&["type!"])
+            .legacy(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
+            .legacy(Put, "/v2/core/cluster/lookup", Admin, WRITE)
+            .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
+        handler!(|_, input| response::rest_failure(405, leave_disabled_message(input)))
+            .v1_format(Format::RestResult)
+            .takes(&["addresses"])
+            .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
+            .legacy(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
+    ];
 
 /// Wraps `data` in the envelope of the API version: `RestResult` for v1, otherwise `Result`.
 fn enveloped(input: &Input<'_>, data: &Value) -> Reply {

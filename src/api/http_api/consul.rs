@@ -62,7 +62,11 @@ macro_rules! consul {
 const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
 
 static OPERATIONS: &[Operation] = &[
-    consul!(|call| agent::describe(call.request)).takes(&["dc"]).route(Get, "/v1/agent/self", READ),
+    consul!(|call| agent::describe(call.request)).describes_node().takes(&["dc"]).route(
+        Get,
+        "/v1/agent/self",
+        READ,
+    ),
     consul!(|call| store::register(call.request, call.settings, call.body).await.map(empty_reply))
         .body_limit(store::BODY_BYTES_MAX)
         .point(Point::NamingInstanceRegister)
@@ -88,7 +92,11 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc tag index wait"])
         .route(Get, "/v1/catalog/service/{name}", READ),
-    consul!(|call| Ok(agent::leader(call.request))).route(Get, "/v1/status/leader", READ),
+    consul!(|call| Ok(agent::leader(call.request))).describes_node().route(
+        Get,
+        "/v1/status/leader",
+        READ,
+    ),
 ];
 
 static ROUTES: LazyLock<Vec<Route>> =
@@ -167,6 +175,7 @@ async fn execute(
 ) -> Outcome {
     request.parse_query()?;
     request.authenticate(STARTUP_PATHS.contains(&route.path)).await?;
+    admission::check_lists(request.api, route, false)?;
     let parameter = request::decode_segment(parameter)?;
     let operation::Handler::Consul(handler) = route.operation.handler else {
         return Err(super::unexpected_reply());

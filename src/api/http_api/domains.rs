@@ -18,7 +18,6 @@ pub(super) async fn names(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// The instances of a service of the default group. `valid` is the old name of `healthy`.
 pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
-    api.info.readiness.check_lists()?;
     let service = input.required("dom")?.to_owned();
     let name = Name { namespace: input.text("namespaceId"), group: String::new(), service };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);

@@ -7,7 +7,7 @@ pub use super::response::{failure, result};
 
 use super::operation::{BoxedHandler, Handler, Requirement};
 use super::route::{Route, Routes, Scope};
-use super::{Api, NodeInfo, REJECT_DELAY, Reply, permissions, table};
+use super::{Api, CallError, NodeInfo, REJECT_DELAY, Reply, permissions, table};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -52,6 +52,11 @@ pub struct Backend {
 impl Backend {
     pub fn rules(&self) -> &ConfigSettings {
         &self.info.config
+    }
+
+    /// Fails while clients must read instances from another node.
+    pub fn check_lists(&self) -> Result<(), CallError> {
+        self.info.readiness.check_lists()
     }
 
     pub fn has_database(&self) -> bool {

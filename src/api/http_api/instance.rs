@@ -86,7 +86,6 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
-    api.info.readiness.check_lists()?;
     let (name, address) = (input.name()?, input.address()?);
     let (service, host) = match api.call_shard(Call::GetInstance { name, address }).await? {
         CallResult::Instance { service, host } => (service, host),
@@ -102,7 +101,6 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
-    api.info.readiness.check_lists()?;
     let clusters = match input.version {
         Version::V1 => input.text("clusters"),
         Version::V2 | Version::V3 => input.text("clusterName"),
@@ -135,7 +133,6 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
 
 /// v3 client API: lists only the hosts, of the default cluster unless another is given.
 pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
-    api.info.readiness.check_lists()?;
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let call =
@@ -199,11 +196,19 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
     // The heartbeat is recorded but invisible to the quorum. An error makes the SDK fail over.
-    let is_hidden = || api.info.members.health().is_some_and(|health| health.hides_heartbeats);
-    if matches!(reply, CallResult::Heartbeat { .. }) && is_sdk(input.agent) && is_hidden() {
-        return Err(CallError::busy("this node has no quorum; use another node"));
+    if matches!(reply, CallResult::Heartbeat { .. }) {
+        check_isolation(api, input)?;
     }
     Ok(heartbeat_response(api, &reply))
+}
+
+/// Fails for an SDK while this node is isolated from a quorum that may be running elsewhere.
+pub(super) fn check_isolation(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+    let is_isolated = || api.info.members.health().is_some_and(|health| health.hides_heartbeats);
+    match is_sdk(input.agent) && is_isolated() {
+        true => Err(CallError::busy("this node has no quorum; use another node")),
+        false => Ok(()),
+    }
 }
 
 /// The `ephemeral` parameter, or the default from the switches.

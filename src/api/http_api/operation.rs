@@ -155,6 +155,9 @@ pub struct Operation {
     pub parses_off_core: bool,
     /// Whether it reads local configs, history or quotas, and so waits for the read barrier.
     pub reads_configs: bool,
+    /// Whether a read of the naming module describes the node itself or its clients, rather than
+    /// services and instances; see [`Route::reads_lists`].
+    pub describes_node: bool,
     /// Whether the operation counts against the limit of concurrent searches.
     pub is_search: bool,
     /// Whether the operation responds even if the memory budget is exhausted.
@@ -193,6 +196,7 @@ impl Operation {
             has_content: false,
             parses_off_core: false,
             reads_configs: false,
+            describes_node: false,
             is_search: false,
             is_essential: false,
             parameters: &[],
@@ -227,6 +231,7 @@ impl Operation {
         content() { body_bytes_max: CONTENT_BYTES_MAX, has_content: true }
         parses_off_core() { parses_off_core: true }
         reads_configs() { reads_configs: true }
+        describes_node() { describes_node: true }
         search() { is_search: true }
         essential() { is_essential: true }
         takes(parameters: &'static [&'static str]) { parameters: parameters }

@@ -54,6 +54,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
     naming!(|api, input| push_state(api, input))
+        .describes_node()
         .on("naming/switches")
         .takes(&["detail:b reset:b"])
         .legacy(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)

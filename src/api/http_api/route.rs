@@ -7,6 +7,7 @@
 //! path; it is tried last.
 
 use super::operation::{Operation, Target};
+use nacre_shards::config::function_mode::Module;
 use nacre_transport::http1::Method;
 use std::collections::HashMap;
 
@@ -112,6 +113,20 @@ impl Route {
             [b'/', b'v', b'3', b'/', ..] => Version::V3,
             _ => Version::V1,
         }
+    }
+
+    /// Whether the response depends on the node's lists of services and instances. That holds for
+    /// every read of the naming module, unless its operation declares otherwise.
+    pub fn reads_lists(&self) -> bool {
+        self.operation.module == Some(Module::Naming)
+            && matches!(self.verb, Verb::Get | Verb::Any)
+            && !self.operation.describes_node
+    }
+
+    /// Whether only operators use the route: the console, the catalog and the v3 admin API.
+    pub fn is_for_operators(&self) -> bool {
+        self.label == Label::Console
+            || matches!(self.access, Some((_, Scope::Admin | Scope::Console)))
     }
 
     pub fn is_at_root(&self) -> bool {

@@ -110,7 +110,6 @@ pub(super) fn hidden_items(api: &Api, input: &Input<'_>) -> Option<HiddenItems> 
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
-    api.info.readiness.check_lists()?;
     let (page_no, page_size) = match input.version {
         Version::V1 => (input.required_int("pageNo")?, input.required_int("pageSize")?),
         _ => (input.integer("pageNo", 1)?, input.integer("pageSize", 20)?.min(PAGE_SIZE_MAX)),

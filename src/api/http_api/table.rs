@@ -46,6 +46,23 @@ mod tests {
         }
     }
 
+    #[test]
+    fn only_clients_reads_of_services_and_instances_need_correct_lists() {
+        let rows = ROWS.iter().chain(crate::http_api::consul::routes());
+        let gated = rows.filter(|row| row.reads_lists() && !row.is_for_operators());
+        let mut paths: Vec<_> = gated.map(|row| row.path).collect();
+        paths.sort_unstable();
+        let expected = "/prometheus /prometheus/namespaceId/{namespaceId} \
+            /prometheus/namespaceId/{namespaceId}/service/{serviceName} \
+            /v1/catalog/service/{name} /v1/catalog/services /v1/health/service/{name} \
+            /v1/health/state/any /v1/ns/api/allDomNames /v1/ns/api/srvIPXT /v1/ns/instance \
+            /v1/ns/instance/list /v1/ns/instance/statuses /v1/ns/service /v1/ns/service/list \
+            /v1/ns/service/names /v2/ns/instance /v2/ns/instance/list \
+            /v2/ns/instance/statuses/{key} /v2/ns/service /v2/ns/service/list \
+            /v3/client/ns/instance/list";
+        assert_eq!(paths, Vec::from_iter(expected.split(' ')));
+    }
+
     /// `http-api.md` 1.7: v3 paths have no label, and older paths have one, with a few exceptions.
     #[test]
     fn only_v1_and_v2_routes_have_compatibility_labels() {

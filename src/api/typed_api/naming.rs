@@ -156,7 +156,6 @@ impl ReplyEncoder {
                 Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec().into())
             }
             (Self::Listed, CallResult::Instances { view, filter }) => {
-                api.readiness.check_lists()?;
                 Ok(api.lists.message(&view, &filter)?.into())
             }
             (Self::Listed, other) => Err(unexpected_reply(&other)),
@@ -317,7 +316,6 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 
 /// Parses a subscribe request: the service's feed, the filter, `after_revision` and `deltas`.
 fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
-    caller.api.readiness.check_lists()?;
     let request: SubscribeRequest = decode(message)?;
     let filter = filter(&request);
     let key = key_of(&parse_name(request.service)?, true)?;

@@ -301,8 +301,8 @@ impl ClusterView {
 }
 
 fn take_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
-    let states =
-        [ListState::Unknown, ListState::Complete, ListState::Incomplete, ListState::Isolated];
+    use ListState::{Complete, Incomplete, Isolated, Stale, Unknown};
+    let states = [Unknown, Complete, Incomplete, Isolated, Stale];
     let lists = states.get(usize::from(bytes.try_get_u8()?)).copied().unwrap_or_default();
     let links = bytes.try_get_u16_le()?;
     let mut nodes = || -> Result<Vec<u64>, TryGetError> {

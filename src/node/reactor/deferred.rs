@@ -109,9 +109,7 @@ impl DeferredCalls {
     /// Rejects an instance list request while this node's lists are incomplete. The reply is
     /// delayed, so that the SDK follows its redirect before it retries.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
-        let reads_list =
-            matches!(kind, Kind::ServiceQuery | Kind::SubscribeService | Kind::ServiceList);
-        let barrier = self.0.read_barrier.as_ref().filter(|_| reads_list)?;
+        let barrier = self.0.read_barrier.as_ref().filter(|_| kind.reads_lists())?;
         let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
         Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }

@@ -22,7 +22,7 @@ struct Flags {
     state: AtomicU8,
     /// One bit for each [`Impairment`].
     impairments: AtomicU8,
-    /// A node whose instance lists are complete, while this node's are not.
+    /// A node whose instance lists are correct, while this node's may not be.
     replacement: ArcSwapOption<ServerAddr>,
 }
 
@@ -79,10 +79,11 @@ impl Readiness {
         self.0.impairments.load(Ordering::Acquire) & !(Impairment::IncompleteView as u8) != 0
     }
 
-    /// Fails if another node has instances that this one lacks. Used by APIs whose clients ignore
-    /// readiness but fail over after an error.
+    /// The gate of every API through which clients read services or instances. Fails if this node
+    /// is impaired and has a replacement. Without one, possibly wrong lists are better than none.
     pub fn check_lists(&self) -> Result<(), CallError> {
-        match self.has(Impairment::IncompleteView) {
+        let is_impaired = self.0.impairments.load(Ordering::Acquire) != 0;
+        match is_impaired && self.0.replacement.load().is_some() {
             true => {
                 Err(CallError::busy("this node's instance lists are incomplete; use another node"))
             }
@@ -90,11 +91,9 @@ impl Readiness {
         }
     }
 
-    /// Sets [`Impairment::IncompleteView`] with the node that clients are sent to, or clears it.
+    /// Sets or clears the node that clients are sent to while this one is impaired.
     pub fn set_replacement(&self, to: Option<ServerAddr>) {
-        let is_replaced = to.is_some();
         self.0.replacement.store(to.map(Arc::new));
-        self.impair(Impairment::IncompleteView, is_replaced);
     }
 
     pub fn replacement(&self) -> Option<ServerAddr> {
@@ -212,6 +211,20 @@ mod tests {
         for state in [State::Up, State::Stopping] {
             readiness.clone().set(state);
             assert_eq!(readiness.get(), state);
+        }
+    }
+
+    #[test]
+    fn lists_are_rejected_only_with_an_impairment_and_a_replacement() {
+        use Impairment::{Behind, Diverged, Foreign, Forked, IncompleteView};
+        for impairment in [Behind, Diverged, Foreign, Forked, IncompleteView] {
+            let readiness = Readiness::new();
+            readiness.impair(impairment, true);
+            assert!(readiness.check_lists().is_ok(), "no node is better: {impairment:?}");
+            readiness.set_replacement(ServerAddr::from_member("127.0.0.1:8848"));
+            assert!(readiness.check_lists().is_err(), "{impairment:?}");
+            readiness.impair(impairment, false);
+            assert!(readiness.check_lists().is_ok(), "{impairment:?}");
         }
     }
 

@@ -13,14 +13,14 @@ struct Cluster {
     /// (from, to) pairs whose core links fail while probes still succeed.
     failing_links: Vec<(u64, u64)>,
     shut_down: Vec<u64>,
+    behind: Vec<u64>,
 }
 
 impl Cluster {
     fn new(size: usize) -> Self {
         let nodes = vec![Assessment::default(); size];
-        let (cut, failing, shut_down) = Default::default();
-        let mut cluster =
-            Self { nodes, now_ms: 0, blocked: cut, failing_links: failing, shut_down };
+        let (blocked, failing_links, shut_down, behind) = Default::default();
+        let mut cluster = Self { nodes, now_ms: 0, blocked, failing_links, shut_down, behind };
         cluster.run_for(2_000);
         cluster
     }
@@ -56,7 +56,8 @@ impl Cluster {
         let inputs = AssessmentInputs {
             node,
             is_serving: true,
-            is_healthy: true,
+            is_running: true,
+            has_stale_store: self.behind.contains(&node),
             leader: has_leader.then_some(0),
             voters: &voters,
             retention_ms: 180_000,
@@ -102,6 +103,36 @@ fn followers_that_lose_each_other_become_unready_after_a_delay() {
     cluster.blocked.clear();
     cluster.run_for(STEP_MS);
     assert_eq!(cluster.readiness(), [true; 3]);
+}
+
+#[test]
+fn complete_node_expects_different_lists_only_around_a_fault() {
+    let faults: [fn(&mut Cluster); 2] =
+        [|cluster| cluster.blocked = vec![(1, 2), (2, 1)], |cluster| cluster.isolate(1)];
+    for fault in faults {
+        let mut cluster = Cluster::new(3);
+        cluster.run_for(INTERRUPTION_MS);
+        assert_eq!(cluster.per_node(Assessment::peers_may_differ), [false; 3]);
+        fault(&mut cluster);
+        cluster.run_for(INCOMPLETE_UNREADY_MS);
+        assert!(cluster.nodes[0].peers_may_differ());
+        cluster.blocked.clear();
+        cluster.run_for(INTERRUPTION_MS - STEP_MS);
+        assert!(cluster.nodes[0].peers_may_differ(), "redirected clients are still arriving");
+        cluster.run_for(2 * INTERRUPTION_MS);
+        assert_eq!(cluster.per_node(Assessment::peers_may_differ), [false; 3]);
+    }
+}
+
+#[test]
+fn node_that_is_behind_owns_no_health_checks_unless_all_are_behind() {
+    let mut cluster = Cluster::new(3);
+    cluster.behind = vec![1];
+    cluster.run_for(REPLACEMENT_MS);
+    assert_eq!(cluster.per_node(|node| node.excluded.clone()), [[1]; 3]);
+    cluster.behind = vec![0, 1, 2];
+    cluster.run_for(2 * INTERRUPTION_MS);
+    assert_eq!(cluster.per_node(|node| node.excluded.len()), [0; 3]);
 }
 
 #[test]
@@ -227,11 +258,12 @@ fn unreachable_member_makes_visibility_incomplete_if_a_voter_runs_an_old_release
         Voter { node: 1, inbound: Inbound::Synced, response },
         Voter { node: 2, inbound: Inbound::Disconnected, response: None },
     ];
-    let (serves, is_healthy, leader) = (true, true, Some(0));
+    let (serves, is_running, leader) = (true, true, Some(0));
     let inputs = AssessmentInputs {
         node: 0,
         is_serving: serves,
-        is_healthy,
+        is_running,
+        has_stale_store: false,
         leader,
         voters: &voters,
         retention_ms: 1,

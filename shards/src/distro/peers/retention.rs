@@ -68,6 +68,7 @@ impl Peers {
             is_excluded: assessment.excluded.contains(&self.local_node),
             awaits_clients,
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
+            peers_may_differ: assessment.peers_may_differ(),
         };
         self.excluded.clone_from(&assessment.excluded);
         if self.reachability != reachability {

@@ -78,7 +78,8 @@ impl Node {
         let inputs = AssessmentInputs {
             node: 1,
             is_serving: !self.peers.is_starting,
-            is_healthy: true,
+            is_running: true,
+            has_stale_store: false,
             leader: None,
             voters: &self.peers.feeds.keys().map(voter).collect::<Vec<_>>(),
             retention_ms: UNREACHABLE_RETENTION_MS,

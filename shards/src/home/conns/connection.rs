@@ -50,6 +50,8 @@ pub struct Connection {
     pub links: Option<Box<Links>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
+    /// The accept time. Wraps around.
+    pub accepted_ms: u32,
     /// Deadline of the response in [`Connection::waiting`], in milliseconds. Wraps around.
     pub waiting_until: u32,
     /// Low bits of the number of the request whose response is expected.
@@ -111,6 +113,7 @@ impl Connection {
         };
         Self {
             id_ms,
+            accepted_ms: now_ms as u32,
             last_active_ms: now_ms,
             requests: 0,
             peer_ip,

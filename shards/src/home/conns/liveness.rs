@@ -245,11 +245,15 @@ impl Connections {
     /// Redirects some clients to another server.
     pub(crate) fn reset(&mut self, env: &mut Env, reset: &Reset, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
+        let is_subscriber = |it: &Connection| {
+            it.subscriptions.count > 0
+                || it.links.as_ref().is_some_and(|links| links.service_fuzzy.is_some())
+        };
         // Lock clients are not rebalanced. They are only redirected from a node that cannot write
         // (a reset without a target), because they cannot renew locks there.
         let is_eligible = |it: &Connection| {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
-                && (reset.clients != ResetScope::Subscribers || it.subscriptions.count > 0)
+                && (reset.clients != ResetScope::Subscribers || is_subscriber(it))
         };
         let mut next = |count| self.table.next_clients(&mut self.reset_cursor, count, is_eligible);
         let conns = match &reset.clients {

@@ -32,9 +32,11 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
         if subscribe {
             home.subscriptions.subscribe(&mut home.cx, waiter, &service, &filter)?;
             let filter = Box::new(filter);
+            let accepted_ms = home.cx.conns.get(waiter.conn).map(|it| it.accepted_ms);
+            let age_ms = accepted_ms.map(|ms| (turn.run_time_ms as u32).wrapping_sub(ms));
             home.cx.env.queues.send(
                 owner,
-                CoreRequest::Subscribe { waiter, service, filter },
+                CoreRequest::Subscribe { waiter, service, filter, age_ms },
                 turn,
             );
             return Ok(None);

@@ -182,7 +182,11 @@ fn replicated_change_notifies_subscriber() {
     publish(&mut local, 1, 1, 80);
     let waiter = Waiter::no_reply(Home(Core(0)));
     let filter = Box::new(crate::naming::view::Filter::all());
-    remote.handle(now(0), Core(0), CoreRequest::Subscribe { waiter, service: service(1), filter });
+    remote.handle(
+        now(0),
+        Core(0),
+        CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms: None },
+    );
     apply(&mut remote, changes(&mut local));
     let (mut out, mut credit) = (Vec::new(), crate::owner::SendCredit::unbounded(1));
     remote.drain(now(1), &mut credit, &mut out);
@@ -353,6 +357,35 @@ fn starting_node_adopts_revision_from_peer_with_fast_clock() {
     let revision = now(8 * 3_600_000).unix_ms;
     apply(&mut starting, (vec![(0, item::served_revision(revision).into())], None));
     assert!(starting.service(&service(1)).is_some_and(|service| service.revision > revision));
+}
+
+#[test]
+fn subscriber_from_a_differing_node_gets_a_revision_above_that_nodes() {
+    let subscribe = |owner: &mut OwnerState, at_ms, age_ms| {
+        let waiter = Waiter::no_reply(Home(Core(0)));
+        let (filter, age_ms) = (Box::new(crate::naming::view::Filter::all()), Some(age_ms));
+        let request = CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms };
+        match owner.handle(now(at_ms), Core(0), request) {
+            CoreReply::Subscribed { view, .. } => view,
+            other => panic!("{other:?}"),
+        }
+    };
+    let mut owner = node();
+    publish(&mut owner, 1, 1, 80);
+    let first = subscribe(&mut owner, 10_000, 0);
+    assert!(first.revision < now(10).unix_ms, "nothing is rebuilt in a healthy cluster");
+
+    let reachability = Reachability { peers_may_differ: true, ..Reachability::default() };
+    execute(&mut owner, Request::Reachability(reachability));
+    let raised = subscribe(&mut owner, 20_000, 2_000);
+    assert_eq!((raised.revision, raised.len()), (now(20_000).unix_ms, 1));
+    let shared = subscribe(&mut owner, 21_000, 2_000);
+    assert!(std::sync::Arc::ptr_eq(&raised, &shared), "it connected before the new revision");
+    assert_eq!(subscribe(&mut owner, 22_000, 1_000).revision, now(22_000).unix_ms);
+
+    let ahead = now(3_600_000).unix_ms;
+    owner.set_revision_floor(ahead);
+    assert!(subscribe(&mut owner, 23_000, 2_000).revision > ahead, "a peer's clock is ahead");
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.

@@ -6,6 +6,7 @@
 
 use super::{HandlerError, HandlerResult, with_no_cache};
 use crate::http_api::input::Input;
+use crate::http_api::instance::check_isolation;
 use crate::http_api::permissions::origin;
 use crate::http_api::{Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, identity};
 use futures_lite::future;
@@ -47,15 +48,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         pause(REJECT_DELAY).await;
         return Err(HandlerError::Response(Box::new(identity::denied(denial, input.path))));
     }
-    for item in &mut watched {
-        let name = item.key.name();
-        let entry = encryption::uses_encryption(name.data_id).then(|| api.tables.get(name));
-        if let Some(entry) = entry.flatten()
-            && let Some(md5) = encryption::stored_md5(&entry, &item.md5)?
-        {
-            item.md5 = md5.into();
-        }
-    }
+    use_stored_md5s(api, &mut watched)?;
     let timeout = requested_timeout(input)?;
     let no_hangup = input.header("long-pulling-timeout-no-hangup")?;
     let no_hangup = no_hangup.is_some_and(|flag| flag.trim().eq_ignore_ascii_case("true"));
@@ -85,6 +78,10 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         CallResult::Rejected(error) => return Err(error.into()),
         other => return Err(super::super::unexpected_result(&other).into()),
     };
+    if hold_ms.is_some() && changed.is_empty() {
+        // The quorum may have changes. An error makes the SDK poll its next server.
+        check_isolation(api, input)?;
+    }
     if let Some(claims) = &input.claims {
         // Permissions may have changed while the poll was held. The next poll reports that.
         changed.retain(|changed| may_read(api, &claims.user, &changed.key));
@@ -98,6 +95,20 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         State::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
         _ => reply,
     })
+}
+
+/// Replaces the MD5s that a client reports for encrypted configs with those of the stored contents.
+fn use_stored_md5s(api: &Api, watched: &mut [PollItem]) -> Result<(), HandlerError> {
+    for item in watched {
+        let name = item.key.name();
+        let entry = encryption::uses_encryption(name.data_id).then(|| api.tables.get(name));
+        if let Some(entry) = entry.flatten()
+            && let Some(md5) = encryption::stored_md5(&entry, &item.md5)?
+        {
+            item.md5 = md5.into();
+        }
+    }
+    Ok(())
 }
 
 /// The client's long poll timeout in milliseconds; `None` for a short poll.

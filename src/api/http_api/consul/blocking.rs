@@ -49,7 +49,7 @@ pub struct WaitParams {
 }
 
 impl WaitParams {
-    /// Parses `index` and `wait`. Also fails if this node's instance lists are incomplete.
+    /// Parses `index` and `wait`.
     pub fn from_request(request: &Request<'_>) -> Result<Self, CallError> {
         let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
         let index =
@@ -61,7 +61,6 @@ impl WaitParams {
             Some(0) => WAIT_DEFAULT_MS,
             Some(duration_ms) => duration_ms.min(WAIT_MAX_MS),
         };
-        request.api.info.readiness.check_lists()?;
         Ok(Self { index, duration_ms })
     }
 

@@ -119,6 +119,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy(Put, "/v2/ns/health/instance", Admin, WRITE)
         .route(Put, "/v3/admin/ns/health/instance", WRITE_ADMIN),
     naming!(|_, input| service::checkers(input))
+        .describes_node()
         .legacy(Get, "/v1/ns/health/checkers", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/health/checkers", WRITE_ADMIN),
     naming!(service::cluster)
@@ -178,6 +179,7 @@ pub static OPERATIONS: &[Operation] = &[
         READ,
     ),
     naming!(client::subscribers)
+        .describes_node()
         .exceeds_target()
         .takes(&[SERVICE, PAGES, "aggregation:b"])
         .legacy(Get, "/v1/ns/service/subscribers", Admin, READ)
@@ -189,6 +191,7 @@ pub static OPERATIONS: &[Operation] = &[
         READ_CONSOLE,
     ),
     naming!(|_, input| service::selector_types(input))
+        .describes_node()
         .v1_format(Format::RestResult)
         .legacy(Get, "/v1/ns/service/selector/types", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/service/selector/types", READ_ADMIN),
@@ -203,6 +206,7 @@ pub static OPERATIONS: &[Operation] = &[
             "namespaceId serviceNameParam groupNameParam withInstances:b",
             PAGES,
             "3/ignoreEmptyService:b 1/hasIpCount:b hasUnhealthy:b ignoreCase:b",
+            "requireComplete:b",
         ])
         .legacy(Get, "/v1/ns/catalog/services", Console, READ)
         .route(Get, "/v3/admin/ns/service/list", READ_ADMIN)
@@ -218,11 +222,9 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&[SERVICE, "1/clusterName! clusterName", REQUIRED_PAGES, "healthyOnly:b"])
         .legacy(Any, "/v1/ns/catalog/instances", Console, READ)
         .legacy(Any, "/v2/ns/catalog/instances", Console, READ),
-    naming!(catalog::instance_page).takes(&[SERVICE, "clusterName healthyOnly:b", PAGES]).route(
-        Any,
-        "/v3/console/ns/instance/list",
-        READ_CONSOLE,
-    ),
+    naming!(catalog::instance_page)
+        .takes(&[SERVICE, "clusterName healthyOnly:b requireComplete:b", PAGES])
+        .route(Any, "/v3/console/ns/instance/list", READ_CONSOLE),
     // Nacos 1.x only, for nacos-coredns-plugin.
     naming!(domains::names).takes(&["namespaceId"]).legacy(
         Get,
@@ -247,13 +249,14 @@ pub static OPERATIONS: &[Operation] = &[
         .enabled_if(|facts| facts.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", NO_PERMISSION),
-    naming!(|api, _| node::naming_health(&api.info)).public().legacy(
+    naming!(|api, _| node::naming_health(&api.info)).describes_node().public().legacy(
         Any,
         "/v1/ns/health/server",
         Admin,
         NO_PERMISSION,
     ),
     naming!(node::naming_metrics)
+        .describes_node()
         .public()
         .takes(&["onlyStatus:b"])
         .legacy(Get, "/v1/ns/operator/metrics", Open, NO_PERMISSION)
@@ -262,6 +265,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/ns/ops/metrics", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/ops/metrics", READ_ADMIN),
     naming!(|api, input| operator::switches(api, input))
+        .describes_node()
         .on("naming/switches")
         .legacy(Get, "/v1/ns/operator/switches", Admin, NO_PERMISSION)
         .legacy(Get, "/v1/ns/ops/switches", Admin, NO_PERMISSION)

@@ -221,6 +221,21 @@ fn a_client_may_ignore_an_optional_redirect() {
 }
 
 #[test]
+fn fuzzy_watchers_are_redirected_with_the_subscribers() {
+    let mut bench = Fixture::new(Settings { has_peers: true, ..Settings::default() });
+    let conn = bench.client(1);
+    let request = nacre_proto::naming::FuzzyWatchRequest {
+        group_key_pattern: Some("public>>g>>*".into()),
+        watch_type: Some("WATCH".into()),
+        ..Default::default()
+    };
+    bench.call(conn, 5, Request::NamingFuzzyWatch(request));
+    let reset = Reset { clients: ResetScope::Subscribers, to: None };
+    let effects = bench.turn(|home, turn| home.cx.conns.reset(&mut home.cx.env, &reset, turn));
+    assert_eq!(pushes(&effects).len(), 1);
+}
+
+#[test]
 fn only_client_initiated_disconnect_releases_locks() {
     type Cause = fn(&mut Fixture, ConnKey) -> Vec<Effect>;
     let causes: [(Cause, bool); 5] = [

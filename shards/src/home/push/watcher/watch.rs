@@ -53,7 +53,7 @@ impl Watchers {
         cx.env.config_tables.budget().admit_watches(0, 1)?;
         let waiter = Waiter::for_ticket(cx.conns.table().home(), 0);
         let filter = Box::new(Filter::all());
-        let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter };
+        let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter, age_ms: None };
         let watched = WatchedService { key, view: None, waiting: Vec::new(), timer: NO_TICK };
         let index = self.services.insert(watched);
         self.by_key.insert(&self.services[index].key, index);
