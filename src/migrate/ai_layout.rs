@@ -130,6 +130,21 @@ impl Layout {
         keys.find_map(|key| self.owners.get(&(group.to_owned(), key.to_owned())))
     }
 
+    /// Returns the tombstone of a private MCP server if `target` still needs it. It keeps the
+    /// endpoints private and the name reserved. It replaces only an older public tombstone: a newer
+    /// one means that the name was released.
+    pub fn missing_reservation(&self, target: &Self, namespace: &str, id: &str) -> Option<&Row> {
+        let record = self.records.get(id)?;
+        let is_private = |record: &Value| record["scope"] == "PRIVATE";
+        let is_older = |other: &Value| other["revision"].as_u64() < record["revision"].as_u64();
+        let is_reservation = id.starts_with("mcp.") && is_tombstone(record) && is_private(record);
+        let is_missing = !target.titles.contains_key(id)
+            && target.records.get(id).is_none_or(|other| !is_private(other) && is_older(other));
+        let is_settled = !self.deleting.contains(id) && !target.deleting.contains(id);
+        let row = self.configs.get(&record_name(namespace, id));
+        row.filter(|_| is_reservation && is_missing && is_settled)
+    }
+
     /// Treats each unowned projection as a separate resource, for when records cannot be read.
     pub fn isolate_projections(&mut self) {
         let is_unowned =

@@ -22,6 +22,24 @@ pub fn is_unavailable(error: &HttpError) -> bool {
     matches!(error.status, 403 | 501)
 }
 
+/// Why the endpoints of an MCP server are not copied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ScopeMismatch {
+    /// It is private on nacre, and the other server is Nacos, to which no scope can be copied.
+    Unsupported,
+    /// Its record has not been copied yet, or is in conflict.
+    Differs,
+}
+
+impl ScopeMismatch {
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::Unsupported => "its MCP server is private, and Nacos would publish it",
+            Self::Differs => "the scope or owner of its MCP server differs between the servers",
+        }
+    }
+}
+
 impl Server {
     /// Maps the error of a server without the storage path to `None`. Release 0.1 returns 501, as a
     /// disabled registry does. The version is re-read, because the server may have been upgraded
@@ -96,18 +114,37 @@ impl Server {
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
     }
 
-    /// Whether a service holds a private MCP server's endpoints, which would be public on `other`.
-    pub fn must_withhold(&self, other: &Self, service: &ServiceName) -> Result<bool, HttpError> {
-        if service.group != MCP_SERVICE_GROUP || !self.is_nacre() || other.is_nacre() {
-            return Ok(false);
+    /// Checks whether a service may be copied to `target`: the endpoints of an MCP server may only
+    /// while both servers have the same scope for it and, if it is private, the same owner. Call it
+    /// after reading the instances, so that the scope is at least as recent as they are.
+    pub fn scope_mismatch(
+        &self,
+        target: &Self,
+        service: &ServiceName,
+    ) -> Result<Option<ScopeMismatch>, HttpError> {
+        if service.group != MCP_SERVICE_GROUP {
+            return Ok(None);
         }
+        let ours = self.private_owner(service)?;
+        let theirs = match target.private_owner(service) {
+            // Such a target serves no MCP server, or checks the user's permission itself.
+            Err(error) if is_unavailable(&error) => None,
+            result => result?,
+        };
+        let public_side = if ours.is_none() { self } else { target };
+        Ok(match (&ours, &theirs) {
+            _ if ours == theirs => None,
+            (None, _) | (_, None) if !public_side.is_nacre() => Some(ScopeMismatch::Unsupported),
+            _ => Some(ScopeMismatch::Differs),
+        })
+    }
+
+    /// The owner of the MCP server of a service, if it is private or was when it was deleted.
+    fn private_owner(&self, service: &ServiceName) -> Result<Option<String>, HttpError> {
         let server = service.service.split("::").next().unwrap_or_default();
         let name = ai_layout::record_name(&service.namespace, &resource_key("mcp", server));
-        let is_private = |side: &Self| -> Result<bool, HttpError> {
-            let record = side.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
-            Ok(record.is_some_and(|record| record["scope"] == "PRIVATE"))
-        };
-        Ok(is_private(self)? && !is_private(other)?)
+        let record = self.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
+        Ok(record.filter(|it| it["scope"] == "PRIVATE").map(|it| text(&it, &["owner"])))
     }
 
     /// Publishes a config of an AI resource that has a record. See [`Server::publish`].

@@ -86,7 +86,7 @@ impl Bridge<'_> {
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.refresh_names(&Default::default());
-        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, true, 0);
+        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, true, self.clock);
         let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
             let start_ms = self.clock.elapsed_ms();
@@ -123,7 +123,7 @@ impl Bridge<'_> {
 
     fn copy_instances(&self, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
-        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, false, now());
+        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, false, self.clock);
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {

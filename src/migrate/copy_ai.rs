@@ -255,6 +255,7 @@ impl AiResources {
         let mut selected: Vec<_> = self.all.iter().collect();
         selected
             .retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
+        let mut rejected = self.copy_reservations(copier, copied)?;
         let is_unreachable = AtomicBool::new(false);
         let results = parallel::each(&selected, copier.jobs, |(id, resource)| {
             if (copier.is_stopped)() {
@@ -272,7 +273,6 @@ impl AiResources {
             }
             result.map(|()| written.len() as u64)
         });
-        let mut rejected = Vec::new();
         for ((id, resource), result) in selected.into_iter().zip(results) {
             match result {
                 Ok(count) => copied.configs += count,
@@ -281,6 +281,31 @@ impl AiResources {
                     resource.is_abandoned.store(true, Ordering::Relaxed);
                     rejected.push(self.report_line(id, &error.to_string()));
                 }
+            }
+        }
+        Ok(rejected)
+    }
+
+    /// Copies the tombstones of private MCP servers. Returns those that were rejected.
+    fn copy_reservations(
+        &self,
+        copier: &Copier<'_>,
+        copied: &mut CopyStats,
+    ) -> Result<Vec<String>, HttpError> {
+        let (Self { source, target, namespace, .. }, mut rejected) = (self, Vec::new());
+        if !copier.target.is_nacre() || self.unavailable.is_some() {
+            return Ok(rejected);
+        }
+        for id in source.records.keys() {
+            let Some(row) = source.missing_reservation(target, namespace, id) else { continue };
+            let replaced = target.configs.get(&row.name);
+            let copy = || {
+                copy_config(copier.source.config(&row.name)?, copier.target, row, replaced, true)
+            };
+            match copier.with_retries(copy) {
+                Ok(is_written) => copied.configs += u64::from(is_written),
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(error) => rejected.push(self.report_line(id, &error.to_string())),
             }
         }
         Ok(rejected)

@@ -183,6 +183,9 @@ pub fn sync_one(
             || state == DiffState::Differs && writer.policy == ConflictPolicy::Overwrite
     };
     if let Some(writer) = writer.filter(should_copy) {
+        if let Some(mismatch) = source.scope_mismatch(target, name)? {
+            return Err(HttpError::rejected(mismatch.reason()));
+        }
         copy_settings(target, &service, existing.as_ref())?;
         for instance in persistent(&service) {
             let item = Item::Instance(name.clone(), instance.key());

@@ -88,6 +88,10 @@ impl HttpError {
         self.denial == Some(DenialReason::TokenInvalid)
     }
 
+    pub fn is_timeout(&self) -> bool {
+        self.status == 0 && self.text.contains("timed out after")
+    }
+
     /// Whether the page exceeds [`RESPONSE_BYTES_MAX`] or the server's own limit.
     pub fn is_too_large(&self) -> bool {
         self.text.contains("too large")
@@ -193,6 +197,14 @@ impl HttpClient {
 
     pub fn resolver(&self) -> &PinnedResolver {
         &self.resolver
+    }
+
+    /// Whether the server responds in time, with any status.
+    pub fn responds_within(&self, timeout: Duration) -> bool {
+        let request = self.agent.get(format!("{}/v1/console/health/liveness", self.base));
+        let sent = request.config().timeout_global(Some(timeout)).build().call();
+        // Read the body, so that the connection is reused.
+        sent.is_ok_and(|response| http::read_body(response, RESPONSE_BYTES_MAX).is_ok())
     }
 
     /// Sends a GET request with the token of `other`. `None` if `other` has no token.

@@ -475,3 +475,66 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
     until("the mirror is removed", || count(&old, "weather::2") == 0);
     assert_eq!([count(&new, "weather::1"), count(&new, "weather::2")], [1, 1]);
 }
+
+/// Creates an MCP server with this scope, and registers an endpoint in each of two services: a
+/// persistent one in `NAME::fixed`, and an ephemeral one in `NAME::live`.
+fn create_with_endpoints(server: &Server, name: &str, scope: &str, port: &str) {
+    let mcp = json!({"name": name, "protocol": "stdio", "version": "1"}).to_string();
+    post(server, &ai("mcp"), &[("serverSpecification", &mcp)]);
+    put(server, &ai("mcp/scope"), &[("mcpName", name), ("scope", scope)]);
+    let ttl = r#"{"preserved.heart.beat.timeout":"300000","preserved.ip.delete.timeout":"300000"}"#;
+    for (version, ephemeral, metadata) in [("fixed", "false", "{}"), ("live", "true", ttl)] {
+        let service = format!("{name}::{version}");
+        let service = [("groupName", "mcp-endpoints"), ("serviceName", &service)];
+        let instance =
+            [("ip", "127.0.0.1"), ("port", port), ("ephemeral", ephemeral), ("metadata", metadata)];
+        post(server, "/v3/client/ns/instance", &[&service[..], &instance].concat());
+    }
+    until("both are listed", || endpoint_counts(server, name) == [1, 1]);
+}
+
+/// The number of persistent and ephemeral endpoints; see [`create_with_endpoints`].
+fn endpoint_counts(server: &Server, name: &str) -> [usize; 2] {
+    ["fixed", "live"].map(|version| {
+        let service = format!("{name}::{version}");
+        let service = [("groupName", "mcp-endpoints"), ("serviceName", &service)];
+        data(server, "/v3/client/ns/instance/list", &service).as_array().map_or(0, Vec::len)
+    })
+}
+
+#[test]
+fn endpoints_are_copied_only_with_their_scope() {
+    let (old, new) = (Server::start(), Server::start());
+    let create_deleted = |name| {
+        create_with_endpoints(&old, name, "PRIVATE", "81");
+        delete(&old, &ai("mcp"), &[("mcpName", name)]);
+    };
+    let is_private = |name: &str| {
+        let record = [("groupName", "nacre-ai-record"), ("dataId", &format!("mcp.{name}.json"))];
+        data(&new, &ai("storage"), &record)["content"].to_string().contains("PRIVATE")
+    };
+    create_deleted("imported");
+    let (text, exit) = import(&old.address(), &new, &[]);
+    assert!(exit == 0 && is_private("imported"), "{text}");
+    until("its address is imported", || endpoint_counts(&new, "imported") == [1, 0]);
+
+    create_deleted("bridged");
+    create_with_endpoints(&old, "both", "PRIVATE", "81");
+    create_with_endpoints(&new, "both", "PUBLIC", "82");
+    let bridge = process::Bridge::start(&old.address(), &new);
+    create_with_endpoints(&old, "later", "PRIVATE", "81");
+    until("the endpoints are copied", || {
+        let counts = ["bridged", "later"].map(|name| {
+            let counts = endpoint_counts(&new, name);
+            assert!(counts == [0, 0] || is_private(name), "{name} is public");
+            counts
+        });
+        counts == [[1, 1]; 2]
+    });
+    until("both services in conflict are reported", || {
+        let log = bridge.file("bridge.log");
+        let mut lines = ["both::fixed", "both::live"].into_iter();
+        lines.all(|it| log.lines().any(|line| line.contains(it) && line.contains("scope or owner")))
+    });
+    assert_eq!([&old, &new].map(|server| endpoint_counts(server, "both")), [[1, 1]; 2]);
+}

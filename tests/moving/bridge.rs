@@ -3,7 +3,9 @@
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{WAIT, get, output, until};
 use nacre_client::{self as client, Client, Profile, ServiceName};
+use nacre_testkit::agent::send_signal;
 use nacre_testkit::server::{Server, free_port};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -133,6 +135,26 @@ fn restarts_remove_no_instances_on_the_other_side() {
         until("an end after it counts", || ports(&new, "held") == Some(vec![2]));
     });
     drop(publishers);
+}
+
+#[test]
+fn a_server_that_hangs_does_not_stall_the_other() {
+    let (old, new) = (Server::start(), Server::start());
+    let bridge = Bridge::start(&old.address(), &new);
+    let [_kept, stopped] = [publisher(&old, "held", 1), publisher(&new, "held", 2)];
+    for server in [&old, &new] {
+        until("both are on both", || ports(server, "held") == Some(vec![1, 2]));
+    }
+    send_signal(old.pid(), Signal::STOP);
+    until("rounds no longer wait for the request timeout", || {
+        let status = bridge.status();
+        assert_eq!(status["new"]["answers"], true, "{status}");
+        assert_eq!(ports(&new, "held"), Some(vec![1, 2]));
+        status["old"]["answers"] == false && status["lag_ms"].as_u64() < Some(9_000)
+    });
+    // After a restart, the instance would be retained for two minutes.
+    drop(stopped);
+    until("the deregistration counts", || bridge.status()["new"]["instances"] == 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::copies::{
     self, BRIDGE_KEYS, CopyForm, CopyRecord, CopyStep, FORMS, MARK, Records, is_copy,
 };
 use super::discovery::PersistentInstances;
-use super::liveness::LivenessProbe;
+use super::liveness::LivenessMonitor;
 use super::options::SIDE_NAMES;
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
@@ -16,8 +16,11 @@ use crate::parallel;
 use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::{ApiVersion, Server};
+use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// How long clients may need to re-register after their server was down or its address was taken
 /// over. Most take seconds; a Java client took 100 s after a one-minute Nacos outage.
@@ -36,6 +39,9 @@ pub const RETENTION_MS: u64 = 600_000;
 
 /// How long a server is unreachable before its name is resolved again.
 const RESOLVE_AFTER_MS: u64 = 10_000;
+
+/// How long a round waits for an unreachable server. The other server's copies need heartbeats.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval of reading the number of connections.
 const CONNECTIONS_POLL_MS: u64 = 5_000;
@@ -56,7 +62,9 @@ type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 /// The mirror's state for one server, including the instances that its clients have registered.
 struct ServerState<'a> {
     side: &'a Server,
-    liveness: LivenessProbe,
+    liveness: LivenessMonitor,
+    /// A request has timed out since the last [`ServerState::probe`].
+    has_timed_out: AtomicBool,
     /// The copies that the bridge has registered on this server.
     records: HashMap<ServiceName, Records>,
     connections: Option<u64>,
@@ -90,7 +98,7 @@ pub struct RoundReport {
     /// Clients that are connected over gRPC.
     pub connections: [Option<u64>; 2],
     pub failures: Vec<String>,
-    /// Copies that an operator has edited.
+    /// Copies that an operator has edited, and services that are withheld because of their scope.
     pub unsynced: Vec<String>,
     pub persistent: Arc<PersistentInstances>,
 }
@@ -146,19 +154,22 @@ pub struct InstanceMirror<'a> {
     same_since_ms: Option<u64>,
     connections_due_ms: u64,
     failures: Vec<String>,
+    /// A report line for each service that this round has withheld because of its scope.
+    mismatches: BTreeSet<String>,
 }
 
 type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
 
 impl<'a> InstanceMirror<'a> {
-    pub fn new(sides: [&'a Server; 2], jobs: usize, is_read_only: bool, now_ms: u64) -> Self {
+    pub fn new(sides: [&'a Server; 2], jobs: usize, is_read_only: bool, clock: Epoch) -> Self {
         let server = |side: &'a Server| ServerState {
             side,
-            liveness: LivenessProbe::new(side.http.resolver().clone()),
+            liveness: LivenessMonitor::start(side.http.resolver().clone(), clock),
+            has_timed_out: AtomicBool::new(false),
             records: HashMap::new(),
             connections: None,
             originals: Originals::new(),
-            since_ms: now_ms,
+            since_ms: clock.elapsed_ms(),
             has_been_down: false,
             down_since_ms: None,
         };
@@ -170,6 +181,7 @@ impl<'a> InstanceMirror<'a> {
             services: BTreeSet::new(),
             same_since_ms: None,
             connections_due_ms: 0,
+            mismatches: BTreeSet::new(),
             failures: Vec::new(),
         }
     }
@@ -181,14 +193,9 @@ impl<'a> InstanceMirror<'a> {
         has_one_id: bool,
         now_ms: u64,
     ) -> RoundReport {
-        let counts_connections = now_ms >= self.connections_due_ms;
         for server in &mut self.servers {
-            server.probe(now_ms);
-            if counts_connections {
-                server.connections =
-                    server.down_since_ms.is_none().then(|| server.side.connections()).flatten();
-                self.connections_due_ms = now_ms + CONNECTIONS_POLL_MS;
-            }
+            let has_stayed_up = server.probe(now_ms);
+            server.try_recovery(has_stayed_up, now_ms);
         }
         self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
         // Wait until both servers are listed, so the first round finds all earlier runs' copies.
@@ -201,6 +208,13 @@ impl<'a> InstanceMirror<'a> {
             .flat_map(|server| server.originals.keys().chain(server.records.keys()));
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
+        // After the lists, which have detected a server that hangs.
+        if now_ms >= self.connections_due_ms {
+            self.connections_due_ms = now_ms + CONNECTIONS_POLL_MS;
+            for server in &mut self.servers {
+                server.connections = server.reachable().ok().and_then(Server::connections);
+            }
+        }
         for at in [0, 1] {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
             self.add_overrides(at, &mut lists[at]);
@@ -215,10 +229,11 @@ impl<'a> InstanceMirror<'a> {
             self.servers[at].update_originals(&lists[at], now_ms);
         }
         let (changes, rejected) = self.sync_copies(&lists, &[0, 1], now_ms);
-        let (persistent, unsynced) = (
+        let (persistent, mut unsynced) = (
             Arc::new(self.persistent_instances(&lists, now_ms)),
             self.describe_edited(&lists, now_ms),
         );
+        unsynced.extend(std::mem::take(&mut self.mismatches));
         RoundReport { changes, rejected, persistent, unsynced, ..self.base_report() }
     }
 
@@ -234,7 +249,8 @@ impl<'a> InstanceMirror<'a> {
                 && list.iter().filter(is_original).chain(originals).any(may_have_one)
         };
         let names: Vec<_> = lists.iter().filter(is_read).map(|(name, _)| name.clone()).collect();
-        let results = parallel::each(&names, self.jobs, |name| server.side.overrides(name));
+        let results =
+            parallel::each(&names, self.jobs, |name| server.call(|it| it.overrides(name)));
         for (name, result) in names.iter().zip(results) {
             match result {
                 Ok(overrides) => lists.get_mut(name).into_iter().flatten().for_each(|instance| {
@@ -356,8 +372,9 @@ impl<'a> InstanceMirror<'a> {
         let mut queries = queries;
         queries.retain(|(at, name)| !lost[*at] && !lists[*at].contains_key(name));
         let servers = &self.servers;
-        let result =
-            parallel::each(&queries, self.jobs, |(at, name)| servers[*at].side.instances(name));
+        let result = parallel::each(&queries, self.jobs, |(at, name)| {
+            servers[*at].call(|it| it.instances(name))
+        });
         for ((at, name), result) in queries.into_iter().zip(result) {
             match result {
                 Ok(list) => {
@@ -393,7 +410,7 @@ impl<'a> InstanceMirror<'a> {
             queries.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_third(*at)).collect();
         let result = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
-            servers[*at].side.all_instances(namespace)
+            servers[*at].call(|side| side.all_instances(namespace))
         });
         let (mut lists, mut lost) = (Lists::default(), [false; 2]);
         for ((at, _), result) in namespaces.into_iter().zip(result) {
@@ -405,15 +422,22 @@ impl<'a> InstanceMirror<'a> {
         (lists, lost)
     }
 
-    /// The services not to mirror to `to`: those of private MCP servers, or of unknown scope.
-    fn withheld_services(&mut self, to: usize) -> HashSet<ServiceName> {
-        let (origin, target) = (&self.servers[1 - to], self.servers[to].side);
+    /// The services whose instances must not be mirrored to a side: those of MCP servers whose
+    /// scope differs there or is unknown.
+    fn withheld_services(&mut self, to: usize, lists: &Lists) -> HashSet<ServiceName> {
+        let (origin, target) = (&self.servers[1 - to], &self.servers[to]);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
-        let names: Vec<_> = names.cloned().collect();
-        let results = parallel::each(&names, self.jobs, |it| origin.side.must_withhold(target, it));
+        let names: Vec<_> = names.filter(|name| lists[to].contains_key(*name)).cloned().collect();
+        let results = parallel::each(&names, self.jobs, |it| {
+            origin.reachable()?.scope_mismatch(target.reachable()?, it)
+        });
         let mut withheld = HashSet::new();
         for (name, result) in names.into_iter().zip(results) {
-            let is_withheld = result.unwrap_or_else(|error| {
+            if let Ok(Some(mismatch)) = result {
+                let line = format!("service {name}: {}", mismatch.reason());
+                self.mismatches.insert(nacre_runtime::escape::line(&line).to_string());
+            }
+            let is_withheld = result.map(|it| it.is_some()).unwrap_or_else(|error| {
                 self.failures.push(format!("scope of service {name}: {error}"));
                 // Keep existing mirrors during an outage of the origin server.
                 !error.is_retryable() || !self.servers[to].records.contains_key(&name)
@@ -427,7 +451,7 @@ impl<'a> InstanceMirror<'a> {
     fn sync_copies(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), Records::new());
         for &to in sides {
-            let withheld = self.withheld_services(to);
+            let withheld = self.withheld_services(to, lists);
             for (name, listed) in &lists[to] {
                 let registered =
                     self.servers[1 - to].originals.get(name).filter(|_| !withheld.contains(name));
@@ -457,7 +481,7 @@ impl<'a> InstanceMirror<'a> {
         });
         let servers = &self.servers;
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
-            execute([servers[1 - *to].side, servers[*to].side], SIDE_NAMES[*to], name, step)
+            execute([&servers[1 - *to], &servers[*to]], SIDE_NAMES[*to], name, step)
         });
         let mut rejected = 0;
         for ((to, name, step), result) in steps.into_iter().zip(results) {
@@ -479,14 +503,16 @@ impl<'a> InstanceMirror<'a> {
 
 /// Sends a step. Returns the form of the copy if one was registered.
 fn execute(
-    [origin, side]: [&Server; 2],
+    [origin, target]: [&ServerState<'_>; 2],
     side_name: &str,
     name: &ServiceName,
     step: &CopyStep,
 ) -> Result<Option<CopyForm>, HttpError> {
     let register = |original: &Instance| {
-        let attempt =
-            |form| side.register(name, &copies::copy(original, side_name, form)).map(|()| form);
+        let attempt = |form| {
+            let copy = copies::copy(original, side_name, form);
+            target.call(|side| side.register(name, &copy)).map(|()| form)
+        };
         let mut result = attempt(FORMS[0]);
         for form in &FORMS[1..] {
             if result.as_ref().is_err_and(|error| error.text.contains("Param 'Metadata'")) {
@@ -499,36 +525,72 @@ fn execute(
         CopyStep::Register { original, with_override } => {
             let form = register(original)?;
             if *with_override {
-                side.set_override(name, original, original.overridden)?;
+                target.call(|side| side.set_override(name, original, original.overridden))?;
             }
             Ok(form)
         }
-        CopyStep::Heartbeat(original) if side.heartbeat(name, &original.key())? => Ok(None),
+        CopyStep::Heartbeat(original)
+            if target.call(|it| it.heartbeat(name, &original.key()))? =>
+        {
+            Ok(None)
+        }
         CopyStep::Heartbeat(original) => register(original),
-        CopyStep::Remove(copy) => side.remove_mirror(name, &copy.key()).map(|()| None),
+        CopyStep::Remove(copy) => {
+            target.call(|it| it.remove_mirror(name, &copy.key())).map(|()| None)
+        }
         // On nacre, overrides were already copied while the client was registered there.
-        CopyStep::Inherit(_) if side.is_nacre() => Ok(None),
-        CopyStep::Inherit(copy) => {
-            origin.set_override(name, copy, Override::from_instance(copy)).map(|()| None)
-        }
-        CopyStep::Unmark(copy) => {
-            side.remove_override_keys(name, &copy.key(), &BRIDGE_KEYS).map(|()| None)
-        }
+        CopyStep::Inherit(_) if target.side.is_nacre() => Ok(None),
+        CopyStep::Inherit(copy) => origin
+            .call(|it| it.set_override(name, copy, Override::from_instance(copy)))
+            .map(|()| None),
+        CopyStep::Unmark(copy) => target
+            .call(|it| it.remove_override_keys(name, &copy.key(), &BRIDGE_KEYS))
+            .map(|()| None),
     }
 }
 
 impl ServerState<'_> {
-    /// Checks whether the server has restarted or is unreachable.
-    fn probe(&mut self, now_ms: u64) {
-        if !self.liveness.stayed_up(now_ms) {
+    /// Returns the server unless it is unreachable.
+    fn reachable(&self) -> Result<&Server, HttpError> {
+        match self.down_since_ms.is_none() && !self.has_timed_out.load(Ordering::Relaxed) {
+            true => Ok(self.side),
+            false => Err(HttpError::no_response("the server is unreachable")),
+        }
+    }
+
+    /// Sends a request. After a timeout, further requests fail immediately, so that a server that
+    /// hangs delays the heartbeats of the other server's copies only once.
+    fn call<T>(
+        &self,
+        request: impl FnOnce(&Server) -> Result<T, HttpError>,
+    ) -> Result<T, HttpError> {
+        request(self.reachable()?).inspect_err(|error| {
+            self.has_timed_out.fetch_or(error.is_timeout(), Ordering::Relaxed);
+        })
+    }
+
+    /// Marks the server as down and returns false if it has restarted or become unreachable.
+    fn probe(&mut self, now_ms: u64) -> bool {
+        let has_timed_out = std::mem::take(self.has_timed_out.get_mut());
+        let has_stayed_up = self.liveness.stayed_up() && !has_timed_out;
+        if !has_stayed_up {
             self.mark_down(now_ms);
-            if self.down_since_ms.is_some_and(|since| now_ms >= since + RESOLVE_AFTER_MS) {
-                // A failed lookup keeps the old addresses, and the server stays unreachable.
-                let _ = self.side.http.resolver().refresh();
-            }
-        } else if self.down_since_ms.is_some() && self.side.is_ready() {
-            self.down_since_ms = None;
-            self.since_ms = now_ms;
+        }
+        has_stayed_up
+    }
+
+    /// Marks an unreachable server as up if it is ready again.
+    fn try_recovery(&mut self, has_stayed_up: bool, now_ms: u64) {
+        let Some(down_since_ms) = self.down_since_ms else { return };
+        if has_stayed_up && self.side.http.responds_within(RECOVERY_TIMEOUT) && self.side.is_ready()
+        {
+            (self.down_since_ms, self.since_ms) = (None, now_ms);
+            return;
+        }
+        self.mark_down(now_ms);
+        if now_ms >= down_since_ms + RESOLVE_AFTER_MS {
+            // After a failed lookup the old addresses are kept, and the server stays unreachable.
+            let _ = self.side.http.resolver().refresh();
         }
     }
 

@@ -2,8 +2,10 @@
 //! connection breaks when the peer process ends.
 
 use crate::resolver::PinnedResolver;
+use nacre_runtime::clock::Epoch;
 use std::io;
 use std::net::TcpStream;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -11,20 +13,56 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Age at which a connection is replaced. Servers close one that is idle for 10 s or longer.
 const CONNECTION_AGE_MAX_MS: u64 = 4_000;
 
+/// The longest pause between two checks of a [`LivenessMonitor`].
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs a [`LivenessProbe`] on its own thread. Otherwise a round that waits for the other server
+/// would leave the connection idle until the server closes it, which looks like a restart.
+pub struct LivenessMonitor(SyncSender<SyncSender<bool>>);
+
+impl LivenessMonitor {
+    /// Starts the thread, which ends when the monitor is dropped.
+    pub fn start(resolver: PinnedResolver, clock: Epoch) -> Self {
+        let (sender, queries) = sync_channel::<SyncSender<bool>>(1);
+        let monitor = move || {
+            let (mut probe, mut has_stayed) = (LivenessProbe::new(resolver), true);
+            loop {
+                let query = match queries.recv_timeout(CHECK_INTERVAL) {
+                    Err(RecvTimeoutError::Disconnected) => return,
+                    query => query.ok(),
+                };
+                has_stayed &= probe.stayed_up(clock.elapsed_ms());
+                if let Some(reply) = query {
+                    let _ = reply.send(std::mem::replace(&mut has_stayed, true));
+                }
+            }
+        };
+        let thread = std::thread::Builder::new().name("liveness".to_owned()).spawn(monitor);
+        thread.expect("failed to start a thread");
+        Self(sender)
+    }
+
+    /// Whether the server has been up continuously from the last call until now.
+    pub fn stayed_up(&self) -> bool {
+        let (reply, result) = sync_channel(1);
+        self.0.send(reply).is_ok() && result.recv() == Ok(true)
+    }
+}
+
 /// An idle TCP connection to one server, used to detect restarts.
-pub struct LivenessProbe {
+struct LivenessProbe {
     resolver: PinnedResolver,
     stream: Option<TcpStream>,
     opened_ms: u64,
 }
 
 impl LivenessProbe {
-    pub fn new(resolver: PinnedResolver) -> Self {
+    fn new(resolver: PinnedResolver) -> Self {
         Self { resolver, stream: None, opened_ms: 0 }
     }
 
     /// Whether the server has been up continuously since the last call. The first only connects.
-    pub fn stayed_up(&mut self, now_ms: u64) -> bool {
+    fn stayed_up(&mut self, now_ms: u64) -> bool {
         let is_first = self.stream.is_none() && self.opened_ms == 0;
         let is_old = now_ms >= self.opened_ms + CONNECTION_AGE_MAX_MS;
         // Open the next connection before the last check of this one, so no restart is missed.

@@ -12,6 +12,7 @@ use super::stored::StoredReport;
 use crate::ai_layout::{self, ResourceId};
 use crate::ai_storage::is_unavailable;
 use crate::configs::Name;
+use crate::copy_ai::copy_config;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::Server;
@@ -335,7 +336,7 @@ impl<'a> ResourceReconciler<'a> {
                 if !baseline.as_ref().is_some_and(is_current) {
                     *baseline = Some(self.baseline(snapshot, id, &parts[0])?);
                 }
-                return Ok(self.omission(snapshot, id));
+                return Ok(self.omission(snapshot, id).or(self.reserve(snapshot, id)?));
             }
             Plan::Conflict(reason) => (None, reason),
             Plan::CopyFrom(from) => (Some(from), String::new()),
@@ -379,6 +380,28 @@ impl<'a> ResourceReconciler<'a> {
         self.deletions.record(usize::from(is_deletion), pass.now_ms);
         *baseline = Some(self.baseline(snapshot, id, &parts[from])?);
         Ok(self.omission(snapshot, id))
+    }
+
+    /// Copies the tombstone of a private MCP server to the server that lacks it.
+    fn reserve(
+        &mut self,
+        snapshot: &Snapshot<'_>,
+        id: &ResourceId,
+    ) -> Result<Option<Problem>, HttpError> {
+        let Some((from, row)) = snapshot.missing_reservation(id) else { return Ok(None) };
+        let (to, item) = (1 - from, Item::Config(row.name.clone()));
+        let line = format!("{}: reserve on the {} server", snapshot.title(id), SIDE_NAMES[to]);
+        if self.options.dry_run || !self.options.mode.writes_to(REPLICAS[to]) {
+            return Ok(Some(Problem::Skipped(line)));
+        }
+        self.directory
+            .log_writes(&write_record("create", SIDE_NAMES[to], &item, &json!(null)))
+            .map_err(|error| HttpError::no_response(error.to_string()))?;
+        let tombstone = self.sides[from].config(&row.name)?;
+        copy_config(tombstone, self.sides[to], row, snapshot.row(to, &row.name), true)?;
+        let _ = writeln!(io::stdout(), "{line}");
+        self.copied[to] += 1;
+        Ok(None)
     }
 
     /// Reports a resource that the other server cannot hold.

@@ -416,8 +416,8 @@ impl<'a> StoredReconciler<'a> {
                 queue.remove(&item);
             }
             match result {
-                Ok(observed @ Observed { withheld_from: Some(at), .. }) => {
-                    self.withhold(&observed, at, now_ms)?;
+                Ok(observed @ Observed { scope_mismatch: Some(mismatch), .. }) => {
+                    self.withhold(&observed, mismatch, now_ms)?;
                 }
                 Ok(observed) => writes.extend(self.decide(observed, now_ms)),
                 Err(error) => self.postpone(&item, Cause::Failure(error.to_string()), None, now_ms),

@@ -215,6 +215,14 @@ impl<'a> Snapshot<'a> {
         stages(Stage::Content..=Stage::Content).try_for_each(remove)
     }
 
+    /// Returns the server whose tombstone of a private MCP server the other lacks, and its row.
+    pub fn missing_reservation(&self, id: &ResourceId) -> Option<(usize, &Row)> {
+        (0..2).filter(|_| self.both_store_records()).find_map(|from| {
+            let (source, target) = (&self.layouts[from], &self.layouts[1 - from]);
+            Some((from, source.missing_reservation(target, &self.namespace, id)?))
+        })
+    }
+
     /// Builds the tombstone that replaces a record which the source lacks. The registry then serves
     /// the resource from Nacos' layout.
     fn tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {

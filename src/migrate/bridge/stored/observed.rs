@@ -2,6 +2,7 @@
 
 use super::Cause;
 use super::plan::WriteReason;
+use crate::ai_storage::ScopeMismatch;
 use crate::bridge::access::{self, ItemState};
 use crate::bridge::conflicts::{self, Conflict};
 use crate::bridge::journal::{self, Digest};
@@ -23,8 +24,8 @@ pub struct Observed {
     pub baseline: Option<Baseline<Digest>>,
     /// True for an instance on both servers whose service or cluster settings differ between them.
     pub settings_differ: bool,
-    /// The server that must not get this instance, which would expose a private MCP server there.
-    pub withheld_from: Option<usize>,
+    /// Set for an endpoint of an MCP server that must not be copied.
+    pub scope_mismatch: Option<ScopeMismatch>,
 }
 
 pub struct PlannedWrite {
@@ -75,12 +76,12 @@ impl Observed {
             (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
             _ => None,
         };
-        let mut withheld_from = None;
+        let mut scope_mismatch = None;
         for at in (0..2).filter(|at| readings[*at].content.is_some()) {
             if let Item::Instance(name, _) = item
-                && sides[at].must_withhold(sides[1 - at], name)?
+                && scope_mismatch.is_none()
             {
-                withheld_from = Some(1 - at);
+                scope_mismatch = sides[at].scope_mismatch(sides[1 - at], name)?;
             }
         }
         let id = conflicts::conflict_id(item, &seen);
@@ -92,7 +93,7 @@ impl Observed {
             lineage_conflict,
             baseline,
             settings_differ: has_other_settings,
-            withheld_from,
+            scope_mismatch,
         })
     }
 

@@ -1,7 +1,8 @@
-//! Withholds the persistent instances of private MCP servers from a server that has no scopes.
+//! Withholds the persistent instances of an MCP server whose scope differs between the servers.
 
 use super::observed::Observed;
 use super::{Cause, StoredReconciler};
+use crate::ai_storage::ScopeMismatch;
 use crate::bridge::options::{REPLICAS, SIDE_NAMES};
 use crate::item::Item;
 use crate::state::{StateError, write_record};
@@ -10,18 +11,25 @@ use nacre_reconcile::instance::Registrations;
 use serde_json::json;
 
 impl StoredReconciler<'_> {
-    /// Reports an instance that must not be copied to server `at`. Removes any copy that the bridge
-    /// made there while the MCP server was public.
+    /// Reports an instance that must not be copied. Removes any copy that the bridge made on Nacos
+    /// while the MCP server was public.
     pub(super) fn withhold(
         &mut self,
         observed: &Observed,
-        at: usize,
+        mismatch: ScopeMismatch,
         now_ms: u64,
     ) -> Result<(), StateError> {
         let Observed { item, id, readings, baseline, .. } = observed;
-        let is_unmet = self.options.mode.writes_to(REPLICAS[at]);
-        let write =
-            format!("its MCP server is private; the {} server has no scopes", SIDE_NAMES[at]);
+        let (mode, write) = (self.options.mode, mismatch.reason().to_owned());
+        if mismatch == ScopeMismatch::Differs {
+            // Keep the instances and the baseline: the sync resumes when the record is copied.
+            let is_due = |at: usize| readings[at].content.is_some();
+            let is_unmet = (0..2).any(|at| is_due(at) && mode.writes_to(REPLICAS[1 - at]));
+            self.postpone(item, Cause::Skipped { write, is_unmet }, Some(id), now_ms);
+            return Ok(());
+        }
+        let at = usize::from(self.sides[0].is_nacre());
+        let is_unmet = mode.writes_to(REPLICAS[at]);
         let mut cause = Cause::Skipped { write, is_unmet };
         let mut digest = readings[at].version.digest;
         let is_copy = digest.is_some() && baseline.as_ref().is_some_and(|it| it.digest == digest);
