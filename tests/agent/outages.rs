@@ -64,7 +64,7 @@ fn without_quorum_only_ephemeral_instances_replace_a_file() {
     let home = AgentEnv::new(&cluster.nodes[0].address());
     home.write("p", "{{ services.stored[0].port }}");
     home.write("e", "{{ services.orders[0].port }}");
-    let files = "--watch stored --watch orders --template p=stored --template e=orders";
+    let files = "--watch stored --template p=stored";
     let agent = home.start(files);
     home.wait_for("stored", &port);
     drop(agent);
@@ -73,6 +73,8 @@ fn without_quorum_only_ephemeral_instances_replace_a_file() {
     // Simulate files that were written from changes which this node has missed.
     ["stored", "orders"].into_iter().for_each(|name| home.write(name, "newer"));
     let agent = home.start(&format!("{files} --template p=new"));
+    // A second agent, because every watched service is an input of every template.
+    let _ephemeral = home.start("--watch orders --template e=orders");
     home.wait_for("orders", "7");
     home.wait_for("new", &port);
     agent.wait_problem("cannot confirm");
