@@ -31,6 +31,8 @@ const DETAIL_PAGE_ROWS: usize = 100;
 /// Response codes for a heartbeat of an unregistered instance.
 const UNKNOWN_INSTANCE_CODES: [i64; 2] = [20_404, 21_003];
 
+const V1_HEARTBEAT: &str = "/v1/ns/instance/beat";
+
 pub type Metadata = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -404,6 +406,27 @@ impl Server {
         self.change_instance(Method::Post, &pairs)
     }
 
+    /// Registers a mirror at an address that had no instance. A client may have registered there
+    /// since. nacre checks that itself; on Nacos, only a heartbeat creates without replacing. It
+    /// cannot carry the health or the `enabled` flag, and Nacos 3.2 lacks the route.
+    pub fn create_mirror(&self, name: &ServiceName, mirror: &Instance) -> Result<(), HttpError> {
+        if self.is_nacre() || !mirror.healthy || !mirror.enabled {
+            return self.register(name, mirror);
+        }
+        let (grouped, port, key) = (name.grouped(), mirror.port.to_string(), mirror.key());
+        let beat = json!({
+            "serviceName": grouped, "ip": mirror.ip, "port": mirror.port, "ephemeral": true,
+            "cluster": mirror.cluster, "weight": mirror.weight, "metadata": mirror.metadata,
+        })
+        .to_string();
+        let mut pairs = self.instance_params(name, &grouped, &key, &port, true);
+        pairs.push(("beat", &beat));
+        match self.http.json(Method::Put, V1_HEARTBEAT, &pairs, &[]) {
+            Err(error) if matches!(error.status, 404 | 410 | 501) => self.register(name, mirror),
+            result => result.map(drop),
+        }
+    }
+
     /// Deregisters a persistent instance.
     pub fn deregister(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());
@@ -450,7 +473,7 @@ impl Server {
         let (grouped, port) = (name.grouped(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);
         let response = match self.generation {
-            ApiVersion::V1 => self.http.json(Method::Put, "/v1/ns/instance/beat", &pairs, &[]),
+            ApiVersion::V1 => self.http.json(Method::Put, V1_HEARTBEAT, &pairs, &[]),
             ApiVersion::V3 => {
                 pairs.push(("heartBeat", "true"));
                 self.http.json(Method::Post, INSTANCE.v3, &pairs, &[])

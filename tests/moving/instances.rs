@@ -130,6 +130,23 @@ fn updating_a_copy_keeps_a_client_that_has_just_registered() {
 }
 
 #[test]
+fn creating_a_copy_on_nacos_keeps_a_client_that_has_just_registered() {
+    let (old, new) = (Server::start(), Server::start());
+    post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    let proxy = Proxy::as_2_x(&old);
+    // Nacos would replace the client's instance with a registration, but not with a heartbeat.
+    let held = proxy.hold("PUT /nacos/v1/ns/instance/beat");
+    let _bridge = Bridge::spawn(&proxy.address(), &new, &[]);
+    let handle = held.recv_timeout(WAIT).expect("the bridge's request");
+    assert!(instance(&old, 1).is_null(), "the copy was created by another request");
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
+    drop(handle);
+    until("it is copied the other way", || state(&new, 1) == json!([true, true, 7.0]));
+    assert_eq!(state(&old, 1), json!([false, true, 7.0]));
+}
+
+#[test]
 fn a_copy_on_nacos_expires_without_a_deregistration() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));

@@ -81,6 +81,8 @@ pub enum CopyStep {
     Register {
         original: Instance,
         with_override: bool,
+        /// No copy exists at the address, so an instance that appears there is a client's.
+        is_absent: bool,
     },
     /// Sends a heartbeat for the copy of this instance.
     Heartbeat(Instance),
@@ -257,9 +259,12 @@ fn plan_refresh(
     now_ms: u64,
 ) -> Option<CopyStep> {
     let has_override = !original.overridden.is_empty();
-    let register =
-        |with_override| Some(CopyStep::Register { original: original.clone(), with_override });
-    let (Some(record), Some(found)) = (record.filter(|it| it.phase == Phase::Live), found) else {
+    let record = record.filter(|it| it.phase == Phase::Live);
+    let is_absent = record.is_none() && found.is_none();
+    let register = |with_override| {
+        Some(CopyStep::Register { original: original.clone(), with_override, is_absent })
+    };
+    let (Some(record), Some(found)) = (record, found) else {
         return register(has_override);
     };
     if original.overridden != record.copy.overridden {

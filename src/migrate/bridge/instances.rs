@@ -508,10 +508,11 @@ fn execute(
     name: &ServiceName,
     step: &CopyStep,
 ) -> Result<Option<CopyForm>, HttpError> {
-    let register = |original: &Instance| {
+    let register = |original: &Instance, is_absent: bool| {
+        let send = if is_absent { Server::create_mirror } else { Server::register };
         let attempt = |form| {
             let copy = copies::copy(original, side_name, form);
-            target.call(|side| side.register(name, &copy)).map(|()| form)
+            target.call(|side| send(side, name, &copy)).map(|()| form)
         };
         let mut result = attempt(FORMS[0]);
         for form in &FORMS[1..] {
@@ -522,8 +523,8 @@ fn execute(
         result.map(Some)
     };
     match step {
-        CopyStep::Register { original, with_override } => {
-            let form = register(original)?;
+        CopyStep::Register { original, with_override, is_absent } => {
+            let form = register(original, *is_absent)?;
             if *with_override {
                 target.call(|side| side.set_override(name, original, original.overridden))?;
             }
@@ -534,7 +535,7 @@ fn execute(
         {
             Ok(None)
         }
-        CopyStep::Heartbeat(original) => register(original),
+        CopyStep::Heartbeat(original) => register(original, true),
         CopyStep::Remove(copy) => {
             target.call(|it| it.remove_mirror(name, &copy.key())).map(|()| None)
         }

@@ -20,7 +20,11 @@ fn full_copy(instance: &Instance) -> Instance {
 }
 
 fn register_step(original: &Instance, with_override: bool) -> [CopyStep; 1] {
-    [CopyStep::Register { original: original.clone(), with_override }]
+    [CopyStep::Register { original: original.clone(), with_override, is_absent: false }]
+}
+
+fn create_step(original: &Instance) -> [CopyStep; 1] {
+    [CopyStep::Register { original: original.clone(), with_override: false, is_absent: true }]
 }
 
 /// Plans a round and records its steps as done.
@@ -42,7 +46,7 @@ fn round(
 #[test]
 fn copy_is_registered_renewed_and_removed() {
     let (one, records) = (instance(1), &mut Records::new());
-    assert_eq!(round(records, &[&one], &[], 0), register_step(&one, false));
+    assert_eq!(round(records, &[&one], &[], 0), create_step(&one));
     assert_eq!(round(records, &[&one], &[full_copy(&one)], 1), []);
     assert_eq!(
         round(records, &[&one], &[full_copy(&one)], HEARTBEAT_INTERVAL_MS),
@@ -117,7 +121,7 @@ fn a_copy_mirrors_health() {
 fn only_an_operators_values_are_copied_as_an_override() {
     let (one, records) = (instance(1), &mut Records::new());
     let drained = Instance { enabled: false, weight: 5.0, ..instance(1) };
-    assert_eq!(round(records, &[&drained], &[], 0), register_step(&drained, false));
+    assert_eq!(round(records, &[&drained], &[], 0), create_step(&drained));
     assert_eq!(round(records, &[&one], &[full_copy(&drained)], 1), register_step(&one, false));
     assert_eq!(
         round(records, &[&one], &[full_copy(&drained)], 1 + LIST_LAG_MS),
