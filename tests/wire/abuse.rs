@@ -63,7 +63,8 @@ fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Ve
     let mut sent = peer.send(opening);
     let mut number = 0;
     while sent.is_ok() && number < FRAMES_MAX && !has_ended(&mut peer) {
-        let chunk: Vec<u8> = (number..number + CHUNK_FRAMES).flat_map(flood).collect();
+        // Not `flat_map`: copying byte by byte takes an unoptimized test most of the allowed time.
+        let chunk = (number..number + CHUNK_FRAMES).map(flood).collect::<Vec<_>>().concat();
         number += CHUNK_FRAMES;
         sent = peer.send(&chunk);
     }
