@@ -245,10 +245,9 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     let client = nodes.client(0);
     let large =
         serde_json::json!({"dataId": "large", "group": "g", "content": "x".repeat(3 << 20)});
+    let large = large.to_string();
     until("the log is purged", || {
-        client
-            .call_raw("ConfigPublishRequest", large.to_string().as_bytes(), &[])
-            .expect("a response");
+        client.call_raw("ConfigPublishRequest", large.as_bytes(), &[]).expect("a response");
         nodes.nodes[..2].iter().all(has_purged)
     });
     nodes.nodes[2].kill();

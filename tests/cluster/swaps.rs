@@ -53,7 +53,7 @@ fn lost_writes_and_wrong_responses_are_detected() {
     let chain = || vec![swap("a", "b", Outcome::Applied), swap("b", "c", Outcome::Unknown)];
     assert_eq!(check_chain("a", "c", &chain()), Ok(()));
     assert_eq!(check_chain("a", "b", &chain()), Ok(()));
-    assert!(check_chain("a", "a", &chain()).unwrap_err().contains("Done"), "b is lost");
+    assert!(check_chain("a", "a", &chain()).unwrap_err().contains("Applied"), "b is lost");
     let mut two = chain();
     two.push(swap("a", "d", Outcome::Applied));
     assert!(
