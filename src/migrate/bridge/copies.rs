@@ -81,7 +81,7 @@ pub enum CopyStep {
     Register {
         original: Instance,
         with_override: bool,
-        /// No copy exists at the address, so an instance that appears there is a client's.
+        /// No outdated copy can exist at the address, so an instance there needs no replacement.
         is_absent: bool,
     },
     /// Sends a heartbeat for the copy of this instance.
@@ -260,7 +260,8 @@ fn plan_refresh(
 ) -> Option<CopyStep> {
     let has_override = !original.overridden.is_empty();
     let record = record.filter(|it| it.phase == Phase::Live);
-    let is_absent = record.is_none() && found.is_none();
+    let is_current = |it: &CopyRecord| copy(original, side, it.form).has_same_values(&it.copy);
+    let is_absent = found.is_none() && record.is_none_or(is_current);
     let register = |with_override| {
         Some(CopyStep::Register { original: original.clone(), with_override, is_absent })
     };
@@ -270,7 +271,7 @@ fn plan_refresh(
     if original.overridden != record.copy.overridden {
         return register(has_override);
     }
-    if !copy(original, side, record.form).has_same_values(&record.copy) {
+    if !is_current(record) {
         return register(false);
     }
     let is_overridden = found.may_be_overridden() && !has_same_state(found, original);

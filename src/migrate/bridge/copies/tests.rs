@@ -47,6 +47,7 @@ fn round(
 fn copy_is_registered_renewed_and_removed() {
     let (one, records) = (instance(1), &mut Records::new());
     assert_eq!(round(records, &[&one], &[], 0), create_step(&one));
+    assert_eq!(round(records, &[&one], &[], 0), create_step(&one), "the list lags");
     assert_eq!(round(records, &[&one], &[full_copy(&one)], 1), []);
     assert_eq!(
         round(records, &[&one], &[full_copy(&one)], HEARTBEAT_INTERVAL_MS),
