@@ -35,14 +35,10 @@ fn check_rejects_until_space_is_freed(mount: &Mount, reserve_bytes: u64) -> Serv
     let mut published = PublishedConfigs::default();
     assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
     assert!(published.acknowledged() > 10, "there was some space");
-    // A checkpoint can free a little space, and then a few more writes are accepted.
-    until("the gauge", || {
-        assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
-        metric(&server, "nacre_store_read_only") == 1.0
-    });
+    until("the gauge", || metric(&server, "nacre_store_read_only") == 1.0);
     assert_eq!(metric(&server, "nacre_store_latched"), 0.0);
     assert_still_serves(&server, &published);
-    assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
+    assert_eq!(published.publish_next(&client), Outcome::Rejected(FULL.to_owned()));
     remove_ballast(mount);
     until("writes come back", || published.publish_next(&client) == Outcome::Done);
     until("the gauge", || metric(&server, "nacre_store_read_only") == 0.0);
