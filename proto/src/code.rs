@@ -118,6 +118,8 @@ codes! {
     GrayRuleFormatInvalid = 20_011, "gray rule format invalid";
     GrayRuleVersionInvalid = 20_012, "gray rule version invalid";
     GrayNameUnrecognized = 20_013, "gray name not recognized";
+    /// An approval policy forbids a direct write. Not a code of Nacos.
+    ApprovalRequired = 20_100, "approval required";
 
     ServiceNameError = 21_000, "service name error";
     WeightError = 21_001, "weight error";

@@ -20,6 +20,25 @@ pub struct WriteCount {
     pub writes: Vec<()>,
 }
 
+/// Decodes a `SaveChangeRequest` only to count its elements.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct DraftSize {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(message, repeated, tag = "5")]
+    pub writes: Vec<()>,
+    #[prost(message, optional, tag = "6")]
+    pub plan: Option<PlanSize>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct PlanSize {
+    #[prost(message, repeated, tag = "1")]
+    pub stages: Vec<()>,
+    #[prost(message, repeated, tag = "2")]
+    pub services: Vec<()>,
+}
+
 /// Whether a message and its direct children have more than `max` fields. It reads no further than
 /// that, and allocates nothing.
 pub fn has_more_fields_than(message: &[u8], max: usize) -> bool {

@@ -3,6 +3,7 @@
 //! The caller has authenticated the user. Tokens, passwords and clocks are in the server crate's
 //! `auth` module; the result here is the same on every node.
 
+pub mod api_token;
 pub mod credential;
 pub mod denial;
 pub mod identities;

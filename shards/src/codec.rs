@@ -1,6 +1,8 @@
 //! Binary encoding of commands and records: integers as LEB128 varints, strings and bytes with a
 //! length prefix. Decoding never panics and never allocates more than the size of the input.
 
+pub mod fields;
+
 /// Description of a decoding failure, for logs.
 pub type DecodeError = &'static str;
 

@@ -1,6 +1,7 @@
 //! Config data types, and the shared tables from which every core reads configs.
 
 pub mod capacity;
+pub mod change;
 pub mod class;
 pub mod details;
 pub mod entry;

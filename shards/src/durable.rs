@@ -5,10 +5,12 @@
 
 pub mod admission;
 pub mod answer;
+pub mod api_tokens;
 pub mod applies;
 pub mod baseline;
 pub mod batch;
 pub mod capacity;
+pub mod changes;
 pub mod command;
 mod configs;
 mod footprint;
@@ -59,11 +61,14 @@ pub enum Table {
     Lock = 12,
     /// The MD5 that each source (such as a Git directory) last applied to a config, and apply logs.
     Baseline = 13,
+    /// Config changes and approval policies.
+    Change = 14,
+    ApiToken = 15,
 }
 
 impl Table {
     /// All tables, in the order of their numbers.
-    pub const ALL: [Table; 13] = [
+    pub const ALL: [Table; 15] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -77,6 +82,8 @@ impl Table {
         Table::Cluster,
         Table::Lock,
         Table::Baseline,
+        Table::Change,
+        Table::ApiToken,
     ];
 
     /// The only table that is not loaded into memory; queries read it from disk.

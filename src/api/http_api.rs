@@ -6,8 +6,10 @@
 
 mod address;
 mod admission;
+mod api_tokens;
 mod audit;
 mod catalog;
+mod changes;
 mod client;
 mod cluster;
 mod config;

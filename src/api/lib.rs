@@ -15,6 +15,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod changes;
 mod console;
 pub mod http_api;
 mod identity_names;

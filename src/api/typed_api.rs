@@ -9,6 +9,7 @@
 mod access;
 mod audit;
 mod body_cache;
+mod changes;
 mod config;
 mod contents;
 mod deltas;
@@ -75,6 +76,10 @@ enum Op {
     Remove,
     Batch,
     Watch,
+    SaveChange,
+    GetChange,
+    ListChanges,
+    ActOnChange,
     Events,
     AcquireLock,
     RenewLock,
@@ -89,6 +94,7 @@ impl Op {
             Op::Query | Op::List | Op::Subscribe => true,
             Op::Register | Op::Deregister | Op::Renew | Op::Hold | Op::Events => false,
             Op::Publish | Op::Get | Op::Remove | Op::Batch | Op::Watch => false,
+            Op::SaveChange | Op::GetChange | Op::ListChanges | Op::ActOnChange => false,
             Op::AcquireLock | Op::RenewLock | Op::ReleaseLock | Op::GetLock => false,
         }
     }
@@ -104,7 +110,8 @@ impl Op {
             Op::Query => Point::RemoteNamingServiceQuery,
             Op::List => Point::RemoteNamingServiceListQuery,
             Op::Subscribe => Point::RemoteNamingServiceSubscribeUnSubscribe,
-            Op::Publish | Op::Batch => Point::ConfigPublish,
+            Op::Publish | Op::Batch | Op::SaveChange => Point::ConfigPublish,
+            Op::GetChange | Op::ListChanges | Op::ActOnChange => return None,
             Op::Get => Point::ConfigQuery,
             Op::Remove => Point::ConfigRemove,
             Op::Watch => Point::ConfigListen,
@@ -126,6 +133,10 @@ const METHODS: &[(&str, Op, Kind)] = &[
     ("/nacre.config.v1.ConfigService/RemoveConfig", Op::Remove, Kind::Unary),
     ("/nacre.config.v1.ConfigService/BatchWriteConfigs", Op::Batch, Kind::Unary),
     ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, Kind::Bidi),
+    ("/nacre.config.v1.ConfigService/SaveChange", Op::SaveChange, Kind::Unary),
+    ("/nacre.config.v1.ConfigService/GetChange", Op::GetChange, Kind::Unary),
+    ("/nacre.config.v1.ConfigService/ListChanges", Op::ListChanges, Kind::Unary),
+    ("/nacre.config.v1.ConfigService/ActOnChange", Op::ActOnChange, Kind::Unary),
     ("/nacre.events.v1.EventService/WatchEvents", Op::Events, Kind::Bidi),
     ("/nacre.lock.v1.LockService/AcquireLock", Op::AcquireLock, Kind::Unary),
     ("/nacre.lock.v1.LockService/RenewLock", Op::RenewLock, Kind::Unary),
@@ -268,7 +279,9 @@ fn is_large(message: &[u8]) -> bool {
 /// config content are exempt from the limit, because text may look like fields.
 async fn check_large(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
     caller.authenticate().await?;
-    if matches!(op, Op::Publish | Op::Batch) || !has_more_fields_than(message, ELEMENTS_MAX) {
+    if matches!(op, Op::Publish | Op::Batch | Op::SaveChange)
+        || !has_more_fields_than(message, ELEMENTS_MAX)
+    {
         return Ok(());
     }
     caller.api.metrics.inc(Counter::LimitRequestElements);
@@ -298,6 +311,10 @@ async fn handle_unary(
         Op::Get => config::get(caller, message, client).await,
         Op::Remove => config::remove(caller, message).await.map(EncodedMessage::from),
         Op::Batch => Box::pin(config::batch(caller, message)).await.map(EncodedMessage::from),
+        Op::SaveChange => Box::pin(changes::save(caller, message)).await.map(EncodedMessage::from),
+        Op::GetChange => Box::pin(changes::get(caller, message)).await.map(EncodedMessage::from),
+        Op::ListChanges => Box::pin(changes::list(caller, message)).await.map(EncodedMessage::from),
+        Op::ActOnChange => Box::pin(changes::act(caller, message)).await.map(EncodedMessage::from),
         Op::AcquireLock => lock::acquire(caller, message).await.map(EncodedMessage::from),
         Op::RenewLock => lock::renew(caller, message).await.map(EncodedMessage::from),
         Op::ReleaseLock => lock::release(caller, message).await.map(EncodedMessage::from),

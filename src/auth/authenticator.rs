@@ -21,6 +21,7 @@ use super::worker::{AuthJob, JobResult, JobSender, PasswordAttempt, PasswordClie
 use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
+use nacre_shards::auth::api_token;
 use nacre_shards::auth::identities::SigningKey;
 use nacre_shards::auth::{self, Action, Denial, Fingerprint, Identities, Resource, Subject};
 use nacre_shards::config::table::Tables;
@@ -431,10 +432,11 @@ impl Authenticator {
             let is_expired = cached.claims.expires_s < now_s;
             return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
         }
-        let claims = self
-            .bind_credential(self.verify_token(state, token, now)?, all)
-            .map_err(TokenError::Denied)?;
-        Ok(state.tokens.add(token, claims))
+        let claims = match token.starts_with(api_token::TEXT_PREFIX) {
+            true => Claims::from_api_token(token, all, now_s),
+            false => self.bind_credential(self.verify_token(state, token, now)?, all),
+        };
+        Ok(state.tokens.add(token, claims.map_err(TokenError::Denied)?))
     }
 
     /// Verifies a token of this server, or else one of the identity provider.

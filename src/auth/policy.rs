@@ -6,6 +6,7 @@ use super::keys::TokenKeys;
 use super::known_passwords::KnownPasswords;
 use super::ldap::{self, LdapConfig};
 use super::oidc::{self, Oidc};
+use nacre_shards::auth::api_token;
 use std::sync::Arc;
 
 /// A group of operations with its own switch for authentication.
@@ -38,10 +39,10 @@ pub struct Policy {
     pub known_passwords: Arc<KnownPasswords>,
 }
 
-/// Returns true if a name has the LDAP or OIDC prefix. Such a user can never log in with a local
-/// password, because Nacos stores the password `nacos` for every LDAP user.
+/// Returns true if a name has the prefix of LDAP, OIDC or API tokens. Such a user can never log in
+/// with a local password, because Nacos stores the password `nacos` for every LDAP user.
 pub fn is_reserved(user: &str) -> bool {
-    user.starts_with(ldap::PREFIX) || user.starts_with(oidc::PREFIX)
+    [ldap::PREFIX, oidc::PREFIX, api_token::USER_PREFIX].iter().any(|it| user.starts_with(it))
 }
 
 impl Policy {

@@ -7,7 +7,7 @@ use base64::alphabet;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use hmac::{Hmac, Mac};
-use nacre_shards::auth::{Denial, Fingerprint, Subject};
+use nacre_shards::auth::{Denial, Fingerprint, Identities, Subject, api_token};
 use serde::{Deserialize, Serialize};
 use sha2::{Sha256, Sha384, Sha512};
 use std::fmt;
@@ -94,6 +94,14 @@ impl Claims {
     /// The claims of a user whose password has just been verified.
     pub fn from_password(user: Subject) -> Self {
         Self { user, expires_s: u64::MAX }
+    }
+
+    /// Verifies the text of an API token.
+    pub fn from_api_token(text: &str, all: &Identities, now_s: u64) -> Result<Self, Denial> {
+        let (name, token) = api_token::find(all.api_tokens(), text).ok_or(Denial::InvalidToken)?;
+        let user = all.subject(&format!("{}{name}", api_token::USER_PREFIX));
+        let expires_s = token.expires_ms / 1_000;
+        if expires_s < now_s { Err(Denial::Expired) } else { Ok(Self { user, expires_s }) }
     }
 
     /// Whether the user comes from an identity provider.

@@ -12,6 +12,7 @@ pub use rate_limit::metrics;
 use command::Change;
 use nacre_runtime::executor::with_task_local;
 use nacre_shards::auth::{Denial, Resource, ResourceKind};
+use nacre_shards::config::change::{self, ChangeEvent};
 use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::validate::read;
@@ -130,6 +131,17 @@ impl Request {
     /// Creates a request for writes that a server component makes on its own.
     pub fn from_component(api: &'static str) -> Rc<Self> {
         Self::new(Source { api, route: api.to_owned(), ..Source::default() }, false)
+    }
+
+    /// Records a transition of a config change. Returns the request for the writes that it made.
+    pub fn record_transition(change: &change::Change, event: &ChangeEvent) -> Rc<Self> {
+        let request = Self::from_component("change");
+        request.user.replace(event.user.clone());
+        request.set_params(format!("change=\"{}\"", change.id));
+        if is_enabled() {
+            request.record(&Change::from_transition(change, event), &Outcome::from_status(200, ""));
+        }
+        request
     }
 
     /// Stores the request's parameters, formatted by [`format_params`].

@@ -24,6 +24,7 @@ mod responses;
 mod secured;
 pub mod shard_client;
 pub mod task_calls;
+mod transitions;
 pub mod turn;
 mod turn_timer;
 

@@ -32,6 +32,7 @@ use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::config::table::Tables;
 use nacre_shards::message::result::CallError;
+use nacre_storage::raft::Role;
 use nacre_transport::http1::server::Server;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -106,6 +107,7 @@ pub(super) async fn serve(
         if let Some(webhook) = &shared.webhook {
             replica.set_webhook(Arc::clone(webhook));
         }
+        drive_rollouts(&api, replica.clone());
         kubernetes.serve(replica, &peer_client, &shared.info.members)?;
     }
     reactor_state.started = Some(started.clone());
@@ -131,6 +133,15 @@ pub(super) async fn serve(
     }
     future::or(server.close(), wait_for_forced_stop(&shared.stop)).await;
     Ok(())
+}
+
+/// On the Raft core: advances or stops staged rollouts while this node is the leader.
+fn drive_rollouts(api: &Api, replica: Rc<ReplicaHandle>) {
+    let leader_term = move || {
+        let status = replica.group()?.status();
+        (status.role == Role::Leader && replica.tables.is_ready()).then_some(status.term)
+    };
+    executor::spawn(api.clone().drive_rollouts(Box::new(leader_term))).detach();
 }
 
 /// On the Raft core: reports locks that are blocked after a restore.

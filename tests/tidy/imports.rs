@@ -53,7 +53,15 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "src/api",
-        &["identity_names", "ownership", "console", "typed_api", "http_api", "local_admin"],
+        &[
+            "identity_names",
+            "ownership",
+            "changes",
+            "console",
+            "typed_api",
+            "http_api",
+            "local_admin",
+        ],
     ),
 ];
 

@@ -1,5 +1,6 @@
 //! Users, their roles and the roles' permissions: one immutable table that every core reads.
 
+use super::api_token::{ApiToken, ApiTokens, USER_PREFIX};
 use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
 use super::private::{HiddenItems, PrivateConfigs};
@@ -103,6 +104,8 @@ pub struct Identities {
     pub(crate) signing_key: Option<SigningKey>,
     /// Private AI resources; filled in only in the published table.
     private: Arc<PrivateConfigs>,
+    /// Filled in only in the published table.
+    api_tokens: Arc<ApiTokens>,
 }
 
 /// The key that tokens are signed with. `Debug` hides it.
@@ -126,7 +129,17 @@ impl Identities {
 
     /// The fingerprint of a user's stored credential.
     pub fn fingerprint(&self, name: &str) -> Fingerprint {
-        fingerprint(self.users.get(name))
+        self.api_token(name)
+            .map_or_else(|| fingerprint(self.users.get(name)), ApiToken::fingerprint)
+    }
+
+    pub fn api_tokens(&self) -> &ApiTokens {
+        &self.api_tokens
+    }
+
+    /// The API token that acts under this user name.
+    fn api_token(&self, user: &str) -> Option<&ApiToken> {
+        self.api_tokens.get(user.strip_prefix(USER_PREFIX)?)
     }
 
     /// The subject of a user who has just been authenticated against this table.
@@ -238,7 +251,12 @@ impl Identities {
         let is_current =
             subject.credential.is_none_or(|credential| credential == fingerprint(user));
         let stored = user.filter(|_| is_current).map_or(&[][..], |user| &user.roles);
-        stored.iter().map(|role| &**role).chain(subject.roles.iter().map(|role| &**role))
+        let token = self.api_token(&subject.name).filter(|_| !self.is_revoked(subject));
+        stored
+            .iter()
+            .map(|role| &**role)
+            .chain(subject.roles.iter().map(|role| &**role))
+            .chain(token.map(|token| &*token.role))
     }
 }
 
@@ -336,7 +354,19 @@ impl SharedIdentities {
     pub(crate) fn publish(&self, identities: &Identities) {
         let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());
-        self.0.store(Arc::new(Identities { epoch, private, ..identities.clone() }));
+        self.0.store(Arc::new(Identities {
+            epoch,
+            private,
+            api_tokens: current.api_tokens.clone(),
+            ..identities.clone()
+        }));
+    }
+
+    /// Publishes the API tokens with the next epoch.
+    pub(crate) fn set_api_tokens(&self, tokens: ApiTokens) {
+        let current = Identities::clone(&self.load_full());
+        let (epoch, api_tokens) = (current.epoch + 1, Arc::new(tokens));
+        self.0.store(Arc::new(Identities { epoch, api_tokens, ..current }));
     }
 
     /// Publishes the configs of private resources with the next epoch.

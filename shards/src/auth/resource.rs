@@ -194,6 +194,11 @@ fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
     pattern[at.min(pattern.len())..].iter().all(|byte| *byte == b'*')
 }
 
+/// Whether a pattern, in which `*` stands for any text, matches the whole name.
+pub fn matches_wildcards(pattern: &str, name: &str) -> bool {
+    glob(pattern.as_bytes(), &Segments::new(&[name]))
+}
+
 /// Returns the authorization resource of a service.
 pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());

@@ -18,7 +18,7 @@ pub struct Entry {
     pub key: ConfigKey,
     /// The regular (non-gray) variant; `None` while only gray variants exist.
     pub formal: Option<Variant>,
-    /// Sorted by priority, highest first, then by name.
+    /// Sorted by priority, highest first, then by name. The variant of a rollout is last.
     pub grays: Box<[Gray]>,
 }
 
@@ -147,7 +147,7 @@ impl Gray {
             kind: rule.kind,
             expression: rule.expression.into(),
             priority: rule.priority,
-            variant: Variant::new(draft, Some(rule)),
+            variant: Variant::new(draft, (rule.kind != RuleKind::Rollout).then_some(rule)),
         }
     }
 
@@ -159,6 +159,20 @@ impl Gray {
 }
 
 impl Entry {
+    /// The gray releases that users have published: all gray variants but that of a rollout.
+    pub fn releases(&self) -> &[Gray] {
+        match &*self.grays {
+            [releases @ .., last] if last.kind == RuleKind::Rollout => releases,
+            releases => releases,
+        }
+    }
+
+    /// The variants that can serve a query. A query for a tag never receives the formal config,
+    /// nor the content that is rolled out to replace it.
+    pub fn grays_for_query(&self, tag: Option<&str>) -> &[Gray] {
+        if tag.is_some() { self.releases() } else { &self.grays }
+    }
+
     /// The gray variant that a client receives, if any.
     pub fn gray_for(&self, labels: Labels<'_>) -> Option<&Gray> {
         self.grays.iter().find(|gray| gray.rule().matches(labels))
@@ -176,7 +190,8 @@ impl Entry {
 
 /// Sorts variants into the order in which their rules are tried.
 pub(crate) fn sort_grays(grays: &mut [Gray]) {
-    grays.sort_by(|a, b| b.priority.cmp(&a.priority).then_with(|| a.name.cmp(&b.name)));
+    let rank = |gray: &Gray| (gray.kind != RuleKind::Rollout, gray.priority);
+    grays.sort_by(|a, b| rank(b).cmp(&rank(a)).then_with(|| a.name.cmp(&b.name)));
 }
 
 /// URL-encodes a tag for a response.

@@ -4,6 +4,7 @@ pub mod addresses;
 mod expression;
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::change::plan;
 pub use expression::ExpressionError;
 
 /// Prefix of the name of a gray variant that was published for a tag; the tag follows.
@@ -33,14 +34,17 @@ pub enum RuleKind {
     SingleLabel = 3,
     /// Several label conditions, joined by `&&` and `||`.
     MultiLabel = 4,
+    /// A stage of a change selects the client's address. Only the server creates such rules.
+    Rollout = 5,
 }
 
 impl RuleKind {
-    const ALL: [Self; 4] = [Self::Beta, Self::Tag, Self::SingleLabel, Self::MultiLabel];
+    /// The kinds of gray releases, which users publish.
+    const RELEASES: [Self; 4] = [Self::Beta, Self::Tag, Self::SingleLabel, Self::MultiLabel];
 
     /// The kind with this `type` and `version`.
     pub fn from_name(name: &str, version: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name && kind.version() == version)
+        Self::RELEASES.into_iter().find(|kind| kind.name() == name && kind.version() == version)
     }
 
     /// `type` of the rule's JSON.
@@ -48,6 +52,7 @@ impl RuleKind {
         match self {
             RuleKind::Beta => "beta",
             RuleKind::Tag => "tag",
+            RuleKind::Rollout => "rollout",
             RuleKind::SingleLabel | RuleKind::MultiLabel => LABEL_RULE_TYPE,
         }
     }
@@ -55,7 +60,7 @@ impl RuleKind {
     /// `version` of the rule's JSON.
     pub const fn version(self) -> &'static str {
         match self {
-            RuleKind::Beta | RuleKind::Tag | RuleKind::SingleLabel => "1.0.0",
+            RuleKind::Beta | RuleKind::Tag | RuleKind::SingleLabel | RuleKind::Rollout => "1.0.0",
             RuleKind::MultiLabel => "1.1.0",
         }
     }
@@ -65,13 +70,14 @@ impl RuleKind {
         match self {
             RuleKind::Beta | RuleKind::Tag => 1,
             RuleKind::SingleLabel | RuleKind::MultiLabel => 2,
+            RuleKind::Rollout => 5,
         }
     }
 
     /// Checks the syntax of an expression.
     pub fn validate(self, expression: &str) -> Result<(), ExpressionError> {
         match self {
-            RuleKind::Beta | RuleKind::Tag => Ok(()),
+            RuleKind::Beta | RuleKind::Tag | RuleKind::Rollout => Ok(()),
             RuleKind::SingleLabel => expression::validate_single(expression),
             RuleKind::MultiLabel => expression::validate(expression),
         }
@@ -83,6 +89,7 @@ impl RuleKind {
             RuleKind::Beta => i32::MAX,
             RuleKind::Tag => i32::MAX - 1,
             RuleKind::SingleLabel | RuleKind::MultiLabel => 0,
+            RuleKind::Rollout => i32::MIN,
         }
     }
 }
@@ -143,6 +150,7 @@ impl Rule<'_> {
         match self.kind {
             RuleKind::Beta => addresses::contains(self.expression, labels.client_ip),
             RuleKind::Tag => labels.get(TAG_LABEL) == Some(self.expression),
+            RuleKind::Rollout => plan::rule_matches(self.expression, labels.client_ip),
             RuleKind::SingleLabel | RuleKind::MultiLabel => {
                 expression::matches(self.expression, |key| labels.get(key))
             }
@@ -159,7 +167,8 @@ impl<'a> Rule<'a> {
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let number = reader.u8()?;
-        let kind = RuleKind::ALL.into_iter().find(|kind| *kind as u8 == number);
+        let mut kinds = RuleKind::RELEASES.into_iter().chain([RuleKind::Rollout]);
+        let kind = kinds.find(|kind| *kind as u8 == number);
         let kind = kind.ok_or("unknown gray rule type")?;
         let priority = reader.u32()? as i32;
         Ok(Self { kind, expression: reader.text()?, priority })

@@ -1,5 +1,7 @@
 //! The MD5 of config content. Clients compare it with the MD5 of their own copy.
 
+use crate::codec::fields::Field;
+use crate::codec::{DecodeError, Reader, Writer};
 use md5::{Digest, Md5 as Hasher};
 
 /// MD5 of content in UTF-8.
@@ -19,6 +21,16 @@ impl Md5Hasher {
 
     pub fn finish(self) -> Md5 {
         Md5(self.0.finalize().into())
+    }
+}
+
+impl Field for Md5 {
+    fn write(&self, writer: &mut Writer) {
+        writer.raw(&self.0);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        reader.array().map(Self)
     }
 }
 

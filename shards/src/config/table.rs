@@ -9,6 +9,7 @@
 use crate::auth;
 use crate::budget::Budget;
 use crate::config::capacity::Capacities;
+use crate::config::change::table::ChangeTable;
 use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
 use crate::config::function_mode::{FunctionMode, Modules};
@@ -73,6 +74,7 @@ pub struct Tables {
     entries: AtomicUsize,
     lock_counter: AtomicU64,
     capacities: ArcSwap<Capacities>,
+    changes: ArcSwap<ChangeTable>,
     budget: Arc<Budget>,
     identities: auth::SharedIdentities,
     switches: switches::SharedSwitches,
@@ -99,6 +101,7 @@ impl Tables {
             entries: AtomicUsize::new(0),
             lock_counter: AtomicU64::new(0),
             capacities: ArcSwap::default(),
+            changes: ArcSwap::default(),
             budget,
             identities: auth::SharedIdentities::default(),
             switches: switches::SharedSwitches::default(),
@@ -150,6 +153,15 @@ impl Tables {
 
     pub(crate) fn set_capacities(&self, capacities: Capacities) {
         self.capacities.store(Arc::new(capacities));
+    }
+
+    /// Config changes and approval policies. Drop the guard within the same event-loop iteration.
+    pub fn changes(&self) -> Guard<Arc<ChangeTable>> {
+        self.changes.load()
+    }
+
+    pub(crate) fn set_changes(&self, changes: ChangeTable) {
+        self.changes.store(Arc::new(changes));
     }
 
     /// Returns true once the log has been replayed. Until then config requests must not be served,

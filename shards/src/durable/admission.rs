@@ -4,11 +4,15 @@
 use crate::budget::BudgetRejection;
 use crate::budget::usage::Amount;
 use crate::codec::Reader;
+use crate::config::change::ChangeAction;
+use crate::config::change::gate::Step;
 use crate::config::table::Tables;
 use crate::durable::answer::{CommandReply, CommitError};
 use crate::durable::baseline;
 use crate::durable::batch::{Batch, Operation};
 use crate::durable::capacity::{self, ConfigCounts};
+use crate::durable::changes::request::{ChangeCommand, ChangeOperation};
+use crate::durable::changes::{contents, store};
 use crate::durable::command::{Command, Publish, Remove};
 use crate::durable::footprint::{self, OBJECT_BYTES};
 use crate::durable::identity::change::IdentityChange;
@@ -172,6 +176,7 @@ pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandRepl
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
         return Err(Ok(super::kind::unhandled()));
     };
+    batch.commands().try_for_each(|write| tables.changes().check_write(&write)).map_err(Ok)?;
     check_bases(tables, &batch).map_err(Ok)
 }
 
@@ -185,11 +190,13 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
         Command::Remove(remove) => remove_impact(tables, remove),
         Command::Batch(batch) => batch_impact(tables, batch),
         Command::Naming(change) => naming_impact(tables, change),
+        Command::Change(change) => change_impact(tables, change),
         Command::Lock(change) if change.may_add_claim() => Impact::Global,
         Command::CreateNamespace(_)
         | Command::UpdateNamespace(_)
         | Command::SetCapacity(_)
         | Command::SetSwitch { .. }
+        | Command::CreateToken { .. }
         | Command::Identity(
             IdentityChange::CreateUser { .. }
             | IdentityChange::AddRole { .. }
@@ -197,6 +204,7 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
         ) => Impact::Global,
         Command::Identity(_)
         | Command::Lock(_)
+        | Command::RevokeToken { .. }
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
         | Command::RaiseVersion { .. }
@@ -265,6 +273,44 @@ fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
         }
     }
     Impact::Namespace { namespace: batch.namespace, growth: total, replaced_bytes: replaced }
+}
+
+/// Approvals, pauses and rollbacks are always admitted, so that a full node can stop a rollout.
+fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> Impact<'a> {
+    let (namespace, changes) = (command.namespace(), tables.changes());
+    let find = |id| changes.get(namespace, id).cloned().unwrap_or_default();
+    let write = |batch: &[u8]| match contents::decode(batch).map(|it| batch_impact(tables, &it)) {
+        Some(Impact::Namespace { growth, replaced_bytes, .. }) => {
+            (growth, replaced_bytes + batch.len())
+        }
+        _ => Default::default(),
+    };
+    let (growth, replaced_bytes) = match command.request().operation {
+        ChangeOperation::SetPolicy { .. } => return Impact::Global,
+        ChangeOperation::Save { replaces, .. } => {
+            // A draft stores both the new contents and those that they replace.
+            let (_, bytes) = write(command.batch);
+            let old = replaces.map_or(0, |old| store::content_bytes(&find(old.id)));
+            (Amount::stored(bytes) - Amount::stored(old), bytes.saturating_sub(command.batch.len()))
+        }
+        ChangeOperation::Act { target, action, .. } => match (action, find(target.id)) {
+            (ChangeAction::Publish, stored) if stored.change.plan.is_some() => {
+                let (growth, bytes) = write(&stored.batch);
+                (Amount { configs: growth.configs, ..Amount::stored(stored.batch.len()) }, bytes)
+            }
+            (ChangeAction::Publish | ChangeAction::Bypass, stored) => write(&stored.batch),
+            (ChangeAction::Revert, stored) => write(&stored.undo),
+            _ => return Impact::Essential,
+        },
+        // The start of the rollout was charged for the contents.
+        ChangeOperation::Step { id, step: Step::StartStage { .. } | Step::Complete, .. } => {
+            (Amount::default(), store::content_bytes(&find(id)))
+        }
+        ChangeOperation::Step { .. } | ChangeOperation::DeletePolicy { .. } => {
+            return Impact::Essential;
+        }
+    };
+    Impact::Namespace { namespace, growth, replaced_bytes }
 }
 
 fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {

@@ -10,6 +10,7 @@ use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::durable::batch::Batch;
+use crate::durable::changes::request::ChangeCommand;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::locks::change::LockChange;
 use crate::durable::naming;
@@ -31,12 +32,17 @@ pub(super) mod opcode {
     /// Encoded as the fields of [`PUBLISH`], followed by the comment.
     pub const PUBLISH_WITH_COMMENT: u8 = 8;
     pub const BATCH: u8 = 9;
+    /// Encoded like [`PUBLISH_WITH_COMMENT`]; the author is the authenticated user.
+    pub const PUBLISH_VERIFIED: u8 = 10;
     pub const IDENTITY: u8 = 16;
     pub const NAMING: u8 = 17;
     pub const SET_SWITCH: u8 = 32;
     pub const RAISE_VERSION: u8 = 33;
     pub const CHECK_STATE: u8 = 34;
     pub const LOCK: u8 = 48;
+    pub const CHANGE: u8 = 64;
+    pub const CREATE_TOKEN: u8 = 65;
+    pub const REVOKE_TOKEN: u8 = 66;
 }
 
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
@@ -79,6 +85,16 @@ pub enum Command<'a> {
     /// Changes nothing. Each member takes a digest of its state after the entry that contains it.
     CheckState,
     Lock(LockChange<'a>),
+    /// Modifies a config change or an approval policy.
+    Change(ChangeCommand<'a>),
+    /// `token` is an encoded [`crate::auth::api_token::ApiToken`].
+    CreateToken {
+        name: &'a str,
+        token: &'a [u8],
+    },
+    RevokeToken {
+        name: &'a str,
+    },
 }
 
 /// Publishes the formal config or a gray variant.
@@ -97,6 +113,9 @@ pub struct Publish<'a> {
     pub content: &'a str,
     /// Stored only in the history row of this publish. Empty if there is none.
     pub comment: &'a str,
+    /// Whether `details.source_user` is the authenticated user, and not a client's claim. Set only
+    /// where an approval policy applies.
+    pub is_author_verified: bool,
 }
 
 /// The gray variant, and the rule that selects its clients.
@@ -139,6 +158,7 @@ pub struct CapacityDraft<'a> {
 impl<'a> Command<'a> {
     pub(super) const fn opcode(&self) -> u8 {
         match self {
+            Command::Publish(publish) if publish.is_author_verified => opcode::PUBLISH_VERIFIED,
             Command::Publish(publish) if publish.comment.is_empty() => opcode::PUBLISH,
             Command::Publish(_) => opcode::PUBLISH_WITH_COMMENT,
             Command::Remove(_) => opcode::REMOVE,
@@ -154,11 +174,18 @@ impl<'a> Command<'a> {
             Command::RaiseVersion { .. } => opcode::RAISE_VERSION,
             Command::CheckState => opcode::CHECK_STATE,
             Command::Lock(_) => opcode::LOCK,
+            Command::Change(_) => opcode::CHANGE,
+            Command::CreateToken { .. } => opcode::CREATE_TOKEN,
+            Command::RevokeToken { .. } => opcode::REVOKE_TOKEN,
         }
     }
 
     pub fn is_raise_version(bytes: &[u8]) -> bool {
         bytes.starts_with(&[VERSION, opcode::RAISE_VERSION])
+    }
+
+    pub fn is_change(bytes: &[u8]) -> bool {
+        bytes.starts_with(&[VERSION, opcode::CHANGE])
     }
 
     pub fn is_check_state(bytes: &[u8]) -> bool {
@@ -195,6 +222,12 @@ impl<'a> Command<'a> {
             Command::RaiseVersion { version } => writer.u64((*version).into()),
             Command::CheckState => {}
             Command::Lock(change) => change.write(&mut writer),
+            Command::Change(change) => change.write(&mut writer),
+            Command::CreateToken { name, token } => {
+                writer.text(name);
+                writer.bytes(token);
+            }
+            Command::RevokeToken { name } => writer.text(name),
         }
         writer.finish().into()
     }
@@ -224,9 +257,10 @@ impl<'a> Command<'a> {
         let reader = &mut reader;
         let command = match opcode {
             opcode::PUBLISH => Command::Publish(Publish::read(reader)?),
-            opcode::PUBLISH_WITH_COMMENT => {
+            opcode::PUBLISH_WITH_COMMENT | opcode::PUBLISH_VERIFIED => {
+                let is_author_verified = opcode == opcode::PUBLISH_VERIFIED;
                 let publish = Publish::read(reader)?;
-                Command::Publish(Publish { comment: reader.text()?, ..publish })
+                Command::Publish(Publish { comment: reader.text()?, is_author_verified, ..publish })
             }
             opcode::REMOVE => Command::Remove(Remove::read(reader)?),
             opcode::BATCH => Command::Batch(Batch::read(reader)?),
@@ -245,6 +279,11 @@ impl<'a> Command<'a> {
             },
             opcode::CHECK_STATE => Command::CheckState,
             opcode::LOCK => Command::Lock(LockChange::read(reader)?),
+            opcode::CHANGE => Command::Change(ChangeCommand::read(reader)?),
+            opcode::CREATE_TOKEN => {
+                Command::CreateToken { name: reader.text()?, token: reader.bytes()? }
+            }
+            opcode::REVOKE_TOKEN => Command::RevokeToken { name: reader.text()? },
             _ => return Err("unknown command type"),
         };
         reader.finish()?;
@@ -281,7 +320,7 @@ impl<'a> Publish<'a> {
         writer.raw(&self.md5.0);
         self.details.write(writer);
         writer.text(self.content);
-        if !self.comment.is_empty() {
+        if !self.comment.is_empty() || self.is_author_verified {
             writer.text(self.comment);
         }
     }
@@ -301,6 +340,7 @@ impl<'a> Publish<'a> {
             details: Details::read(reader)?,
             content: reader.text()?,
             comment: "",
+            is_author_verified: false,
         })
     }
 }

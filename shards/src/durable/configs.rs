@@ -1,4 +1,4 @@
-//! The resource kind of configs: their gray variants, history, baselines and capacity limits.
+//! The resource kind of configs: their gray variants, history, baselines, changes and capacity.
 
 mod apply;
 #[cfg(any(test, feature = "sim"))]
@@ -14,6 +14,7 @@ use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::CommandReply;
 use crate::durable::baseline::{Applies, Baselines};
 use crate::durable::capacity::Capacities;
+use crate::durable::changes::store::ChangeStore;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, RowSize};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
@@ -106,6 +107,7 @@ pub(super) struct Configs {
     pub history: History,
     pub baselines: Baselines,
     pub applies: Applies,
+    pub changes: ChangeStore,
     pub capacities: Capacities,
     /// Whether readers see the current `capacities`.
     pub capacities_published: bool,
@@ -126,6 +128,7 @@ impl ResourceKind for Configs {
         Table::Capacity,
         Table::HistoryRow,
         Table::Baseline,
+        Table::Change,
     ];
     const OPCODES: &[u8] = &[
         opcode::PUBLISH,
@@ -134,12 +137,17 @@ impl ResourceKind for Configs {
         opcode::BATCH,
         opcode::SWEEP_HISTORY,
         opcode::SET_CAPACITY,
+        opcode::PUBLISH_VERIFIED,
+        opcode::CHANGE,
     ];
     const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
 
     fn required_version(command: &Command<'_>) -> u16 {
         match command {
+            Command::Change(_) | Command::Publish(Publish { is_author_verified: true, .. }) => {
+                version::CHANGES
+            }
             Command::Publish(publish) if !publish.comment.is_empty() => version::COMMENTS,
             Command::Publish(Publish { gray: Some(gray), .. }) => gray.rule.kind.cluster_version(),
             Command::Batch(_) => version::BATCHES,
@@ -149,9 +157,22 @@ impl ResourceKind for Configs {
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         match command {
-            Command::Publish(publish) => self.publish_config(publish, cx),
-            Command::Remove(remove) => self.remove(remove, cx),
-            Command::Batch(batch) => self.apply_batch(batch, cx),
+            Command::Publish(publish) => {
+                self.write_directly(command, publish.name.namespace, cx, &|configs, cx| {
+                    configs.publish_config(publish, cx)
+                })
+            }
+            Command::Remove(remove) => {
+                self.write_directly(command, remove.name.namespace, cx, &|configs, cx| {
+                    configs.remove(remove, cx)
+                })
+            }
+            Command::Batch(batch) => {
+                self.write_directly(command, batch.namespace, cx, &|configs, cx| {
+                    configs.apply_batch(batch, cx)
+                })
+            }
+            Command::Change(change) => self.apply_change(change, cx),
             Command::SweepHistory { before_ms } => {
                 self.history.sweep(*before_ms, &mut cx.records);
                 cx.done()
@@ -212,6 +233,7 @@ impl ResourceKind for Configs {
             }
             Table::Baseline if Applies::is_log_key(key) => self.applies.load(key, value, cx)?,
             Table::Baseline => self.baselines.load(key, value, cx)?,
+            Table::Change => self.changes.load(key, value, cx)?,
             // The contents of history rows are not kept in memory.
             _ => {}
         }
@@ -237,7 +259,7 @@ impl ResourceKind for Configs {
         self.private.clear();
         self.counts = NamespaceCounts::default();
         self.history.clear();
-        (self.baselines, self.applies) = Default::default();
+        (self.baselines, self.applies, self.changes) = Default::default();
         (self.capacities, self.capacities_published) = (Capacities::default(), false);
         self.dirty.clear();
         self.unsorted.clear();
@@ -246,6 +268,7 @@ impl ResourceKind for Configs {
     fn publish(&mut self, cx: &mut ApplyContext) {
         self.private.publish(&cx.tables);
         self.entries.publish(&cx.tables);
+        self.changes.publish(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
         }
@@ -271,7 +294,8 @@ impl ResourceKind for Configs {
                 tables.config_count(),
                 tables.capacities(),
                 history,
-                baselines
+                baselines,
+                &tables.changes().namespaces
             )
         )
     }

@@ -5,7 +5,9 @@ use crate::durable::Table;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::{configs, identity, locks, namespace, services, switches, version};
+use crate::durable::{
+    api_tokens, configs, identity, locks, namespace, services, switches, version,
+};
 
 /// Describes one kind to the tests that cover all of them.
 #[cfg(any(test, feature = "sim"))]
@@ -105,6 +107,7 @@ kinds! {
     identity: identity::IdentityState,
     version: version::ClusterVersion,
     locks: locks::Locks,
+    api_tokens: api_tokens::TokenState,
 }
 
 #[cfg(test)]

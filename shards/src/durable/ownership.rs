@@ -166,6 +166,7 @@ pub fn release(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
         details: record.details(),
         content: &content,
         comment: "",
+        is_author_verified: false,
     };
     Some(Command::Publish(publish).encode())
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 4;
+pub const SUPPORTED: u16 = 5;
 
 /// The first cluster version with comments on publishes.
 pub const COMMENTS: u16 = 3;
@@ -27,6 +27,9 @@ pub const BATCHES: u16 = 4;
 
 /// The first cluster version in which a write can skip the history.
 pub const NO_HISTORY: u16 = 4;
+
+/// The first cluster version with config changes, approval policies and API tokens.
+pub const CHANGES: u16 = 5;
 
 const KEY: &[u8] = b"version";
 

@@ -60,6 +60,7 @@ pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -
                 | Code::GroupQuotaReached
                 | Code::TenantQuotaReached
                 | Code::ContentTooLarge => rejection.code,
+                Code::ApprovalRequired => Code::NoRight,
                 _ => Code::ServerError,
             };
             response::naming::typed_error(kind, code.number(), &rejection.text)

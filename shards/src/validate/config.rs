@@ -212,6 +212,8 @@ fn publish_as(
     let current = formal.map(Variant::details).unwrap_or_default();
     let is_inherited = |key| gray.is_none() && request.addition.get(key).is_none();
     let text = |key| member(key).unwrap_or("");
+    let is_author_verified = tables.changes().covering(name).next().is_some();
+    let claimed_author = member("src_user").filter(|_| !is_author_verified);
     let publish = Publish {
         at_ms: caller.now.unix_ms,
         limits,
@@ -228,11 +230,12 @@ fn publish_as(
             usage: text("use"),
             effect: text("effect"),
             schema: text("schema"),
-            source_user: member("src_user").unwrap_or(caller.user),
+            source_user: claimed_author.unwrap_or(caller.user),
             source_ip: caller.client_ip,
         },
         content,
         comment: text("comment"),
+        is_author_verified,
     };
     Ok(Command::Publish(publish).encode())
 }

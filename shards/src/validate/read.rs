@@ -65,7 +65,7 @@ pub fn find(
         return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::NotFound });
     };
     let labels = Labels::new(params.client_ip, requested.or(label));
-    let gray = entry.grays.iter().position(|gray| gray.rule().matches(labels));
+    let gray = entry.grays_for_query(requested).iter().position(|gray| gray.rule().matches(labels));
     Ok(match gray {
         Some(at) => ReadResult::Gray(entry, at),
         None if requested.is_some() => ReadResult::NoSuchTag,
@@ -99,6 +99,7 @@ pub fn to_call_error(rejection: crate::durable::answer::CommandRejection) -> Cal
     let reason = match rejection.code {
         Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist => ErrorKind::Invalid,
         Code::NamespaceNotExist => ErrorKind::NotFound,
+        Code::ApprovalRequired | Code::AccessDenied => ErrorKind::Forbidden,
         // A conflict, and all other exceptions of Nacos' storage.
         _ => ErrorKind::Failed,
     };

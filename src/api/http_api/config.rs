@@ -5,7 +5,7 @@
 //! the shard.
 
 pub mod archive;
-mod batch;
+pub(super) mod batch;
 mod capacity;
 mod compare;
 mod find;
@@ -30,7 +30,7 @@ use super::response;
 use super::route::{Label, Version};
 use super::{Api, CallError, Outcome};
 use archive::MetadataFormat;
-pub(super) use listeners::{ListenerQuery, local_listeners as own_listeners};
+pub(super) use listeners::{ListenerQuery, local_listeners as own_listeners, visit_listeners};
 use nacre_node::jobs::JobError;
 use nacre_node::telemetry::health::State;
 use nacre_proto::code::Code;

@@ -14,6 +14,7 @@ mod routes;
 mod rules;
 mod service_problems;
 
+use super::changes::survey;
 use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
@@ -48,6 +49,9 @@ async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
             serde_json::to_value(page).map_err(|_| unexpected_reply())
         }
         NodeQuery::Listeners(target) => Ok(own_listeners(api, target).await?.into()),
+        NodeQuery::ChangeListeners { namespace, id } => {
+            survey::local_listeners(api, namespace, *id).await
+        }
         NodeQuery::Rules => Ok(rules::local_rules(api)),
         NodeQuery::Plugins => Ok(plugin::states(api)),
         NodeQuery::PutRule { point, text } => {

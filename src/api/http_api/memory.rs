@@ -17,7 +17,7 @@ use nacre_runtime::heap::{self, RequestError, Reservation};
 use nacre_shards::message::result::ErrorKind;
 
 /// Parameters with config content, which are not parsed on a core.
-const CONTENT_PARAMS: [&str; 2] = ["content", "before"];
+const CONTENT_PARAMS: [&str; 3] = ["content", "before", "base"];
 
 pub(super) fn rejection(error: RequestError) -> CallError {
     let (reason, code) = match error {

@@ -5,7 +5,9 @@ mod naming;
 mod node;
 
 use super::route::Route;
-use super::{client, cluster, config, console_api, loader, namespace, ops, plugin};
+use super::{
+    api_tokens, changes, client, cluster, config, console_api, loader, namespace, ops, plugin,
+};
 use std::sync::LazyLock;
 
 /// All built-in routes, except those of the Consul API.
@@ -15,7 +17,9 @@ pub static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         naming::OPERATIONS,
         client::OPERATIONS,
         config::OPERATIONS,
+        changes::OPERATIONS,
         identity::OPERATIONS,
+        api_tokens::OPERATIONS,
         console_api::OPERATIONS,
         namespace::OPERATIONS,
         cluster::OPERATIONS,

@@ -87,10 +87,10 @@ impl Caller<'_> {
     }
 
     /// Checks the credentials alone, so that a large message is not decoded for an unknown caller.
-    pub async fn authenticate(&self) -> Result<(), Denial> {
+    pub async fn authenticate(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let unknown = Resource::Named("");
         let claims = self.claims().await;
-        claims.map(drop).inspect_err(|denial| self.audit(Action::Write, &unknown, Err(*denial)))
+        claims.inspect_err(|denial| self.audit(Action::Write, &unknown, Err(*denial)))
     }
 
     /// Verifies the call's credentials. Returns `None` if client authentication is off.

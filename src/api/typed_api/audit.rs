@@ -13,10 +13,10 @@ use std::rc::Rc;
 /// Starts the audit record of a call. Returns `None` if the call is not audited.
 pub(super) fn start_request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let is_durable = match op {
-        Op::Publish | Op::Remove | Op::Batch => true,
+        Op::Publish | Op::Remove | Op::Batch | Op::SaveChange | Op::ActOnChange => true,
         Op::Register | Op::Deregister | Op::Renew | Op::Hold => false,
         Op::AcquireLock | Op::RenewLock | Op::ReleaseLock => false,
-        Op::GetLock => return None,
+        Op::GetLock | Op::GetChange | Op::ListChanges => return None,
         Op::Query | Op::List | Op::Subscribe | Op::Get | Op::Watch | Op::Events => return None,
     };
     let (path, ..) =

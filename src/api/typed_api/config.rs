@@ -43,7 +43,7 @@ const WATCH_CONTENT_FIELD: u32 = 2;
 const STALE_SERVER_ERROR: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
 
 /// The name of a configuration, with Nacos' defaults.
-fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
+pub(super) fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
     let Key { namespace, group, data_id } = required("key", key)?;
     if data_id.trim().is_empty() {
         return Err(RpcError::invalid("key.data_id", "key.data_id is required"));
@@ -66,7 +66,7 @@ impl Caller<'_> {
     }
 
     /// Waits until this node's configs are current, if reads are linearizable.
-    async fn wait_for_read_barrier(&self) -> Outcome<()> {
+    pub(super) async fn wait_for_read_barrier(&self) -> Outcome<()> {
         match &self.api.read_barrier {
             Some(barrier) if barrier.is_active() => {
                 Ok(barrier.wait().await.map_err(CallError::from)?)
@@ -186,7 +186,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     Ok(BatchWriteConfigsResponse { md5s }.encode_to_vec())
 }
 
-fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
+pub(super) fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
     let members = [("type", write.r#type), ("comment", write.comment)];
     let members = members.into_iter().filter(|(_, value)| !value.is_empty());
     let request = ConfigPublishRequest {

@@ -61,6 +61,7 @@ impl From<CallError> for RpcError {
             ErrorKind::Forbidden => Self::new(Status::PermissionDenied, text),
             ErrorKind::NotFound => Self::new(Status::NotFound, text),
             ErrorKind::Conflict => Self::new(Status::Aborted, text),
+            ErrorKind::TooLarge => Self::new(Status::ResourceExhausted, text),
             ErrorKind::Busy => Self::new(Status::Unavailable, text),
             _ => Self::new(Status::Internal, text),
         }

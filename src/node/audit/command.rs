@@ -5,6 +5,9 @@ use super::object_name;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
+use nacre_shards::config::change::{self, ChangeAction, ChangeEvent};
+use nacre_shards::durable::api_tokens;
+use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
 use nacre_shards::durable::command::{Command, Scope};
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::naming::{InstanceRefs, NamingChange, ServiceRef};
@@ -24,6 +27,19 @@ pub struct Change {
 }
 
 impl Change {
+    pub fn from_transition(change: &change::Change, event: &ChangeEvent) -> Self {
+        let (kind, reason, digest) =
+            (event.kind.name(), event.reason.name(), hex::encode(change.digest));
+        let ChangeEvent { stage, text, .. } = event;
+        let detail =
+            format!("event={kind} reason={reason} stage={stage} digest={digest} text={text}");
+        Self {
+            operation: "change.transition",
+            object: change_object(&change.namespace, change.id),
+            detail,
+        }
+    }
+
     /// Describes a command's changes: none for housekeeping; for a batch, itself and each write.
     pub fn from_command(command: &[u8]) -> Vec<Self> {
         let all = match Command::decode(command) {
@@ -75,6 +91,16 @@ fn describe(command: Command<'_>) -> Option<Description> {
             let detail = format!("quota={quota} max_bytes={bytes}");
             ("capacity.set", format!("{scope}/{}", draft.id), detail)
         }
+        Command::Change(change) => describe_change(change.request())?,
+        Command::CreateToken { name, token } => {
+            let token = api_tokens::decode(token).ok()?;
+            (
+                "token.create",
+                format!("token/{name}"),
+                format!("role={} expires_ms={}", token.role, token.expires_ms),
+            )
+        }
+        Command::RevokeToken { name } => ("token.revoke", format!("token/{name}"), String::new()),
         Command::Identity(change) => describe_identity(change)?,
         Command::Naming(change) => describe_naming(change)?,
         // Skip the server's credential baselines, which are derived from password hashes.
@@ -88,6 +114,53 @@ fn describe(command: Command<'_>) -> Option<Description> {
             return None;
         }
     })
+}
+
+fn change_object(namespace: &str, id: u64) -> String {
+    format!("change/{namespace}/{id}")
+}
+
+fn describe_change(request: ChangeRequest) -> Option<Description> {
+    let ChangeRequest { namespace, comment, operation, .. } = request;
+    let (operation, id) = match operation {
+        ChangeOperation::SetPolicy { policy } => {
+            let detail = format!(
+                "pattern={}/{} approvals={} approvers={} bypass={} exempt={}",
+                policy.group,
+                policy.data_id,
+                policy.approvals,
+                policy.approver_roles.join(","),
+                policy.bypass_roles.join(","),
+                policy.exempt_users.join(",")
+            );
+            return Some(("policy.set", format!("policy/{namespace}/{}", policy.name), detail));
+        }
+        ChangeOperation::DeletePolicy { name } => {
+            return Some(("policy.delete", format!("policy/{namespace}/{name}"), String::new()));
+        }
+        ChangeOperation::Save { replaces: None, .. } => ("change.create", None),
+        ChangeOperation::Save { replaces: Some(old), .. } => ("change.edit", Some(old.id)),
+        ChangeOperation::Act { target, action, .. } => {
+            let operation = match action {
+                ChangeAction::Approve => "change.approve",
+                ChangeAction::Publish => "change.publish",
+                ChangeAction::Bypass => "change.bypass",
+                ChangeAction::Withdraw => "change.withdraw",
+                ChangeAction::Pause => "change.pause",
+                ChangeAction::Resume => "change.resume",
+                ChangeAction::Advance => "change.advance",
+                ChangeAction::Rollback => "change.rollback",
+                ChangeAction::Revert => "change.revert",
+                ChangeAction::Delete => "change.delete",
+            };
+            (operation, Some(target.id))
+        }
+        // The leader's steps are recorded as transitions.
+        ChangeOperation::Step { .. } => return None,
+    };
+    let object =
+        id.map_or_else(|| format!("namespace/{namespace}"), |id| change_object(&namespace, id));
+    Some((operation, object, format!("comment={comment}")))
 }
 
 fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {

@@ -7,6 +7,7 @@
 use super::history;
 use super::limits::HISTORY_READS_MAX;
 use super::read_barrier::ReadError;
+use super::transitions;
 use crate::audit::{self, Submission};
 use crate::hooks::webhook::Queue;
 use crate::hooks::webhook::event::{self, Write};
@@ -37,6 +38,9 @@ use std::collections::VecDeque;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
+
+const CHANGES_UNSUPPORTED: &str = "changes and approval policies require the embedded store: other \
+    servers that share the external database would bypass them";
 
 /// A command that a shard proposes to the group.
 #[derive(Debug)]
@@ -335,7 +339,7 @@ impl ReplicaHandle {
         let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
         proposals.set(proposals.get() + 1);
         let webhook = self.webhook.get().filter(|_| !event::is_concealed(&command, &self.tables));
-        let notification = webhook.map(|webhook| (webhook.clone(), command.clone()));
+        let (webhook, tables, proposed) = (webhook.cloned(), self.tables.clone(), command.clone());
         // Other commands are recorded by their home core, which knows the request.
         let submission = (purpose == Purpose::Maintenance).then(|| Submission::new(None, &command));
         let respond = move |outcome: Result<Decision, CommitError>| {
@@ -343,8 +347,11 @@ impl ReplicaHandle {
             if let Some(submission) = submission.flatten() {
                 submission.finish(outcome.as_ref().map_err(|error| *error));
             }
-            if let Some((webhook, command)) = notification {
-                notify_webhook(&webhook, &command, purpose, &outcome);
+            if let Some(webhook) = &webhook {
+                notify_webhook(webhook, &proposed, purpose, &outcome);
+            }
+            if let Ok(Decision::Done { revision }) = outcome {
+                transitions::report(&tables, webhook.as_deref(), &proposed, revision);
             }
             outbox.put(Message::Proposed { to: from, waiter, purpose, outcome });
         };
@@ -367,6 +374,10 @@ impl ReplicaHandle {
             respond(outcome);
         };
         if let Some(database) = self.database_for(&command) {
+            if Command::is_change(&command) {
+                let (code, text) = (Code::ApiFunctionDisabled, CHANGES_UNSUPPORTED.into());
+                return respond(Ok(Decision::Rejected(answer::CommandRejection { code, text })));
+            }
             return database.change(command, respond);
         }
         self.propose_to_group(command, move |outcome| {

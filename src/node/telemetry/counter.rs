@@ -97,6 +97,10 @@ entries! {
         ClosedRevoked ["reason" = "revoked"],
         ClosedStopping ["reason" = "stopping"],
     }
+    "nacre_rollouts_stopped", "Rollouts that failed a gate while this node was the leader" {
+        RolloutsPaused ["outcome" = "paused"],
+        RolloutsRolledBack ["outcome" = "rolled_back"],
+    }
     "nacre_limit_reached", "Times a limit was reached, by limit" {
         LimitConnections ["limit" = "connections"],
         LimitSubscriptions ["limit" = "subscriptions_per_connection"] = home.rejections.subscriptions,
@@ -131,6 +135,7 @@ entries! {
         LimitExports ["limit" = "exports"],
         LimitImports ["limit" = "imports"],
         LimitConfigBatch ["limit" = "config_batch"],
+        LimitChanges ["limit" = "changes"],
         LimitXdsServices ["limit" = "xds_services"],
         LimitSubscribedServices ["limit" = "subscribed_services"],
         LimitDeltaLog ["limit" = "delta_log"],

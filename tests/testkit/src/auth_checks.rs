@@ -123,6 +123,9 @@ impl Node {
             "GetConfig" | "RemoveConfig" | "WatchConfig" => {
                 send(&mut call, &config::GetConfigRequest { key });
             }
+            "SaveChange" | "GetChange" | "ListChanges" | "ActOnChange" => {
+                send(&mut call, &config::ListChangesRequest { namespace, open_only: false });
+            }
             "WatchEvents" => send(&mut call, &events::WatchEventsRequest::default()),
             "AcquireLock" | "RenewLock" | "ReleaseLock" | "GetLock" => {
                 let key = Some(lock::Key { name: "k".to_owned(), ..Default::default() });

@@ -27,8 +27,18 @@ fn single_write(data_id: &str, content: &str) -> Bytes {
         return Command::Remove(remove).encode();
     }
     let (md5, details, gray) = (Md5::digest(content), Details::default(), None);
-    let publish =
-        Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content, comment: "" };
+    let publish = Publish {
+        at_ms,
+        limits,
+        name,
+        gray,
+        cas_md5: "",
+        md5,
+        details,
+        content,
+        comment: "",
+        is_author_verified: false,
+    };
     Command::Publish(publish).encode()
 }
 

@@ -67,6 +67,7 @@ fn config_examples() -> Vec<Command<'static>> {
         details,
         content: "x",
         comment: "",
+        is_author_verified: false,
     };
     let namespace = NamespaceDraft { at_ms: 1, id: "dev", name: "Dev", description: "é" };
     let sizes = CapacityLimits { quota: 7, content_bytes: u32::MAX, ..CapacityLimits::default() };

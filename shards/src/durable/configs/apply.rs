@@ -58,24 +58,32 @@ impl Configs {
         cx.done()
     }
 
-    /// Applies a batch atomically: all checks run first, so that no write can fail.
-    pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let current = |name: ConfigName<'_>| Some(self.entries.get(name)?.formal.as_ref()?.md5);
+    pub fn check_batch(&self, batch: &Batch<'_>) -> Result<(), CommandReply> {
+        batch.check_bases(&|name| Some(self.entries.get(name)?.formal.as_ref()?.md5))?;
         let counts = ConfigCounts {
             total: self.counts.total,
             in_namespace: self.counts.get(batch.namespace),
         };
-        let checked = batch
-            .check_bases(&current)
-            .and_then(|()| batch.check_capacity(&self.capacities, counts, batch.net_creations()));
-        if let Err(rejection) = checked {
+        batch.check_capacity(&self.capacities, counts, batch.net_creations())
+    }
+
+    /// Adds the batch's entry to the apply log of its source, unless a concurrent apply conflicts.
+    pub fn record_apply(
+        &mut self,
+        batch: &Batch<'_>,
+        cx: &mut ApplyContext,
+    ) -> Result<(), CommandReply> {
+        let Some(apply) = batch.apply else { return Ok(()) };
+        self.applies.check(batch.namespace, batch.source, apply)?;
+        self.applies.record(batch.namespace, batch.source, apply, cx);
+        Ok(())
+    }
+
+    /// Applies a batch atomically: all checks run first, so that no write can fail.
+    pub fn apply_batch(&mut self, batch: &Batch<'_>, cx: &mut ApplyContext) -> CommandReply {
+        if let Err(rejection) = self.check_batch(batch).and_then(|()| self.record_apply(batch, cx))
+        {
             return rejection;
-        }
-        if let Some(apply) = batch.apply {
-            if let Err(rejection) = self.applies.check(batch.namespace, batch.source, apply) {
-                return rejection;
-            }
-            self.applies.record(batch.namespace, batch.source, apply, cx);
         }
         for item in batch.items() {
             let (reply, md5, claims) = match item.operation {
@@ -117,7 +125,7 @@ impl Configs {
             let counts = formal.is_none().then_some(ConfigCounts { total, in_namespace });
             return capacity::check(&self.capacities, publish, counts);
         };
-        let grays = entry.map_or(&[][..], |entry| &entry.grays);
+        let grays = entry.map_or(&[][..], Entry::releases);
         let current = grays.iter().find(|gray| *gray.name == *draft.name);
         if differs(current.map(|gray| &gray.variant)) {
             let text = "Cas publish gray config fail, server md5 may have changed.";

@@ -5,6 +5,7 @@ use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::durable::batch::BatchBuilder;
+use crate::durable::changes;
 use crate::durable::command::{
     CapacityDraft, CapacityLimits, Command, GrayDraft, Publish, Remove, Scope,
 };
@@ -18,7 +19,18 @@ pub fn commands() -> Vec<Bytes> {
         Limits { grays_max: 2, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None };
     let draft = |at_ms, name, gray, content| {
         let (md5, details) = (Md5::digest(content), Details::default());
-        Publish { at_ms, limits, name, gray, cas_md5: "", md5, details, content, comment: "" }
+        Publish {
+            at_ms,
+            limits,
+            name,
+            gray,
+            cas_md5: "",
+            md5,
+            details,
+            content,
+            comment: "",
+            is_author_verified: false,
+        }
     };
     let publish = |at_ms, name, gray, content| Command::Publish(draft(at_ms, name, gray, content));
     let rule = Rule { kind: RuleKind::Tag, expression: "canary", priority: 1 };
@@ -42,13 +54,18 @@ pub fn commands() -> Vec<Bytes> {
         Command::SetCapacity(CapacityDraft { at_ms: 6, scope: Scope::Group, id: "g", sizes }),
         publish(7, NAME, Some(GrayDraft { name: "named", rule: labels }), "labelled"),
         Command::Publish(Publish { comment: "why", ..draft(8, NAME, None, "third") }),
+        Command::Publish(Publish { is_author_verified: true, ..draft(8, NAME, None, "third") }),
     ];
     let mut batch = BatchBuilder::default();
     batch.write(Some(Md5::digest("third")), &publish(9, NAME, None, "fourth").encode());
     batch.keep(None, name, false);
+    let mut items = BatchBuilder::default();
+    items.write(Some(Md5::digest("fourth")), &publish(10, NAME, None, "fifth").encode());
+    let items = items.finish(NAME.namespace, "", None);
     commands
         .iter()
         .map(Command::encode)
         .chain([batch.finish(NAME.namespace, "source", None)])
+        .chain(changes::examples::commands(NAME.namespace, &items))
         .collect()
 }

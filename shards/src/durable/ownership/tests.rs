@@ -64,6 +64,7 @@ impl Store {
             details: Details::default(),
             content,
             comment: "",
+            is_author_verified: false,
         };
         self.apply(&Command::Publish(publish).encode())
     }

@@ -61,6 +61,7 @@ impl Fixture {
             details: Details { config_type: "text", ..Details::default() },
             content,
             comment: "",
+            is_author_verified: false,
         }
     }
 

@@ -28,6 +28,7 @@ fn publish(content: &str) -> Publish<'_> {
         details: Details { source_user: "me", ..Details::default() },
         content,
         comment: "",
+        is_author_verified: false,
     }
 }
 

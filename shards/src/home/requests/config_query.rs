@@ -43,7 +43,8 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             // A query for a tag ignores the labels of the connection.
             let labels = client.labels();
             let connection = labels.connection.filter(|_| op.tag.is_none());
-            entry.gray_for(Labels { connection, ..labels }).map(|gray| &gray.variant)
+            let (labels, grays) = (Labels { connection, ..labels }, entry.grays_for_query(op.tag));
+            grays.iter().find(|gray| gray.rule().matches(labels)).map(|gray| &gray.variant)
         };
         // A query for a tag never returns the formal config.
         let formal = entry.formal.as_ref().filter(|_| op.tag.is_none());

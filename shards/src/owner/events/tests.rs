@@ -210,6 +210,7 @@ fn config_events_include_author() {
             details: Details { source_user, ..Details::default() },
             content,
             comment: "",
+            is_author_verified: false,
         })
         .encode()
     };

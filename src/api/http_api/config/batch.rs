@@ -37,7 +37,7 @@ struct Body<T> {
 /// The JSON form of an [`Apply`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct LogEntry {
+pub struct LogEntry {
     after: u64,
     group: String,
     digest: String,
@@ -45,7 +45,7 @@ struct LogEntry {
 }
 
 impl LogEntry {
-    fn into_request(self) -> Result<Apply<String>, CallError> {
+    pub fn into_request(self) -> Result<Apply<String>, CallError> {
         let digest = Md5::parse(&self.digest).ok_or_else(|| {
             CallError::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
         })?;
@@ -56,7 +56,7 @@ impl LogEntry {
 /// One batch item. The fields after `content` match the parameters of a single publish.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Item {
+pub struct Item {
     action: ItemAction,
     group_name: String,
     data_id: String,
@@ -84,7 +84,7 @@ enum ItemAction {
 }
 
 impl Item {
-    fn into_request(self, namespace: &str) -> BatchItem {
+    pub fn into_request(self, namespace: &str) -> BatchItem {
         let parts =
             NameParams { data_id: &self.data_id, group: &self.group_name, tenant: Some(namespace) };
         let mut request = parts.publish_request(self.content);
@@ -111,7 +111,7 @@ impl Item {
     }
 }
 
-fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
+pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 

@@ -108,21 +108,33 @@ pub async fn local_listeners(
         ListenerQuery::Client(ip) => ListenerFilter::Client(ip.as_str().into()),
     };
     let mut all = Map::new();
+    visit_listeners(api, &filter, &mut |name, md5| drop(all.insert(name, md5.into()))).await?;
+    Ok(all)
+}
+
+/// Calls `visit` with the address or config, and the MD5, of each listener on this node.
+pub async fn visit_listeners(
+    api: &Api,
+    filter: &ListenerFilter,
+    visit: &mut dyn FnMut(String, String),
+) -> Result<(), CallError> {
+    let mut visited = 0;
     for core in api.core_query.cores() {
         let mut position = Some(0);
         while let Some(from) = position {
             let call = ConfigCall::Listeners { core, filter: filter.clone(), from };
             match api.call_shard(Call::Config(call)).await? {
                 CallResult::Listeners { found, next } => {
-                    for_each(found, |(name, md5)| drop(all.insert(name, md5.into()))).await;
+                    visited += found.len();
+                    for_each(found, |(name, md5)| visit(name, md5)).await;
                     position = next;
                 }
                 other => return Err(unexpected_result(&other)),
             }
-            memory::check_collected(all.len())?;
+            memory::check_collected(visited)?;
         }
     }
-    Ok(all)
+    Ok(())
 }
 
 fn listeners_response(

@@ -142,7 +142,7 @@ pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
 }
 
 pub fn gray_names(entry: &Entry) -> Vec<&str> {
-    entry.grays.iter().map(|gray| &*gray.name).collect()
+    entry.releases().iter().map(|gray| &*gray.name).collect()
 }
 
 /// v3 `ConfigGrayInfo`, in an envelope.

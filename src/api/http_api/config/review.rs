@@ -55,8 +55,8 @@ struct ReviewInput {
 }
 
 /// Handles a review. If `before` is given, `content` is compared with it instead of the published
-/// text. The merge base is the version `baseMd5`, or the version at the start of the gray release
-/// `grayName`.
+/// text. The merge base is the text `base`, the version `baseMd5`, or the version at the start of
+/// the gray release `grayName`.
 pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
@@ -80,6 +80,9 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
         base = base_of_release(api, input, entry, name, draft).await?;
+    }
+    if let Some(text) = input.form.get("base") {
+        base = Some(MergeBase::new(check_size(text, "base")?.to_owned()));
     }
     let sources = ReviewInput {
         config_type: input.text("type"),

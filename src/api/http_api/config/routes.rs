@@ -245,7 +245,7 @@ pub static OPERATIONS: &[Operation] = &[
     reader!(review::review)
         .content()
         .effect(Effect::Read)
-        .takes(&[CONFIG, "&content! &before type baseMd5"])
+        .takes(&[CONFIG, "&content! &before &base type baseMd5"])
         .route(Post, "/v3/console/nacre/review", READ_CONSOLE),
     // This route belongs to no module; it searches those that are enabled.
     handler!(find::find)

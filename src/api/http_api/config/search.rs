@@ -176,7 +176,7 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
             // `grayCount` is a nacre extension: the console marks configs with gray releases.
             false if is_console => render::merge_fields(
                 render::basic_info(name, formal),
-                json!({ "grayCount": entry.grays.len() }),
+                json!({ "grayCount": entry.releases().len() }),
             ),
             false => render::basic_info(name, formal),
         })

@@ -52,7 +52,10 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     match commit_result(shard_reply) {
         Ok(()) => Ok(true_response(input.version)),
         // In v1 a rejected publish only returns `false`.
-        Err(rejection) if input.version == Version::V1 && rejection.reason != ErrorKind::Busy => {
+        Err(rejection)
+            if input.version == Version::V1
+                && !matches!(rejection.reason, ErrorKind::Busy | ErrorKind::Forbidden) =>
+        {
             Ok(reply::json(response::status_of(rejection.reason), "false"))
         }
         Err(rejection) => Err(map_comment_error(input, rejection).into()),

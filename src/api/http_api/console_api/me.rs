@@ -42,6 +42,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
         if let Some(mut access) = namespace_access(granted.as_ref(), id) {
             access["namespace"] = (&**id).into();
             access["name"] = (&*namespace.name).into();
+            access["protected"] = (!api.tables.changes().policies(id).is_empty()).into();
             namespaces.push(access);
         }
     }

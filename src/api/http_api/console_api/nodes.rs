@@ -60,6 +60,11 @@ pub enum NodeQuery {
     },
     /// The listeners of a config, or the configs that a client listens to.
     Listeners(ListenerQuery),
+    /// The addresses that listen to the configs of a change.
+    ChangeListeners {
+        namespace: String,
+        id: u64,
+    },
     Rules,
     Plugins,
     /// Applies and persists a limit rule (the connection rule without `point`). Blank `text`

@@ -3,6 +3,8 @@
 use super::{Format, Settings};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::config::change::ChangeEvent;
+use nacre_shards::config::change::policy::Review;
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::table::Tables;
@@ -123,6 +125,45 @@ fn from_command(
         }),
     };
     Some(Event { id, body: body.to_string() })
+}
+
+/// Builds the event for a transition of a config change. It has no contents.
+pub fn from_transition(review: &Review<'_>, event: &ChangeEvent, settings: &Settings) -> Event {
+    let (change, kind) = (review.change, event.kind.name());
+    let configs = change.names().map(|it| json!({ "group": it.group, "dataId": it.data_id }));
+    let payload = json!({
+        "action": format!("change.{kind}"),
+        "rs": true,
+        "modifyTime": plain_date(event.at_ms).get(..DATE_CHARS),
+        "namespace": change.namespace,
+        "changeId": change.id,
+        "state": review.state_name(),
+        "digest": hex::encode(change.digest),
+        "author": change.author,
+        "comment": change.comment,
+        "approvalsMissing": review.approvals_missing(),
+        "configs": configs.collect::<Vec<_>>(),
+        "srcUser": event.user,
+        "stage": event.stage,
+        "reason": event.reason.name(),
+        "text": event.text,
+    });
+    let id = format!("change-{}-{kind}-{}-{}", change.id, event.revision, event.at_ms);
+    let body = match settings.format {
+        Format::Nacos => payload,
+        Format::CloudEvents => json!({
+            "specversion": "1.0",
+            "id": id,
+            "source": "/nacre/changes",
+            "type": format!("nacre.change.{kind}"),
+            "subject": format!("{}/{}", change.namespace, change.id),
+            "time": iso_date(event.at_ms),
+            "sequence": format!("{:020}", event.revision),
+            "datacontenttype": "application/json",
+            "data": payload,
+        }),
+    };
+    Event { id, body: body.to_string() }
 }
 
 fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {

@@ -6,6 +6,8 @@ use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use crossbeam::queue::ArrayQueue;
 use nacre_runtime::file::write_atomic;
 use nacre_runtime::heap;
+use nacre_shards::config::change::ChangeEvent;
+use nacre_shards::config::change::policy::Review;
 use nacre_storage::at_rest::SmallFileCipher;
 use std::collections::VecDeque;
 use std::fs;
@@ -66,6 +68,11 @@ impl Queue {
         for event in event::from_write(write, &self.settings) {
             self.put(event);
         }
+    }
+
+    /// Queues the event of a config change's transition.
+    pub fn record_transition(&self, review: &Review<'_>, transition: &ChangeEvent) {
+        self.put(event::from_transition(review, transition, &self.settings));
     }
 
     fn put(&self, event: Event) {

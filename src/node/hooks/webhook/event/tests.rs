@@ -31,6 +31,7 @@ fn publish(content: &str) -> Vec<u8> {
         details,
         content,
         comment: "",
+        is_author_verified: false,
     };
     Command::Publish(publish).encode().to_vec()
 }

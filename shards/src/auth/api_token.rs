@@ -1,0 +1,49 @@
+//! API tokens: named credentials with one role and an expiry. Only their hashes are stored.
+
+use super::credential::Fingerprint;
+use crate::codec::fields::encoded;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+
+/// The prefix of a token's text, which is `nacre_NAME_SECRET`.
+pub const TEXT_PREFIX: &str = "nacre_";
+
+/// The prefix of the user name under which a token acts.
+pub const USER_PREFIX: &str = "api-token:";
+
+/// Maximum tokens per cluster, including expired ones.
+pub const TOKENS_MAX: usize = 1_024;
+
+/// The tokens by name.
+pub type ApiTokens = BTreeMap<String, ApiToken>;
+
+encoded! {
+    pub struct ApiToken {
+        pub role: String,
+        /// The SHA-256 of the text. Its 256 random bits make a slow hash unnecessary.
+        pub hash: [u8; 32],
+        pub created_by: String,
+        pub created_ms: u64,
+        pub expires_ms: u64,
+    }
+}
+
+impl ApiToken {
+    pub fn fingerprint(&self) -> Fingerprint {
+        Fingerprint(u64::from_be_bytes(*self.hash.first_chunk().expect("a hash has 32 bytes")))
+    }
+}
+
+pub fn format(name: &str, secret: &[u8; 32]) -> String {
+    format!("{TEXT_PREFIX}{name}_{}", hex::encode(secret))
+}
+
+pub fn hash(text: &str) -> [u8; 32] {
+    Sha256::digest(text).into()
+}
+
+/// Finds the token with this text, and its name.
+pub fn find<'a>(tokens: &'a ApiTokens, text: &'a str) -> Option<(&'a str, &'a ApiToken)> {
+    let (name, _) = text.strip_prefix(TEXT_PREFIX)?.rsplit_once('_')?;
+    tokens.get(name).filter(|token| token.hash == hash(text)).map(|token| (name, token))
+}

@@ -1,0 +1,217 @@
+//! Config changes: drafts of several writes, with their approvals and their rollout.
+//!
+//! [`policy`] decides who must approve, [`plan`] which clients a stage selects, and [`gate`] when a
+//! rollout proceeds. The transitions are applied in `durable::changes`.
+
+pub mod gate;
+pub mod limits;
+pub mod plan;
+pub mod policy;
+pub mod table;
+
+use crate::codec::fields::{encoded, named};
+use crate::config::md5::Md5;
+use crate::key::ConfigName;
+use plan::{Baseline, Plan};
+
+/// The SHA-256 of a change's items, their bases and its plan.
+pub type Digest = [u8; 32];
+
+named! {
+    /// A draft with all its approvals is shown as "approved". That is not stored, because it
+    /// depends on the current policies.
+    #[derive(Default)]
+    pub enum ChangeState {
+        #[default]
+        Draft = (1, "draft"),
+        RollingOut = (2, "rolling-out"),
+        Paused = (3, "paused"),
+        Completed = (4, "completed"),
+        Withdrawn = (5, "withdrawn"),
+        RolledBack = (6, "rolled-back"),
+    }
+}
+
+impl ChangeState {
+    pub fn has_rollout(self) -> bool {
+        matches!(self, Self::RollingOut | Self::Paused)
+    }
+
+    pub fn is_open(self) -> bool {
+        self == Self::Draft || self.has_rollout()
+    }
+}
+
+named! {
+    /// An action that a user takes on an existing change.
+    pub enum ChangeAction {
+        Approve = (1, "approve"),
+        Publish = (2, "publish"),
+        Bypass = (3, "bypass"),
+        Withdraw = (4, "withdraw"),
+        Pause = (5, "pause"),
+        Resume = (6, "resume"),
+        Advance = (7, "advance"),
+        Rollback = (8, "rollback"),
+        Revert = (9, "revert"),
+        Delete = (10, "delete"),
+    }
+}
+
+named! {
+    pub enum EventKind {
+        Created = (1, "created"),
+        Edited = (2, "edited"),
+        Approved = (3, "approved"),
+        ApprovalsVoided = (4, "approvals-voided"),
+        Started = (5, "started"),
+        StageStarted = (6, "stage-started"),
+        Paused = (7, "paused"),
+        Resumed = (8, "resumed"),
+        AdvanceRequested = (9, "advance-requested"),
+        Completed = (10, "completed"),
+        Withdrawn = (11, "withdrawn"),
+        RolledBack = (12, "rolled-back"),
+    }
+}
+
+named! {
+    /// The cause of a transition.
+    pub enum Reason {
+        User = (1, "user"),
+        Bypass = (2, "bypass"),
+        BaseChanged = (3, "base-changed"),
+        GatesPassed = (4, "gates-passed"),
+        NoListeners = (5, "no-listeners"),
+        NodeUnreachable = (6, "node-unreachable"),
+        NotDelivered = (7, "not-delivered"),
+        InstancesLost = (8, "instances-lost"),
+        WriteRejected = (9, "write-rejected"),
+    }
+}
+
+encoded! {
+    /// The authenticated caller. `user` is empty for the server, and while authentication is off.
+    #[derive(Default)]
+    pub struct Actor {
+        pub user: String,
+        pub roles: Vec<String>,
+        pub ip: String,
+    }
+}
+
+encoded! {
+    /// One transition of a change.
+    pub struct ChangeEvent {
+        /// The revision in the reply to the command that caused the transition.
+        pub revision: u64,
+        pub at_ms: u64,
+        pub user: String,
+        pub kind: EventKind,
+        pub stage: u32,
+        pub reason: Reason,
+        pub text: String,
+    }
+}
+
+encoded! {
+    pub struct Approval {
+        pub approver: Actor,
+        pub at_ms: u64,
+    }
+}
+
+encoded! {
+    /// One write of a change. An absent MD5 means that the config does not exist.
+    pub struct ChangeItem {
+        pub group: String,
+        pub data_id: String,
+        pub base: Option<Md5>,
+        pub md5: Option<Md5>,
+    }
+}
+
+impl ChangeItem {
+    /// Whether the item is rolled out in stages. Creations and deletions apply at completion.
+    pub fn is_staged(&self) -> bool {
+        self.base.is_some() && self.md5.is_some() && self.base != self.md5
+    }
+
+    pub fn label(&self) -> String {
+        format!("{}/{}", self.group, self.data_id)
+    }
+}
+
+encoded! {
+    #[derive(Default)]
+    pub struct Progress {
+        /// The current stage, from 1; 0 before the first.
+        pub stage: u32,
+        /// Addresses whose [position](plan::position) is below this receive the new content.
+        pub threshold: u64,
+        pub baseline: Baseline,
+        pub pause_reason: Option<Reason>,
+        /// A user has requested the next stage, regardless of the gates and the bake time.
+        pub is_advance_requested: bool,
+    }
+}
+
+impl Progress {
+    /// Whether the rollout stays paused even if the gates pass.
+    pub fn waits_for_user(&self) -> bool {
+        matches!(self.pause_reason, Some(Reason::User | Reason::WriteRejected))
+    }
+}
+
+encoded! {
+    /// A change without its contents.
+    #[derive(Default)]
+    pub struct Change {
+        pub id: u64,
+        pub namespace: String,
+        pub state: ChangeState,
+        pub author: String,
+        pub author_ip: String,
+        /// All users who have saved the draft, including the author.
+        pub editors: Vec<String>,
+        pub comment: String,
+        pub digest: Digest,
+        pub items: Vec<ChangeItem>,
+        pub plan: Option<Plan>,
+        pub approvals: Vec<Approval>,
+        pub progress: Progress,
+        /// The id of the change that this one reverts.
+        pub reverts: Option<u64>,
+        /// The creation, and then the latest transitions.
+        pub events: Vec<ChangeEvent>,
+    }
+}
+
+impl Change {
+    pub fn name<'a>(&'a self, item: &'a ChangeItem) -> ConfigName<'a> {
+        ConfigName { data_id: &item.data_id, group: &item.group, namespace: &self.namespace }
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = ConfigName<'_>> {
+        self.items.iter().map(|item| self.name(item))
+    }
+
+    /// The revision of the latest transition.
+    pub fn revision(&self) -> u64 {
+        self.events.last().map_or(0, |event| event.revision)
+    }
+
+    pub fn stages(&self) -> &[plan::Stage] {
+        self.plan.as_ref().map_or(&[], |plan| &plan.stages)
+    }
+
+    /// Whether the current stage serves the new content to this address.
+    pub fn selects(&self, ip: &str) -> bool {
+        plan::position(self.id, ip) < self.progress.threshold
+    }
+
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let names: std::collections::BTreeSet<_> = self.names().collect();
+        other.names().any(|name| names.contains(&name))
+    }
+}

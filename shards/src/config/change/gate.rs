@@ -1,0 +1,247 @@
+//! Decides the next step of a rollout from observations of its clients.
+//!
+//! Missing data blocks progress, but only a confirmed loss causes a rollback.
+
+use super::limits::SAMPLE_MAX;
+use super::plan::{self, Baseline, Sample};
+use super::{Change, ChangeState, Reason};
+use crate::codec::fields::encoded;
+use std::collections::BTreeMap;
+
+/// The share of the selected listeners that must have the new content.
+const DELIVERED_PERCENT_MIN: u64 = 95;
+
+/// How much larger the lost share of the selected addresses may be than that of the others.
+const LOSS_MARGIN: f64 = 0.2;
+
+/// How long a loss must last to cause a rollback. A client reconnects faster.
+const LOSS_CONFIRMATION_MS: u64 = 5_000;
+
+/// Time with a loss is discounted this many times slower than it accrues, which detects a crash
+/// loop.
+const LOSS_DECAY: u64 = 10;
+
+/// How long a gate must fail before the rollout is paused.
+const PAUSE_AFTER_MS: u64 = 10_000;
+
+/// The time that clients have to listen again after a node failure or an election.
+const RECONNECT_GRACE_MS: u64 = 15_000;
+
+/// The most time that one observation accounts for, so that a stalled leader bakes nothing.
+const INTERVAL_MS_MAX: u64 = 3_000;
+
+encoded! {
+    /// A transition that the leader proposes.
+    pub enum Step {
+        StartStage { threshold: u64, baseline: Baseline } = 1,
+        Complete = 2,
+        Pause { reason: Reason } = 3,
+        Resume = 4,
+        RollBack = 5,
+    }
+}
+
+/// The listeners of one address on the configs of a change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ListenerCounts {
+    pub total: u32,
+    /// Those that have the new content.
+    pub updated: u32,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Observation {
+    /// The listeners by (position, address), which is the rollout order.
+    pub listeners: BTreeMap<(u64, String), ListenerCounts>,
+    /// The number of healthy instances by address; `None` if the leader's lists are incomplete.
+    pub healthy: Option<BTreeMap<String, u32>>,
+    /// The nodes whose listeners are missing.
+    pub unreachable: Vec<String>,
+}
+
+impl Observation {
+    pub fn add_listeners(&mut self, change: &Change, ip: String, counts: ListenerCounts) {
+        let sum = self.listeners.entry((plan::position(change.id, &ip), ip)).or_default();
+        sum.total = sum.total.saturating_add(counts.total);
+        sum.updated = sum.updated.saturating_add(counts.updated);
+    }
+
+    pub fn selected(&self, change: &Change) -> impl Iterator<Item = &ListenerCounts> {
+        self.listeners.range(..(change.progress.threshold, String::new())).map(|(_, it)| it)
+    }
+
+    fn healthy_at(&self, ip: &str) -> Option<u32> {
+        self.healthy.as_ref().map(|all| all.get(ip).copied().unwrap_or(0))
+    }
+
+    fn is_complete(&self) -> bool {
+        self.unreachable.is_empty() && self.healthy.is_some()
+    }
+}
+
+/// The instances that a group of addresses has lost. An address without instances counts as one.
+#[derive(Debug, Default)]
+struct Loss {
+    total: u64,
+    confirmed: u64,
+    /// Includes the addresses whose listeners may be reconnecting.
+    possible: u64,
+}
+
+impl Loss {
+    fn share(&self, lost: u64) -> f64 {
+        lost as f64 / self.total.max(1) as f64
+    }
+}
+
+/// The leader's timers for one rollout. They are not replicated, so a new leader bakes again.
+#[derive(Debug, Default)]
+pub struct Gate {
+    stage: u32,
+    last_ms: u64,
+    grace_until_ms: u64,
+    baked_ms: u64,
+    was_baking: bool,
+    loss_ms: u64,
+    had_loss: bool,
+    blocked_since_ms: Option<u64>,
+}
+
+impl Gate {
+    pub fn new(change: &Change, now_ms: u64) -> Self {
+        let grace_ms = if change.progress.stage > 0 { RECONNECT_GRACE_MS } else { 0 };
+        Self { grace_until_ms: now_ms + grace_ms, ..Self::default() }
+    }
+
+    /// Returns the step to propose, with its explanation. `now_ms` is from a monotonic clock.
+    pub fn decide(
+        &mut self,
+        change: &Change,
+        observed: &Observation,
+        now_ms: u64,
+    ) -> Option<(Step, String)> {
+        let progress = &change.progress;
+        if self.stage != progress.stage {
+            let grace_until_ms = self.grace_until_ms;
+            *self = Self { stage: progress.stage, grace_until_ms, ..Self::default() };
+        }
+        let elapsed_ms = now_ms.saturating_sub(self.last_ms).min(INTERVAL_MS_MAX);
+        self.last_ms = now_ms;
+        if !observed.is_complete() {
+            self.grace_until_ms = now_ms + RECONNECT_GRACE_MS;
+        }
+        let was_baking = std::mem::take(&mut self.was_baking);
+        let loss = self.check_instances(change, observed, elapsed_ms);
+        if self.loss_ms >= LOSS_CONFIRMATION_MS {
+            return Some((Step::RollBack, loss.unwrap_or_default()));
+        }
+        if progress.is_advance_requested {
+            return Some(next_stage(change, observed));
+        }
+        if let Some((reason, text)) = blocker(change, observed, loss) {
+            let is_due = now_ms >= *self.blocked_since_ms.get_or_insert(now_ms) + PAUSE_AFTER_MS;
+            if !is_due || progress.waits_for_user() || progress.pause_reason == Some(reason) {
+                return None;
+            }
+            self.blocked_since_ms = None;
+            return Some((Step::Pause { reason }, text));
+        }
+        self.blocked_since_ms = None;
+        if change.state == ChangeState::Paused {
+            return (!progress.waits_for_user()).then(|| (Step::Resume, String::new()));
+        }
+        self.was_baking = true;
+        self.baked_ms += if was_baking { elapsed_ms } else { 0 };
+        let stage = progress.stage.checked_sub(1).and_then(|at| change.stages().get(at as usize));
+        let bake_ms = stage.map_or(0, |stage| u64::from(stage.bake_seconds) * 1_000);
+        (self.baked_ms >= bake_ms && self.loss_ms == 0).then(|| next_stage(change, observed))
+    }
+
+    /// Updates the duration of a confirmed loss, and describes a possible one.
+    fn check_instances(
+        &mut self,
+        change: &Change,
+        observed: &Observation,
+        elapsed_ms: u64,
+    ) -> Option<String> {
+        let Baseline { selected, control } = &change.progress.baseline;
+        let [selected, control] = [selected, control].map(|it| self.loss(change, it, observed));
+        let exceeds = |own, other| selected.share(own) > control.share(other) + LOSS_MARGIN;
+        let has_loss = exceeds(selected.confirmed, control.possible);
+        match (std::mem::replace(&mut self.had_loss, has_loss), has_loss) {
+            (true, true) => self.loss_ms += elapsed_ms,
+            (false, true) => {}
+            (_, false) => self.loss_ms = self.loss_ms.saturating_sub(elapsed_ms / LOSS_DECAY),
+        }
+        exceeds(selected.possible, control.confirmed).then(|| {
+            format!(
+                "{} of {} selected instances are unhealthy or gone, and {} of {} others",
+                selected.possible, selected.total, control.confirmed, control.total
+            )
+        })
+    }
+
+    /// An address that no longer listens has lost all its instances: any that are still listed are
+    /// retained, or wait for their heartbeat timeout.
+    fn loss(&self, change: &Change, samples: &[Sample], observed: &Observation) -> Loss {
+        let (mut loss, may_reconnect) = (Loss::default(), self.last_ms < self.grace_until_ms);
+        for Sample { ip, healthy } in samples {
+            let total = u64::from(*healthy).max(1);
+            let unhealthy = observed.healthy_at(ip).map_or(0, |now| healthy.saturating_sub(now));
+            let key = (plan::position(change.id, ip), ip.clone());
+            let lost = if observed.listeners.contains_key(&key) { unhealthy.into() } else { total };
+            loss.total += total;
+            loss.possible += lost;
+            loss.confirmed += if may_reconnect { unhealthy.into() } else { lost };
+        }
+        loss
+    }
+}
+
+/// The reason why the current stage does not pass its gates.
+fn blocker(
+    change: &Change,
+    observed: &Observation,
+    loss: Option<String>,
+) -> Option<(Reason, String)> {
+    if !observed.is_complete() {
+        let text = match &observed.unreachable[..] {
+            [] => "the leader's instance lists are incomplete".to_owned(),
+            nodes => format!("no response from {}", nodes.join(", ")),
+        };
+        return Some((Reason::NodeUnreachable, text));
+    }
+    if let Some(text) = loss {
+        return Some((Reason::InstancesLost, text));
+    }
+    let (total, updated) = observed.selected(change).fold((0, 0), |(total, updated), counts| {
+        (total + u64::from(counts.total), updated + u64::from(counts.updated))
+    });
+    if observed.listeners.is_empty() || (change.progress.stage > 0 && total == 0) {
+        return Some((Reason::NoListeners, "no selected client listens to the configs".to_owned()));
+    }
+    (updated * 100 < total * DELIVERED_PERCENT_MIN).then(|| {
+        (Reason::NotDelivered, format!("{updated} of {total} selected listeners have the content"))
+    })
+}
+
+fn next_stage(change: &Change, observed: &Observation) -> (Step, String) {
+    let Some(stage) = change.stages().get(change.progress.stage as usize) else {
+        return (Step::Complete, String::new());
+    };
+    let positions: Vec<_> = observed.listeners.keys().map(|(position, _)| *position).collect();
+    let threshold = stage.size.threshold(&positions).max(change.progress.threshold);
+    let sample = |((_, ip), _): (&(u64, String), _)| Sample {
+        ip: ip.clone(),
+        healthy: observed.healthy_at(ip).unwrap_or(0),
+    };
+    let (all, boundary) = (&observed.listeners, (threshold, String::new()));
+    let baseline = Baseline {
+        // In reverse, so that the sample has the addresses that this stage adds.
+        selected: all.range(..boundary.clone()).rev().take(SAMPLE_MAX).map(sample).collect(),
+        control: all.range(boundary..).take(SAMPLE_MAX).map(sample).collect(),
+    };
+    let selected = positions.partition_point(|position| *position < threshold);
+    let text = format!("{selected} of {} addresses are selected", positions.len());
+    (Step::StartStage { threshold, baseline }, text)
+}

@@ -1,0 +1,35 @@
+//! Limits of changes and policies. Commands depend on them, so they must be equal on all nodes.
+
+pub const ITEMS_MAX: usize = 100;
+
+/// Maximum drafts and rollouts per namespace.
+pub const OPEN_MAX: usize = 100;
+
+/// Maximum rollouts per namespace. The leader queries all nodes for each, once a second.
+pub const ROLLOUTS_MAX: usize = 10;
+
+/// Maximum number and size of a namespace's closed changes. The oldest are removed first, and the
+/// newest is always kept.
+pub const CLOSED_MAX: usize = 100;
+pub const CLOSED_BYTES_MAX: usize = 16 << 20;
+
+/// Maximum events of a change. The oldest after its creation is removed.
+pub const EVENTS_MAX: usize = 100;
+
+/// Maximum editors, and maximum approvals, of a change.
+pub const PARTICIPANTS_MAX: usize = 32;
+
+pub const COMMENT_UNITS_MAX: usize = 512;
+pub const STAGES_MAX: usize = 10;
+pub const BAKE_SECONDS_MAX: u32 = 86_400;
+
+/// Maximum policies per namespace.
+pub const POLICIES_MAX: usize = 32;
+pub const REQUIRED_APPROVALS_MAX: u32 = 10;
+
+/// Maximum entries of a list of roles, users or services, and the maximum size of a name.
+pub const LIST_ENTRIES_MAX: usize = 64;
+pub const NAME_BYTES_MAX: usize = 512;
+
+/// Maximum addresses in each group of a stage's baseline. Larger groups are sampled.
+pub const SAMPLE_MAX: usize = 500;

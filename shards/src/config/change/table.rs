@@ -1,0 +1,86 @@
+//! All changes and policies, as an immutable table that every core reads.
+
+use super::policy::{Policy, Review};
+use super::{Change, ChangeEvent, ChangeState};
+use crate::key::ConfigName;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A change with its contents.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StoredChange {
+    pub change: Change,
+    /// The encoded batch command with the items.
+    pub batch: Bytes,
+    /// The batch that restores the bases, so that diffs and reverts do not depend on the history.
+    pub undo: Bytes,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NamespaceChanges {
+    /// Sorted by name.
+    pub policies: Arc<Vec<Policy>>,
+    pub changes: BTreeMap<u64, Arc<StoredChange>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ChangeTable {
+    pub(crate) namespaces: BTreeMap<Arc<str>, Arc<NamespaceChanges>>,
+    /// The revision of the latest transition that this process has applied.
+    pub(crate) revision: u64,
+}
+
+impl ChangeTable {
+    pub fn policies(&self, namespace: &str) -> &[Policy] {
+        self.namespaces.get(namespace).map_or(&[], |all| &all.policies)
+    }
+
+    pub fn covering<'a>(&'a self, name: ConfigName<'a>) -> impl Iterator<Item = &'a Policy> {
+        self.policies(name.namespace).iter().filter(move |policy| policy.covers(name))
+    }
+
+    pub fn review<'a>(&'a self, change: &'a Change) -> Review<'a> {
+        Review::new(change, self.policies(&change.namespace))
+    }
+
+    pub fn get(&self, namespace: &str, id: u64) -> Option<&Arc<StoredChange>> {
+        self.namespaces.get(namespace)?.changes.get(&id)
+    }
+
+    /// The changes of a namespace, oldest first.
+    pub fn in_namespace(
+        &self,
+        namespace: &str,
+    ) -> impl DoubleEndedIterator<Item = &Arc<StoredChange>> + use<'_> {
+        self.namespaces.get(namespace).into_iter().flat_map(|all| all.changes.values())
+    }
+
+    /// The id of the change that has reverted this one, or is drafted to.
+    pub fn revert_of(&self, change: &Change) -> Option<u64> {
+        let mut all = self.in_namespace(&change.namespace).map(|stored| &stored.change);
+        all.find(|it| it.reverts == Some(change.id) && it.state != ChangeState::Withdrawn)
+            .map(|it| it.id)
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Arc<StoredChange>> {
+        self.namespaces.values().flat_map(|all| all.changes.values())
+    }
+
+    /// Whether the command that returned this revision may have caused a transition.
+    pub fn may_have_transitions(&self, revision: u64) -> bool {
+        revision <= self.revision
+    }
+
+    /// The transitions in a namespace that have this revision.
+    pub fn transitions(
+        &self,
+        namespace: &str,
+        revision: u64,
+    ) -> impl Iterator<Item = (&Arc<StoredChange>, &ChangeEvent)> + use<'_> {
+        self.in_namespace(namespace).flat_map(move |stored| {
+            let events = stored.change.events.iter().filter(move |it| it.revision == revision);
+            events.map(move |event| (stored, event))
+        })
+    }
+}

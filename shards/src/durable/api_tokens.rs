@@ -1,0 +1,111 @@
+//! The resource kind of API tokens. They stay in the Raft log with an external database.
+
+use crate::auth::api_token::{ApiToken, ApiTokens, TOKENS_MAX};
+use crate::codec::fields::Field;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::durable::answer::CommandReply;
+use crate::durable::command::{Command, opcode};
+use crate::durable::kind::{self, ApplyContext, ResourceKind};
+use crate::durable::{Table, record, version};
+use bytes::Bytes;
+use nacre_proto::code::Code;
+
+pub fn create_command(name: &str, token: &ApiToken) -> Bytes {
+    let mut writer = Writer::default();
+    token.write(&mut writer);
+    Command::CreateToken { name, token: &writer.finish() }.encode()
+}
+
+pub fn decode(token: &[u8]) -> Result<ApiToken, DecodeError> {
+    let mut reader = Reader::new(token);
+    let token = ApiToken::read(&mut reader)?;
+    reader.finish().map(|()| token)
+}
+
+#[derive(Debug, Default)]
+pub(super) struct TokenState {
+    tokens: ApiTokens,
+    is_dirty: bool,
+}
+
+impl TokenState {
+    fn create(&mut self, name: &str, token: &[u8]) -> Result<(), (Code, String)> {
+        if self.tokens.contains_key(name) {
+            return Err((Code::ResourceConflict, format!("API token {name} already exists")));
+        }
+        if self.tokens.len() >= TOKENS_MAX {
+            return Err((Code::OverThreshold, format!("the limit is {TOKENS_MAX} API tokens")));
+        }
+        let token = decode(token).map_err(|reason| (Code::ServerError, reason.to_owned()))?;
+        self.tokens.insert(name.to_owned(), token);
+        Ok(())
+    }
+}
+
+impl ResourceKind for TokenState {
+    const TABLES: &[Table] = &[Table::ApiToken];
+    const OPCODES: &[u8] = &[opcode::CREATE_TOKEN, opcode::REVOKE_TOKEN];
+    const MIN_VERSION: u16 = version::CHANGES;
+    const IN_DATABASE: bool = false;
+
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
+        let key = |name: &str| Bytes::copy_from_slice(name.as_bytes());
+        cx.records.push(match *command {
+            Command::CreateToken { name, token } => {
+                if let Err((code, text)) = self.create(name, token) {
+                    return CommandReply::rejected(code, text);
+                }
+                let mut value = record::value(token.len());
+                value.raw(token);
+                record::put(Table::ApiToken, key(name), value)
+            }
+            Command::RevokeToken { name } => {
+                if self.tokens.remove(name).is_none() {
+                    let text = format!("API token {name} does not exist");
+                    return CommandReply::rejected(Code::ResourceNotFound, text);
+                }
+                record::delete(Table::ApiToken, key(name))
+            }
+            _ => return kind::unhandled(),
+        });
+        self.is_dirty = true;
+        cx.revision += 1;
+        cx.done()
+    }
+
+    fn load(
+        &mut self,
+        _: Table,
+        key: &[u8],
+        value: &[u8],
+        _: &mut ApplyContext,
+    ) -> Result<(), DecodeError> {
+        let name = std::str::from_utf8(key).map_err(|_| "a name that is not UTF-8")?;
+        self.tokens.insert(name.to_owned(), decode(record::read_value(value)?.rest())?);
+        self.is_dirty = true;
+        Ok(())
+    }
+
+    fn clear(&mut self) {
+        self.is_dirty |= !std::mem::take(&mut self.tokens).is_empty();
+    }
+
+    fn publish(&mut self, cx: &mut ApplyContext) {
+        if std::mem::take(&mut self.is_dirty) {
+            cx.tables.identities().set_api_tokens(self.tokens.clone());
+        }
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        let (role, created_by) = ("deploy".to_owned(), "admin".to_owned());
+        let token = ApiToken { role, hash: [7; 32], created_by, created_ms: 1, expires_ms: 2 };
+        let revoke = Command::RevokeToken { name: "old" }.encode();
+        vec![create_command("ci", &token), create_command("old", &token), revoke]
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &crate::config::table::Tables) -> String {
+        format!("{:?}", tables.identities().load().api_tokens())
+    }
+}

@@ -1,0 +1,126 @@
+//! The contents of a change, which are stored as batch commands.
+
+use super::request::{ChangeCommand, ChangeRequest};
+use crate::codec::Writer;
+use crate::codec::fields::Field;
+use crate::config::change::plan::Plan;
+use crate::config::change::table::StoredChange;
+use crate::config::change::{ChangeItem, Digest};
+use crate::config::details::Details;
+use crate::config::entry::Variant;
+use crate::durable::batch::{Batch, BatchBuilder, Item, Operation};
+use crate::durable::command::{Command, Publish, Remove};
+use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
+
+impl ChangeRequest {
+    /// Encodes the command. `batch` is empty unless the request saves a draft.
+    pub fn encode(&self, batch: &[u8]) -> Bytes {
+        Command::Change(ChangeCommand::new(self, batch, &mut Vec::new())).encode()
+    }
+}
+
+pub fn decode(batch: &[u8]) -> Option<Batch<'_>> {
+    match Command::decode(batch) {
+        Ok(Command::Batch(batch)) => Some(batch),
+        _ => None,
+    }
+}
+
+pub fn items(batch: &[u8]) -> impl Iterator<Item = Item<'_>> {
+    decode(batch).into_iter().flat_map(|batch| batch.items())
+}
+
+pub fn publishes(batch: &[u8]) -> impl Iterator<Item = Publish<'_>> {
+    items(batch).filter_map(|item| match item.operation {
+        Operation::Publish(publish) => Some(publish),
+        _ => None,
+    })
+}
+
+pub(super) fn summarize(item: Item<'_>) -> ChangeItem {
+    let md5 = match item.operation {
+        Operation::Publish(publish) => Some(publish.md5),
+        _ => None,
+    };
+    let (group, data_id) = (item.name().group.to_owned(), item.name().data_id.to_owned());
+    ChangeItem { group, data_id, base: item.base, md5 }
+}
+
+/// Hashes everything that a change writes, except for times, authors and comments.
+pub fn digest(batch: &[u8], plan: &Option<Plan>) -> Digest {
+    let mut writer = Writer::default();
+    plan.write(&mut writer);
+    writer.text(decode(batch).map_or("", |batch| batch.source));
+    for item in items(batch) {
+        summarize(item).write(&mut writer);
+        if let Operation::Publish(publish) = item.operation {
+            Details { source_user: "", source_ip: "", ..publish.details }.write(&mut writer);
+            writer.raw(&Sha256::digest(publish.content));
+        }
+    }
+    Sha256::digest(writer.finish()).into()
+}
+
+/// The digest of the change that reverts the one with this digest.
+pub(super) fn revert_digest(digest: &Digest) -> Digest {
+    Sha256::digest(digest).into()
+}
+
+/// Builds the batch that restores `bases`, which has the current variant for each item.
+pub(super) fn undo(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes {
+    let mut builder = BatchBuilder::default();
+    for (item, base) in batch.items().zip(bases) {
+        let (at_ms, limits, name, md5) = match item.operation {
+            Operation::Publish(it) => (it.at_ms, it.limits, it.name, Some(it.md5)),
+            Operation::Remove(it) => (it.at_ms, it.limits, it.name, None),
+            Operation::Keep { .. } => continue,
+        };
+        let command = match base {
+            Some(base) => Command::Publish(Publish {
+                at_ms,
+                limits,
+                name,
+                gray: None,
+                cas_md5: "",
+                md5: base.md5,
+                details: base.details(),
+                content: &base.content(),
+                comment: "",
+                is_author_verified: false,
+            })
+            .encode(),
+            None => {
+                let (gray, source_user, source_ip) = ("", "", "");
+                Command::Remove(Remove { at_ms, limits, name, gray, source_user, source_ip })
+                    .encode()
+            }
+        };
+        builder.write(md5, &command);
+    }
+    builder.finish(batch.namespace, "", None)
+}
+
+/// The batch that completes a change at this time, attributed to its author.
+pub fn completion(stored: &StoredChange, at_ms: u64) -> Bytes {
+    let (change, mut builder) = (&stored.change, BatchBuilder::default());
+    let (source_user, source_ip) = (&*change.author, &*change.author_ip);
+    for item in items(&stored.batch) {
+        let command = match item.operation {
+            Operation::Publish(publish) => {
+                let comment = match (publish.comment, &*change.comment) {
+                    ("", "") => format!("change {}", change.id),
+                    ("", comment) | (comment, _) => format!("change {}: {comment}", change.id),
+                };
+                let details = Details { source_user, source_ip, ..publish.details };
+                Command::Publish(Publish { at_ms, details, comment: &comment, ..publish }).encode()
+            }
+            Operation::Remove(remove) => {
+                Command::Remove(Remove { at_ms, source_user, source_ip, ..remove }).encode()
+            }
+            Operation::Keep { .. } => continue,
+        };
+        builder.write(item.base, &command);
+    }
+    builder.finish(&change.namespace, decode(&stored.batch).map_or("", |it| it.source), None)
+}

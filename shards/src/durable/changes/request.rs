@@ -1,0 +1,76 @@
+//! The command that modifies a change or a policy.
+
+use crate::codec::fields::{Field, encoded};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::change::gate::Step;
+use crate::config::change::plan::Plan;
+use crate::config::change::policy::Policy;
+use crate::config::change::{Actor, ChangeAction, Digest};
+
+encoded! {
+    /// A change, in the version that the caller was authorized for.
+    #[derive(Copy)]
+    pub struct ChangeRef {
+        pub id: u64,
+        pub digest: Digest,
+    }
+}
+
+encoded! {
+    pub enum ChangeOperation {
+        SetPolicy { policy: Policy } = 1,
+        DeletePolicy { name: String } = 2,
+        /// Creates or edits a draft, with the items of the command's batch.
+        Save { replaces: Option<ChangeRef>, digest: Digest, plan: Option<Plan> } = 3,
+        /// `stage` is the stage that an advance ends.
+        Act { target: ChangeRef, action: ChangeAction, stage: u32 } = 4,
+        /// `revision` is that of the state from which the leader has decided.
+        Step { id: u64, revision: u64, step: Step } = 5,
+    }
+}
+
+encoded! {
+    pub struct ChangeRequest {
+        pub namespace: String,
+        pub at_ms: u64,
+        pub actor: Actor,
+        pub comment: String,
+        pub operation: ChangeOperation,
+    }
+}
+
+/// An encoded [`ChangeRequest`], and the encoded batch command of a draft.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChangeCommand<'a> {
+    request: &'a [u8],
+    pub batch: &'a [u8],
+}
+
+impl<'a> ChangeCommand<'a> {
+    pub fn new(request: &ChangeRequest, batch: &'a [u8], buffer: &'a mut Vec<u8>) -> Self {
+        let mut writer = Writer::default();
+        request.write(&mut writer);
+        *buffer = writer.finish();
+        Self { request: buffer, batch }
+    }
+
+    pub fn namespace(&self) -> &'a str {
+        Reader::new(self.request).text().expect("validated when it was decoded")
+    }
+
+    pub fn request(&self) -> ChangeRequest {
+        Field::read(&mut Reader::new(self.request)).expect("validated when it was decoded")
+    }
+
+    pub(in crate::durable) fn write(&self, writer: &mut Writer) {
+        writer.bytes(self.request);
+        writer.bytes(self.batch);
+    }
+
+    pub(in crate::durable) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let (request, batch) = (reader.bytes()?, reader.bytes()?);
+        let mut reader = Reader::new(request);
+        ChangeRequest::read(&mut reader)?;
+        reader.finish().map(|()| Self { request, batch })
+    }
+}

@@ -1,0 +1,202 @@
+//! The working copy of changes and policies, and their records.
+
+use crate::budget::usage::Amount;
+use crate::codec::fields::{Field, encoded};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::change::limits::{CLOSED_BYTES_MAX, CLOSED_MAX};
+use crate::config::change::policy::Policy;
+use crate::config::change::table::{ChangeTable, NamespaceChanges, StoredChange};
+use crate::config::table::Tables;
+use crate::durable::footprint::OBJECT_BYTES;
+use crate::durable::kind::{ApplyContext, StateScope};
+use crate::durable::{Record, Table, record};
+use bytes::Bytes;
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+encoded! {
+    /// Contents have their own records, so that a transition does not rewrite them.
+    #[derive(Copy)]
+    pub enum Part {
+        Change = 1,
+        Batch = 2,
+        Undo = 3,
+    }
+}
+
+encoded! {
+    pub enum RecordKey {
+        LastId = 1,
+        Policies { namespace: String } = 2,
+        Change { namespace: String, id: u64, part: Part } = 3,
+    }
+}
+
+impl RecordKey {
+    fn put(&self, write: &dyn Fn(&mut Writer)) -> Record {
+        let mut writer = record::value(OBJECT_BYTES);
+        write(&mut writer);
+        record::put(Table::Change, encode(self).into(), writer)
+    }
+
+    fn delete(&self) -> Record {
+        record::delete(Table::Change, encode(self).into())
+    }
+}
+
+fn encode(value: &impl Field) -> Vec<u8> {
+    let mut writer = Writer::default();
+    value.write(&mut writer);
+    writer.finish()
+}
+
+/// The bytes that a change counts against the memory budget and the storage quota.
+fn footprint(stored: &StoredChange) -> usize {
+    /// The size of the decoded structs, relative to their encoding.
+    const EXPANSION: usize = 3;
+    OBJECT_BYTES + EXPANSION * encode(&stored.change).len() + content_bytes(stored)
+}
+
+pub fn content_bytes(stored: &StoredChange) -> usize {
+    stored.batch.len() + stored.undo.len()
+}
+
+#[derive(Debug, Default)]
+pub struct ChangeStore {
+    pub table: ChangeTable,
+    last_id: u64,
+    is_published: bool,
+}
+
+impl ChangeStore {
+    pub fn next_id(&self) -> u64 {
+        self.last_id + 1
+    }
+
+    pub fn set_policies(&mut self, namespace: &str, policies: Vec<Policy>, cx: &mut ApplyContext) {
+        let key = RecordKey::Policies { namespace: namespace.to_owned() };
+        cx.revision += 1;
+        cx.records.push(match policies.is_empty() {
+            true => key.delete(),
+            false => key.put(&|writer| policies.write(writer)),
+        });
+        self.modify(namespace, |all| all.policies = Arc::new(policies));
+    }
+
+    /// Stores the changes that one command has modified, and gives their new events its revision.
+    pub fn commit(&mut self, namespace: &str, modified: Vec<StoredChange>, cx: &mut ApplyContext) {
+        if modified.is_empty() {
+            return;
+        }
+        cx.revision += 1;
+        self.table.revision = cx.revision;
+        for mut stored in modified {
+            let new_events = stored.change.events.iter_mut().filter(|event| event.revision == 0);
+            new_events.for_each(|event| event.revision = cx.revision);
+            let id = stored.change.id;
+            if id > self.last_id {
+                self.last_id = id;
+                cx.records.push(RecordKey::LastId.put(&|writer| writer.u64(id)));
+            }
+            let key = |part| RecordKey::Change { namespace: namespace.to_owned(), id, part };
+            cx.records.push(key(Part::Change).put(&|writer| stored.change.write(writer)));
+            let old = self.table.get(namespace, id);
+            if old.is_none_or(|old| old.batch != stored.batch || old.undo != stored.undo) {
+                cx.records.push(key(Part::Batch).put(&|writer| writer.bytes(&stored.batch)));
+                cx.records.push(key(Part::Undo).put(&|writer| writer.bytes(&stored.undo)));
+            }
+            self.replace(namespace, id, Some(stored), cx);
+        }
+        self.evict_closed(namespace, cx);
+    }
+
+    pub fn remove(&mut self, namespace: &str, id: u64, cx: &mut ApplyContext) {
+        for part in [Part::Change, Part::Batch, Part::Undo] {
+            let key = RecordKey::Change { namespace: namespace.to_owned(), id, part };
+            cx.records.push(key.delete());
+        }
+        self.replace(namespace, id, None, cx);
+    }
+
+    fn evict_closed(&mut self, namespace: &str, cx: &mut ApplyContext) {
+        let all = self.table.in_namespace(namespace);
+        let mut closed: Vec<_> = all.filter(|it| !it.change.state.is_open()).cloned().collect();
+        closed.sort_by_key(|stored| Reverse(stored.change.revision()));
+        let newest = closed.first().map_or(0, |stored| stored.change.revision());
+        let mut bytes = 0;
+        for (newer, stored) in closed.iter().enumerate() {
+            bytes += content_bytes(stored);
+            let is_over_limit = newer >= CLOSED_MAX || bytes > CLOSED_BYTES_MAX;
+            if is_over_limit && stored.change.revision() < newest {
+                self.remove(namespace, stored.change.id, cx);
+            }
+        }
+    }
+
+    fn replace(
+        &mut self,
+        namespace: &str,
+        id: u64,
+        new: Option<StoredChange>,
+        cx: &mut ApplyContext,
+    ) {
+        let added = new.as_ref().map_or(0, footprint);
+        let old = self.modify(namespace, |all| match new {
+            Some(new) => all.changes.insert(id, Arc::new(new)),
+            None => all.changes.remove(&id),
+        });
+        if cx.scope == StateScope::All {
+            let removed = old.as_deref().map_or(0, footprint);
+            cx.ledger.add(namespace, Amount::stored(added) - Amount::stored(removed));
+        }
+    }
+
+    fn modify<T>(&mut self, namespace: &str, edit: impl FnOnce(&mut NamespaceChanges) -> T) -> T {
+        self.is_published = false;
+        let all = Arc::make_mut(self.table.namespaces.entry(namespace.into()).or_default());
+        let result = edit(all);
+        if all.policies.is_empty() && all.changes.is_empty() {
+            self.table.namespaces.remove(namespace);
+        }
+        result
+    }
+
+    pub fn load(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        cx: &mut ApplyContext,
+    ) -> Result<(), DecodeError> {
+        let mut value = record::read_value(value)?;
+        match RecordKey::read(&mut Reader::new(key))? {
+            RecordKey::LastId => self.last_id = value.u64()?,
+            RecordKey::Policies { namespace } => {
+                let policies = Arc::new(Field::read(&mut value)?);
+                self.modify(&namespace, |all| all.policies = policies);
+            }
+            RecordKey::Change { namespace, id, part } => {
+                let find = |table: &ChangeTable| table.get(&namespace, id).cloned();
+                let mut stored = Arc::unwrap_or_clone(find(&self.table).unwrap_or_default());
+                // Readers keep the old table while a snapshot is loaded; share its contents.
+                let visible = find(&cx.tables.changes()).unwrap_or_default();
+                let share = |old: &Bytes, new: &[u8]| match old == new {
+                    true => old.clone(),
+                    false => Bytes::copy_from_slice(new),
+                };
+                match part {
+                    Part::Change => stored.change = Field::read(&mut value)?,
+                    Part::Batch => stored.batch = share(&visible.batch, value.bytes()?),
+                    Part::Undo => stored.undo = share(&visible.undo, value.bytes()?),
+                }
+                self.replace(&namespace, id, Some(stored), cx);
+            }
+        }
+        value.finish()
+    }
+
+    pub fn publish(&mut self, tables: &Tables) {
+        if !std::mem::replace(&mut self.is_published, true) {
+            tables.set_changes(self.table.clone());
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! Applies change commands. Each runs all its checks before it modifies the state.
+
+use super::contents;
+use super::request::{ChangeCommand, ChangeOperation, ChangeRef, ChangeRequest};
+use super::writes::Cause;
+use crate::config::change::gate::Step;
+use crate::config::change::limits::{OPEN_MAX, PARTICIPANTS_MAX, POLICIES_MAX, ROLLOUTS_MAX};
+use crate::config::change::plan::Plan;
+use crate::config::change::policy::{ActionError, Policy, Review};
+use crate::config::change::table::StoredChange;
+use crate::config::change::{
+    Approval, Change, ChangeAction, ChangeItem, ChangeState, Digest, EventKind, Reason,
+};
+use crate::durable::answer::CommandReply;
+use crate::durable::batch::Batch;
+use crate::durable::configs::Configs;
+use crate::durable::kind::ApplyContext;
+use crate::limits::BATCH_BYTES_MAX;
+use bytes::Bytes;
+use nacre_proto::code::Code;
+
+type Checked<T = ()> = Result<T, CommandReply>;
+
+impl Configs {
+    pub(in crate::durable) fn apply_change(
+        &mut self,
+        command: &ChangeCommand<'_>,
+        cx: &mut ApplyContext,
+    ) -> CommandReply {
+        let request = &command.request();
+        let mut transaction = Transaction { configs: self, cx, request, modified: Vec::new() };
+        let result = match &request.operation {
+            ChangeOperation::SetPolicy { policy } => {
+                transaction.set_policy(&policy.name, Some(policy))
+            }
+            ChangeOperation::DeletePolicy { name } => transaction.set_policy(name, None),
+            ChangeOperation::Save { replaces, digest, plan } => {
+                transaction.save(*replaces, *digest, plan, command.batch)
+            }
+            ChangeOperation::Act { target, action, stage } => {
+                transaction.act(*target, *action, *stage)
+            }
+            ChangeOperation::Step { id, revision, step } => transaction.step(*id, *revision, step),
+        };
+        let modified = transaction.modified;
+        self.changes.commit(&request.namespace, modified, cx);
+        result.err().unwrap_or_else(|| cx.done())
+    }
+}
+
+/// One change command while it is applied.
+struct Transaction<'a> {
+    configs: &'a mut Configs,
+    cx: &'a mut ApplyContext,
+    request: &'a ChangeRequest,
+    modified: Vec<StoredChange>,
+}
+
+fn conflict<T>(text: String) -> Checked<T> {
+    Err(CommandReply::rejected(Code::ResourceConflict, text))
+}
+
+fn invalid<T>(text: impl Into<String>) -> Checked<T> {
+    Err(CommandReply::rejected(Code::ParameterValidateError, text.into()))
+}
+
+fn check_limit(count: usize, max: usize, unit: &str) -> Checked {
+    if count <= max {
+        return Ok(());
+    }
+    Err(CommandReply::rejected(Code::OverThreshold, format!("the limit is {max} {unit}")))
+}
+
+fn rejection(verb: &str, id: u64, error: &ActionError) -> CommandReply {
+    let code = match error {
+        ActionError::State(_) | ActionError::AlreadyApproved => Code::ResourceConflict,
+        _ => Code::AccessDenied,
+    };
+    CommandReply::rejected(code, format!("cannot {verb} change {id}: {error}"))
+}
+
+fn decode(batch: &[u8]) -> Checked<Batch<'_>> {
+    contents::decode(batch).map_or_else(|| invalid("the items of the change are malformed"), Ok)
+}
+
+impl<'a> Transaction<'a> {
+    fn cause(&self, reason: Reason) -> Cause<'a> {
+        let ChangeRequest { at_ms, actor, comment, .. } = self.request;
+        Cause { at_ms: *at_ms, user: &actor.user, reason, text: comment }
+    }
+
+    fn changes(&self) -> impl Iterator<Item = &Change> {
+        self.configs.changes.table.in_namespace(&self.request.namespace).map(|it| &it.change)
+    }
+
+    fn find(&self, id: u64) -> Checked<StoredChange> {
+        let stored = self.configs.changes.table.get(&self.request.namespace, id);
+        stored.map(|stored| StoredChange::clone(stored)).ok_or_else(|| {
+            CommandReply::rejected(Code::ResourceNotFound, format!("change {id} does not exist"))
+        })
+    }
+
+    fn find_version(&self, ChangeRef { id, digest }: ChangeRef) -> Checked<StoredChange> {
+        match self.find(id)? {
+            stored if stored.change.digest == digest => Ok(stored),
+            _ => conflict(format!("change {id} was edited meanwhile: review it again")),
+        }
+    }
+
+    fn set_policy(&mut self, name: &str, policy: Option<&Policy>) -> Checked {
+        let namespace = &self.request.namespace;
+        let old = self.configs.changes.table.policies(namespace);
+        let others = old.iter().filter(|policy| policy.name != name);
+        let mut policies: Vec<_> = others.chain(policy).cloned().collect();
+        if policy.is_none() && policies.len() == old.len() {
+            let text = format!("policy {name} does not exist in namespace {namespace}");
+            return Err(CommandReply::rejected(Code::ResourceNotFound, text));
+        }
+        check_limit(policies.len(), POLICIES_MAX, "policies per namespace")?;
+        policies.sort_by(|a, b| a.name.cmp(&b.name));
+
+        // Otherwise unapproved content would reach further clients while the policy is in force.
+        let new = policy.map(std::slice::from_ref).unwrap_or_default();
+        let unapproved = self.changes().find(|change| {
+            let draft = || Change { state: ChangeState::Draft, ..(*change).clone() };
+            change.state.has_rollout() && Review::new(&draft(), new).approvals_missing() > 0
+        });
+        if let Some(change) = unapproved {
+            return conflict(format!(
+                "change {} is rolling out without the approvals that this policy requires: \
+                 complete it or roll it back first",
+                change.id
+            ));
+        }
+
+        self.configs.changes.set_policies(namespace, policies, self.cx);
+        Ok(())
+    }
+
+    fn new_change(&self) -> Change {
+        let ChangeRequest { namespace, actor, comment, .. } = self.request;
+        Change {
+            id: self.configs.changes.next_id(),
+            namespace: namespace.clone(),
+            author: actor.user.clone(),
+            author_ip: actor.ip.clone(),
+            editors: vec![actor.user.clone()],
+            comment: comment.clone(),
+            ..Change::default()
+        }
+    }
+
+    fn check_open_limit(&self) -> Checked {
+        let open = self.changes().filter(|change| change.state.is_open()).count();
+        check_limit(open + 1, OPEN_MAX, "open changes per namespace")
+    }
+
+    fn check_edit(&self, change: &Change) -> Checked {
+        let checked = self.configs.changes.table.review(change).check_edit(&self.request.actor);
+        checked.map_err(|error| rejection("edit", change.id, &error))
+    }
+
+    fn check_bases(&self, change: &Change) -> Checked {
+        let Some(item) = self.configs.stale_item(change) else { return Ok(()) };
+        conflict(format!("{} differs from its base: merge the current content", item.label()))
+    }
+
+    fn save(
+        &mut self,
+        replaces: Option<ChangeRef>,
+        digest: Digest,
+        plan: &Option<Plan>,
+        encoded: &[u8],
+    ) -> Checked {
+        let (old, kind) = match replaces {
+            Some(target) => (self.find_version(target)?.change, EventKind::Edited),
+            None => (self.check_open_limit().map(|()| self.new_change())?, EventKind::Created),
+        };
+        self.check_edit(&old)?;
+        let batch = decode(encoded)?;
+        if batch.namespace != old.namespace || batch.items().any(|it| it.command().is_none()) {
+            return invalid("each item must publish a config, or delete one that exists");
+        }
+        let (items, plan) = (batch.items().map(contents::summarize).collect(), plan.clone());
+        let comment = self.request.comment.clone();
+        let mut change = Change { digest, plan, items, comment, reverts: None, ..old };
+        self.check_edit(&change)?;
+        if !change.editors.contains(&self.request.actor.user) {
+            change.editors.push(self.request.actor.user.clone());
+        }
+        check_limit(change.editors.len(), PARTICIPANTS_MAX, "editors per change")?;
+        if change.plan.is_some() && !change.items.iter().any(ChangeItem::is_staged) {
+            return invalid("a rollout needs an item that modifies an existing config's content");
+        }
+        self.configs.check_batch(&batch)?;
+        let bases: Vec<_> = change.names().map(|name| self.configs.formal(name)).collect();
+        let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().bytes());
+        check_limit(replaced.sum(), BATCH_BYTES_MAX, "bytes of replaced content per change")?;
+        let undo = Bytes::copy_from_slice(&contents::undo(&batch, &bases));
+        self.configs.record_apply(&batch, self.cx)?;
+        change.transition(kind, self.cause(Reason::User));
+        self.modified.push(StoredChange { change, batch: Bytes::copy_from_slice(encoded), undo });
+        Ok(())
+    }
+
+    fn act(&mut self, target: ChangeRef, action: ChangeAction, stage: u32) -> Checked {
+        let ChangeRequest { actor, at_ms, namespace, comment, .. } = self.request;
+        let mut stored = self.find_version(target)?;
+        let change = &mut stored.change;
+        let checked = self.configs.changes.table.review(change).check(action, actor);
+        checked.map_err(|error| rejection(action.name(), target.id, &error))?;
+        let kind = match action {
+            ChangeAction::Approve => {
+                self.check_bases(change)?;
+                change.approvals.push(Approval { approver: actor.clone(), at_ms: *at_ms });
+                check_limit(change.approvals.len(), PARTICIPANTS_MAX, "approvals per change")?;
+                EventKind::Approved
+            }
+            ChangeAction::Publish => return self.publish(stored),
+            ChangeAction::Bypass if comment.trim().is_empty() => {
+                return invalid("a bypass needs a comment with its reason");
+            }
+            ChangeAction::Bypass => return self.complete(stored, Reason::Bypass),
+            ChangeAction::Withdraw => EventKind::Withdrawn,
+            ChangeAction::Pause => EventKind::Paused,
+            ChangeAction::Resume => EventKind::Resumed,
+            ChangeAction::Advance if stage != change.progress.stage => {
+                return conflict(format!("change {} is no longer in stage {stage}", change.id));
+            }
+            ChangeAction::Advance => EventKind::AdvanceRequested,
+            ChangeAction::Rollback => EventKind::RolledBack,
+            ChangeAction::Revert => return self.revert(stored),
+            ChangeAction::Delete => {
+                self.cx.revision += 1;
+                self.configs.changes.remove(namespace, target.id, self.cx);
+                return Ok(());
+            }
+        };
+        self.record(stored, kind, Reason::User);
+        Ok(())
+    }
+
+    /// Records a transition, and updates the variants that clients are served.
+    fn record(&mut self, mut stored: StoredChange, kind: EventKind, reason: Reason) {
+        stored.change.transition(kind, self.cause(reason));
+        match kind {
+            EventKind::Started | EventKind::StageStarted => {
+                self.configs.put_variants(&stored, self.request.at_ms, self.cx);
+            }
+            EventKind::Completed | EventKind::RolledBack => {
+                self.configs.remove_variants(&stored.change, self.cx);
+            }
+            _ => {}
+        }
+        self.modified.push(stored);
+    }
+
+    fn publish(&mut self, stored: StoredChange) -> Checked {
+        let rollouts: Vec<_> = self.changes().filter(|it| it.state.has_rollout()).collect();
+        if let Some(other) = rollouts.iter().find(|other| other.overlaps(&stored.change)) {
+            return conflict(format!("change {} is rolling out one of these configs", other.id));
+        }
+        if stored.change.plan.is_none() {
+            return self.complete(stored, Reason::User);
+        }
+        check_limit(rollouts.len() + 1, ROLLOUTS_MAX, "rollouts per namespace")?;
+        self.configs.check_batch(&decode(&stored.batch)?)?;
+        self.record(stored, EventKind::Started, Reason::User);
+        Ok(())
+    }
+
+    fn complete(&mut self, stored: StoredChange, reason: Reason) -> Checked {
+        let ChangeRequest { at_ms, namespace, .. } = self.request;
+        let batch = contents::completion(&stored, *at_ms);
+        let reply = self.configs.apply_batch(&decode(&batch)?, self.cx);
+        if matches!(reply, CommandReply::Rejected(_)) {
+            return Err(reply);
+        }
+        let (names, writer) = (stored.change.names().collect(), Some(stored.change.id));
+        self.modified.extend(self.configs.invalidate(namespace, &names, writer, *at_ms, self.cx));
+        self.record(stored, EventKind::Completed, reason);
+        Ok(())
+    }
+
+    /// Creates the opposite change. It needs no approval if it undoes each config's latest change.
+    fn revert(&mut self, original: StoredChange) -> Checked {
+        let StoredChange { change: original, batch, undo } = original;
+
+        if let Some(revert) = self.configs.changes.table.revert_of(&original) {
+            return conflict(format!("change {revert} already reverts change {}", original.id));
+        }
+        let mut change = Change {
+            digest: contents::revert_digest(&original.digest),
+            items: contents::items(&undo).map(contents::summarize).collect(),
+            reverts: Some(original.id),
+            ..self.new_change()
+        };
+        if change.comment.is_empty() {
+            change.comment = format!("Revert change {}", original.id);
+        }
+        change.transition(EventKind::Created, self.cause(Reason::User));
+        let later = || self.changes().filter(|it| it.revision() > original.revision());
+        let is_latest = self.configs.stale_item(&change).is_none()
+            && !later().any(|it| it.state == ChangeState::Completed && it.overlaps(&original));
+
+        let stored = StoredChange { change, batch: undo, undo: batch };
+        if is_latest {
+            return self.complete(stored, Reason::User);
+        }
+        self.check_open_limit().map(|()| self.modified.push(stored))
+    }
+
+    fn step(&mut self, id: u64, revision: u64, step: &Step) -> Checked {
+        let mut stored = self.find(id)?;
+        if stored.change.revision() != revision || !stored.change.state.has_rollout() {
+            return conflict(format!("change {id} is no longer at revision {revision}"));
+        }
+        let progress = &mut stored.change.progress;
+        let passed = if progress.is_advance_requested { Reason::User } else { Reason::GatesPassed };
+        let (kind, reason) = match step {
+            Step::StartStage { threshold, baseline } => {
+                progress.stage = progress.stage.saturating_add(1);
+                progress.threshold = progress.threshold.max(*threshold);
+                progress.baseline = baseline.clone();
+                (EventKind::StageStarted, passed)
+            }
+            Step::Complete => return self.complete(stored, passed),
+            Step::Pause { reason } => (EventKind::Paused, *reason),
+            Step::Resume => (EventKind::Resumed, Reason::GatesPassed),
+            Step::RollBack => (EventKind::RolledBack, Reason::InstancesLost),
+        };
+        self.record(stored, kind, reason);
+        Ok(())
+    }
+}

@@ -1,0 +1,216 @@
+//! The interaction of changes with config writes: policies, rollout variants and stale bases.
+
+use crate::config::change::limits::EVENTS_MAX;
+use crate::config::change::table::{ChangeTable, StoredChange};
+use crate::config::change::{
+    Change, ChangeEvent, ChangeItem, ChangeState, EventKind, Progress, Reason, plan,
+};
+use crate::config::entry::{self, Entry, Gray, Variant, VariantDraft};
+use crate::config::gray::{Rule, RuleKind};
+use crate::durable::answer::CommandReply;
+use crate::durable::changes::contents;
+use crate::durable::command::Command;
+use crate::durable::configs::Configs;
+use crate::durable::kind::ApplyContext;
+use crate::durable::{Table, record};
+use crate::key::ConfigName;
+use nacre_proto::code::Code;
+use std::collections::BTreeSet;
+
+/// The time, user and explanation of a transition.
+#[derive(Clone, Copy)]
+pub(super) struct Cause<'a> {
+    pub at_ms: u64,
+    pub user: &'a str,
+    pub reason: Reason,
+    pub text: &'a str,
+}
+
+impl Change {
+    /// Records an event, and enters the state that it leads to.
+    pub(super) fn transition(&mut self, kind: EventKind, cause: Cause<'_>) {
+        use EventKind::*;
+        self.state = match kind {
+            Created | Edited | Approved | ApprovalsVoided => ChangeState::Draft,
+            Started | StageStarted | Resumed | AdvanceRequested => ChangeState::RollingOut,
+            Paused => ChangeState::Paused,
+            Completed => ChangeState::Completed,
+            Withdrawn => ChangeState::Withdrawn,
+            RolledBack => ChangeState::RolledBack,
+        };
+        let (Cause { at_ms, user, reason, text }, stage) = (cause, self.progress.stage);
+        self.progress.pause_reason = (kind == Paused).then_some(reason);
+        self.progress.is_advance_requested = kind == AdvanceRequested;
+        if !self.state.is_open() {
+            self.progress = Progress { stage, ..Progress::default() };
+        }
+        if matches!(kind, Edited | ApprovalsVoided) {
+            self.approvals.clear();
+        }
+        if self.events.len() >= EVENTS_MAX {
+            self.events.remove(1);
+        }
+        let (user, text) = (user.to_owned(), text.to_owned());
+        self.events.push(ChangeEvent { revision: 0, at_ms, user, kind, stage, reason, text });
+    }
+}
+
+impl<'a> Command<'a> {
+    /// The config, time and authenticated user of a single publish or deletion.
+    pub fn config_write(&self) -> Option<(ConfigName<'a>, u64, &'a str)> {
+        match self {
+            Self::Publish(it) if it.is_author_verified => {
+                Some((it.name, it.at_ms, it.details.source_user))
+            }
+            Self::Publish(it) => Some((it.name, it.at_ms, "")),
+            Self::Remove(it) => Some((it.name, it.at_ms, it.source_user)),
+            _ => None,
+        }
+    }
+}
+
+impl ChangeTable {
+    /// Rejects a direct write of a config that requires approval.
+    pub(in crate::durable) fn check_write(&self, write: &Command<'_>) -> Result<(), CommandReply> {
+        let Some((name, _, user)) = write.config_write() else { return Ok(()) };
+        let Some(policy) = self.covering(name).find(|it| !it.exempts(user)) else { return Ok(()) };
+        let ConfigName { data_id, group, namespace } = name;
+        let text = format!(
+            "{group}/{data_id} in namespace {namespace} requires approval by policy {}: propose a \
+             change instead",
+            policy.name
+        );
+        Err(CommandReply::rejected(Code::ApprovalRequired, text))
+    }
+}
+
+impl Configs {
+    /// Applies a direct write with `write`, unless a policy forbids it.
+    pub(in crate::durable) fn write_directly(
+        &mut self,
+        command: &Command<'_>,
+        namespace: &str,
+        cx: &mut ApplyContext,
+        write: &dyn Fn(&mut Self, &mut ApplyContext) -> CommandReply,
+    ) -> CommandReply {
+        if !self.changes.table.namespaces.contains_key(namespace) {
+            return write(self, cx);
+        }
+        let (mut names, mut at_ms) = (BTreeSet::new(), 0);
+        for single in command.flatten() {
+            let Some((name, time, _)) = single.config_write() else { continue };
+            // Only the AI registry writes without history, and policies do not cover its configs.
+            let is_user_config = self.entries.get(name).is_some_and(|it| it.class().is_user());
+            if (single.keeps_history() || is_user_config)
+                && let Err(rejection) = self.changes.table.check_write(&single)
+            {
+                return rejection;
+            }
+            names.insert(name);
+            at_ms = time;
+        }
+        if let rejection @ CommandReply::Rejected(_) = write(self, cx) {
+            return rejection;
+        }
+        let stale = self.invalidate(namespace, &names, None, at_ms, cx);
+        self.changes.commit(namespace, stale, cx);
+        cx.done()
+    }
+
+    /// Ends the rollouts and voids the approvals whose base a write of `names` has replaced.
+    /// `writer` is the change that has made the write.
+    pub(super) fn invalidate(
+        &mut self,
+        namespace: &str,
+        names: &BTreeSet<ConfigName<'_>>,
+        writer: Option<u64>,
+        at_ms: u64,
+        cx: &mut ApplyContext,
+    ) -> Vec<StoredChange> {
+        let is_affected = |change: &Change| {
+            let has_approvals = change.state == ChangeState::Draft && !change.approvals.is_empty();
+            (has_approvals || change.state.has_rollout())
+                && Some(change.id) != writer
+                && change.names().any(|name| names.contains(&name))
+        };
+        let all = self.changes.table.in_namespace(namespace);
+        let affected: Vec<_> = all.filter(|it| is_affected(&it.change)).cloned().collect();
+        let mut modified = Vec::new();
+        for stored in affected {
+            let Some(item) = self.stale_item(&stored.change) else { continue };
+            let text = &format!("{} was modified by another write", item.label());
+            let mut stored = StoredChange::clone(&stored);
+            let kind = match stored.change.state {
+                ChangeState::Draft => EventKind::ApprovalsVoided,
+                _ => EventKind::RolledBack,
+            };
+            let cause = Cause { at_ms, user: "", reason: Reason::BaseChanged, text };
+            stored.change.transition(kind, cause);
+            self.remove_variants(&stored.change, cx);
+            modified.push(stored);
+        }
+        modified
+    }
+
+    pub(super) fn formal(&self, name: ConfigName<'_>) -> Option<&Variant> {
+        self.entries.get(name)?.formal.as_ref()
+    }
+
+    /// The first item whose config no longer has its base.
+    pub(super) fn stale_item<'c>(&self, change: &'c Change) -> Option<&'c ChangeItem> {
+        let md5 = |item| self.formal(change.name(item)).map(|formal| formal.md5);
+        change.items.iter().find(|item| md5(item) != item.base)
+    }
+
+    /// Serves the staged contents to the addresses below the change's threshold.
+    pub(super) fn put_variants(
+        &mut self,
+        stored: &StoredChange,
+        at_ms: u64,
+        cx: &mut ApplyContext,
+    ) {
+        let change = &stored.change;
+        let expression = &plan::rule_expression(change.id, change.progress.threshold);
+        let rule = Rule { kind: RuleKind::Rollout, expression, priority: i32::MIN };
+        let name = variant_name(change);
+        for publish in contents::publishes(&stored.batch) {
+            let Some(old) = self.entries.get(publish.name).cloned() else { continue };
+            let Some(formal) = old.formal.as_ref().filter(|it| it.md5 != publish.md5) else {
+                continue;
+            };
+            let started_ms = old.gray(&name).map_or(at_ms, |gray| gray.variant.modified_ms);
+            let draft = VariantDraft {
+                content: publish.content,
+                md5: publish.md5,
+                id: formal.id,
+                created_ms: formal.created_ms,
+                modified_ms: started_ms.max(formal.modified_ms),
+                details: publish.details,
+            };
+            cx.records.push(record::gray(publish.name, &name, rule, &draft));
+            self.replace_variant(&old, Some(Gray::new(&name, rule, &draft)), cx);
+        }
+    }
+
+    pub(super) fn remove_variants(&mut self, change: &Change, cx: &mut ApplyContext) {
+        let variant = variant_name(change);
+        for name in change.names() {
+            let entry = self.entries.get(name).filter(|entry| entry.gray(&variant).is_some());
+            let Some(old) = entry.cloned() else { continue };
+            cx.records.push(record::delete(Table::Gray, record::gray_key(name, &variant)));
+            self.replace_variant(&old, None, cx);
+        }
+    }
+
+    fn replace_variant(&mut self, old: &Entry, rollout: Option<Gray>, cx: &mut ApplyContext) {
+        let mut grays: Vec<_> = old.releases().iter().cloned().chain(rollout).collect();
+        entry::sort_grays(&mut grays);
+        let entry = Entry { key: old.key.clone(), formal: old.formal.clone(), grays: grays.into() };
+        self.put(entry, old.formal.is_some(), true, cx);
+    }
+}
+
+/// A slash is illegal in the name of a gray release, so no request can replace this variant.
+fn variant_name(change: &Change) -> String {
+    format!("change/{}", change.id)
+}

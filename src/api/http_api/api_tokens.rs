@@ -1,0 +1,90 @@
+//! Creates, lists and revokes API tokens.
+
+use super::input::Input;
+use super::operation::Requirement::UserManagement;
+use super::operation::prelude::*;
+use super::{Api, CallError};
+use crate::changes::propose;
+use nacre_shards::auth::api_token::{self, ApiToken};
+use nacre_shards::auth::identities::ROLE_ADMIN;
+use nacre_shards::durable::api_tokens::create_command;
+use nacre_shards::durable::command::Command;
+use serde_json::{Value, json};
+
+const NAME_BYTES_MAX: usize = 40;
+const TTL_SECONDS_MAX: i64 = 366 * 86_400;
+
+pub static OPERATIONS: &[Operation] = &[
+    handler!(create)
+        .on("console/tokens")
+        .requires(UserManagement)
+        .takes(&["name! role! ttlSeconds!:i"])
+        .route(Post, "/v3/auth/token", WRITE),
+    handler!(revoke).on("console/tokens").requires(UserManagement).takes(&["name!"]).route(
+        Delete,
+        "/v3/auth/token",
+        WRITE,
+    ),
+    handler!(|api, _| list(api)).on("console/tokens").requires(UserManagement).route(
+        Get,
+        "/v3/auth/token/list",
+        READ,
+    ),
+];
+
+fn to_json(name: &str, token: &ApiToken) -> Value {
+    json!({
+        "name": name,
+        "role": token.role,
+        "createdBy": token.created_by,
+        "createTime": token.created_ms,
+        "expireTime": token.expires_ms,
+    })
+}
+
+fn name<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
+    let name = input.required("name")?.trim();
+    let is_legal = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
+    if name.len() > NAME_BYTES_MAX || !name.chars().all(is_legal) {
+        return Err(CallError::invalid(format!(
+            "invalid name: expected up to {NAME_BYTES_MAX} ASCII letters, digits and _-."
+        )));
+    }
+    Ok(name)
+}
+
+fn list(api: &Api) -> Value {
+    let identities = api.tables.identities().load();
+    identities.api_tokens().iter().map(|(name, token)| to_json(name, token)).collect()
+}
+
+async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let (name, role) = (name(input)?, input.required("role")?.trim());
+    let ttl_s @ 1..=TTL_SECONDS_MAX = input.required_int("ttlSeconds")? else {
+        return Err(CallError::invalid(format!("ttlSeconds must be 1 to {TTL_SECONDS_MAX}")));
+    };
+    if role == ROLE_ADMIN {
+        return Err(CallError::invalid("an API token cannot have the administrator's role"));
+    }
+    let identities = api.tables.identities().load_full();
+    if !identities.has_role(role) && !identities.permissions().any(|(it, ..)| it == role) {
+        return Err(CallError::invalid(format!("role {role:.64} does not exist")));
+    }
+    let (text, now) = (api_token::format(name, &rand::random()), api.authenticator.now());
+    let token = ApiToken {
+        role: role.to_owned(),
+        hash: api_token::hash(&text),
+        created_by: input.claims.as_ref().map(|it| it.user.name.to_string()).unwrap_or_default(),
+        created_ms: now.unix_ms,
+        expires_ms: now.unix_ms + ttl_s as u64 * 1_000,
+    };
+    propose(&api.shard_client, &api.metrics.0, create_command(name, &token)).await?;
+    let mut json = to_json(name, &token);
+    json["token"] = text.into();
+    Ok(json)
+}
+
+async fn revoke(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let command = Command::RevokeToken { name: name(input)? }.encode();
+    propose(&api.shard_client, &api.metrics.0, command).await.map(|_| true.into())
+}

@@ -1,0 +1,206 @@
+//! The routes of config changes and approval policies (`docs/changes-api.md`).
+
+mod controller;
+mod json;
+mod policies;
+pub(super) mod survey;
+
+use super::config::batch::{Item, LogEntry, namespace};
+use super::document::Document;
+use super::input::Input;
+use super::operation::prelude::*;
+use super::{Api, CallError, memory, permissions};
+use crate::changes::{self, ChangeSession, Draft, parse_action, parse_digest};
+use nacre_proto::code::Code;
+use nacre_runtime::executor::for_each;
+use nacre_shards::auth::Action;
+use nacre_shards::config::change::ChangeAction;
+use nacre_shards::durable::changes::request::ChangeRef;
+use nacre_shards::message::config::BatchRequest;
+use nacre_shards::message::result::ErrorKind;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+pub static OPERATIONS: &[Operation] = &[
+    config!(|api, input| save(api, input, false).await)
+        .authenticated()
+        .content()
+        .point(Point::ConfigPublish)
+        .reads_configs()
+        .takes(&["{} namespaceId source"])
+        .route(Post, "/v3/admin/cs/change", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/change", WRITE_CONSOLE),
+    config!(|api, input| save(api, input, true).await)
+        .authenticated()
+        .content()
+        .point(Point::ConfigPublish)
+        .reads_configs()
+        .takes(&["{} namespaceId id!:i digest! source"])
+        .route(Put, "/v3/admin/cs/change", WRITE_ADMIN)
+        .route(Put, "/v3/console/cs/change", WRITE_CONSOLE),
+    config!(detail)
+        .authenticated()
+        .reads_configs()
+        .takes(&["namespaceId id!:i"])
+        .route(Get, "/v3/admin/cs/change", READ_ADMIN)
+        .route(Get, "/v3/console/cs/change", READ_CONSOLE),
+    config!(list)
+        .authenticated()
+        .reads_configs()
+        .takes(&["namespaceId open:b"])
+        .route(Get, "/v3/admin/cs/change/list", READ_ADMIN)
+        .route(Get, "/v3/console/cs/change/list", READ_CONSOLE),
+    config!(item)
+        .authenticated()
+        .reads_configs()
+        .takes(&["namespaceId id!:i groupName! dataId!"])
+        .route(Get, "/v3/admin/cs/change/item", READ_ADMIN)
+        .route(Get, "/v3/console/cs/change/item", READ_CONSOLE),
+    config!(clients)
+        .authenticated()
+        .takes(&["namespaceId id!:i"])
+        .route(Get, "/v3/admin/cs/change/clients", READ_ADMIN)
+        .route(Get, "/v3/console/cs/change/clients", READ_CONSOLE),
+    config!(act)
+        .authenticated()
+        .takes(&["namespaceId id!:i action! digest comment"])
+        .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
+    config!(policies::list)
+        .authenticated()
+        .reads_configs()
+        .takes(&["namespaceId"])
+        .route(Get, "/v3/admin/cs/policy/list", READ_ADMIN)
+        .route(Get, "/v3/console/cs/policy/list", READ_CONSOLE),
+    config!(policies::set)
+        .on("console/policies")
+        .takes(&["{} namespaceId"])
+        .route(Put, "/v3/admin/cs/policy", WRITE_ADMIN)
+        .route(Put, "/v3/console/cs/policy", WRITE_CONSOLE),
+    config!(policies::delete)
+        .on("console/policies")
+        .takes(&["namespaceId name!"])
+        .route(Delete, "/v3/admin/cs/policy", WRITE_ADMIN)
+        .route(Delete, "/v3/console/cs/policy", WRITE_CONSOLE),
+];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DraftBody {
+    items: Vec<Item>,
+    comment: Option<String>,
+    plan: Option<json::PlanJson>,
+    apply: Option<LogEntry>,
+}
+
+/// Counts the elements of a draft without allocating them.
+#[derive(Deserialize)]
+struct DraftSize {
+    items: Vec<IgnoredAny>,
+    plan: Option<PlanSize>,
+}
+
+#[derive(Deserialize)]
+struct PlanSize {
+    stages: Vec<IgnoredAny>,
+    #[serde(default)]
+    services: Vec<IgnoredAny>,
+}
+
+async fn session<'a>(
+    api: &'a Api,
+    input: &'a Input<'_>,
+    action: Action,
+) -> Result<ChangeSession<'a>, CallError> {
+    let session = ChangeSession {
+        tables: &api.tables,
+        shard_client: &api.shard_client,
+        authenticator: &api.authenticator,
+        read_barrier: api.read_barrier.as_ref(),
+        plugins: &api.info.plugins,
+        settings: &api.info.config,
+        metrics: &api.metrics.0,
+        claims: input.claims.clone(),
+        origin: permissions::origin(input),
+        namespace: namespace(input),
+    };
+    session.open(action).await
+}
+
+fn id(input: &Input<'_>) -> Result<u64, CallError> {
+    let id = input.required("id")?.trim().parse();
+    id.map_err(|_| CallError::invalid("invalid id: expected the number of a change"))
+}
+
+async fn save(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value, CallError> {
+    let session = session(api, input, Action::Write).await?;
+    let replaces = match is_edit {
+        true => {
+            Some(ChangeRef { id: id(input)?, digest: parse_digest(input.required("digest")?)? })
+        }
+        false => None,
+    };
+    let size = input.object::<DraftSize>()?;
+    let plan_size = size.plan.map(|plan| (plan.stages.len(), plan.services.len()));
+    session.check_size(size.items.len(), plan_size)?;
+    let DraftBody { items, comment, plan, apply } = input.object::<DraftBody>()?;
+    let batch = BatchRequest {
+        namespace: session.namespace.to_owned(),
+        source: input.text("source"),
+        apply: apply.map(LogEntry::into_request).transpose()?,
+        dry_run: false,
+        items: items.into_iter().map(|item| item.into_request(session.namespace)).collect(),
+    };
+    let plan = plan.map(json::PlanJson::into_plan).transpose().map_err(CallError::invalid)?;
+    let draft = Draft { replaces, comment: comment.unwrap_or_default(), plan, batch };
+    Ok(json::detail(&session, &session.save(draft).await?.change))
+}
+
+async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let session = session(api, input, Action::Read).await?;
+    Ok(json::detail(&session, &session.get(id(input)?).await?.change))
+}
+
+async fn list(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+    let session = session(api, input, Action::Read).await?;
+    let (all, mut rows) = (session.list(input.flag("open")? == Some(true)).await, Vec::new());
+    for_each(all, |stored| rows.push((session.actions(&stored.change), stored))).await;
+    let tables = api.tables.clone();
+    Ok(Document::default().array(rows, move |(actions, stored)| {
+        Some(json::summary(&tables, &stored.change, &actions))
+    }))
+}
+
+async fn item(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+    let session = session(api, input, Action::Read).await?;
+    let (group, data_id) = (input.required("groupName")?, input.required("dataId")?);
+    let stored = session.get(id(input)?).await?;
+    let name = stored.change.names().find(|name| (name.group, name.data_id) == (group, data_id));
+    let name = name.ok_or_else(|| {
+        CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the change has no such item")
+    })?;
+    let before = changes::content(&stored.undo, name)?;
+    let after = changes::content(&stored.batch, name)?;
+    let bytes = before.iter().chain(&after).map(|(content, _)| content.len()).sum();
+    let mut item = json!({ "digest": hex::encode(stored.change.digest) });
+    (item["before"], item["after"]) = (json::version(before), json::version(after));
+    Ok(Document::from(item).with_held_bytes(bytes))
+}
+
+async fn clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let stored = session(api, input, Action::Read).await?.get(id(input)?).await?;
+    let observed = survey::listeners(api, &stored.change).await;
+    memory::check_collected(observed.listeners.len())?;
+    Ok(json::clients(&stored.change, &observed))
+}
+
+async fn act(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let action = input.required("action").and_then(parse_action);
+    let is_approval = action == Ok(ChangeAction::Approve);
+    let session =
+        session(api, input, if is_approval { Action::Read } else { Action::Write }).await?;
+    let digest = input.get("digest").map(parse_digest).transpose()?;
+    let stored = session.act(id(input)?, action?, digest, &input.text("comment")).await?;
+    Ok(stored.map_or(Value::Null, |stored| json::detail(&session, &stored.change)))
+}

@@ -1,0 +1,93 @@
+//! Collects the listeners and instances that the gates of a rollout evaluate.
+
+use crate::http_api::config::visit_listeners;
+use crate::http_api::console_api::nodes::{NodeQuery, local_address, query_all};
+use crate::http_api::{Api, CallError, memory, unexpected_reply};
+use nacre_runtime::executor::for_each;
+use nacre_shards::config::change::Change;
+use nacre_shards::config::change::gate::{ListenerCounts, Observation};
+use nacre_shards::config::md5::Md5;
+use nacre_shards::key::ConfigKey;
+use nacre_shards::message::config::ListenerFilter;
+use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// An address, the number of its listeners, and the number of those with the new content.
+type AddressRow = (String, u32, u32);
+
+/// This node's listeners of a change's staged configs, as a list of [`AddressRow`]s.
+pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Value, CallError> {
+    let stored = api.tables.changes().get(namespace, id).cloned();
+    let stored = stored.ok_or_else(|| CallError::busy("this node does not have the change"))?;
+    let (change, mut addresses) = (&stored.change, BTreeMap::<_, ListenerCounts>::new());
+    for item in change.items.iter().filter(|item| item.is_staged()) {
+        let key = ConfigKey::new(change.name(item))?;
+        let entry = api.tables.get(key.name());
+        let releases = entry.as_deref().map_or(&[][..], |entry| entry.releases());
+        let mut count = |ip, md5: String| {
+            let md5 = Md5::parse(&md5);
+            // A gray release outranks the rollout, so its clients never receive the change.
+            let has_release = releases.iter().any(|gray| Some(gray.variant.md5) == md5);
+            if !has_release || [item.base, item.md5].contains(&md5) {
+                let counts = addresses.entry(ip).or_default();
+                counts.total += 1;
+                counts.updated += u32::from(md5 == item.md5);
+            }
+        };
+        visit_listeners(api, &ListenerFilter::Config(key), &mut count).await?;
+    }
+    let mut rows = Vec::new();
+    for_each(addresses, |(ip, counts)| rows.push(json!([ip, counts.total, counts.updated]))).await;
+    Ok(rows.into())
+}
+
+/// The listeners on all nodes.
+pub async fn listeners(api: &Api, change: &Change) -> Observation {
+    let query = NodeQuery::ChangeListeners { namespace: change.namespace.clone(), id: change.id };
+    let Ok(responses) = query_all(api, &query).await else {
+        return Observation { unreachable: vec![local_address(api)], ..Observation::default() };
+    };
+    let mut observed = Observation { unreachable: responses.unreachable, ..Observation::default() };
+    for (node, reply) in responses.replies {
+        let Ok(rows) = Vec::<AddressRow>::deserialize(reply) else {
+            observed.unreachable.push(node);
+            continue;
+        };
+        for_each(rows, |(ip, total, updated)| {
+            observed.add_listeners(change, ip, ListenerCounts { total, updated });
+        })
+        .await;
+    }
+    observed
+}
+
+/// The healthy and enabled instances of the plan's services, by address.
+pub async fn healthy_instances(
+    api: &Api,
+    change: &Change,
+) -> Result<BTreeMap<String, u32>, CallError> {
+    api.info.readiness.check_lists()?;
+    let filter = TargetFilter { namespace: Some(change.namespace.clone()), service: None };
+    let mut healthy = BTreeMap::new();
+    for core in api.core_query.cores() {
+        let mut cursor = Some((0, 0));
+        while let Some(from) = cursor {
+            let query = Inspection::Targets { from, filter: filter.clone() };
+            let InspectionReply::Targets { rows, next } = api.inspect(core, query).await? else {
+                return Err(unexpected_reply());
+            };
+            let watched = rows.iter().filter(|(key, _)| {
+                change.plan.as_ref().is_some_and(|plan| plan.watches(key.group(), key.service()))
+            });
+            let hosts = watched.flat_map(|(_, hosts)| hosts);
+            for host in hosts.filter(|host| host.healthy() && host.enabled()) {
+                *healthy.entry(host.ip().to_owned()).or_default() += 1;
+            }
+            memory::check_collected(healthy.len())?;
+            cursor = next;
+        }
+    }
+    Ok(healthy)
+}

@@ -1,0 +1,175 @@
+//! The methods on config changes.
+
+use super::access::Caller;
+use super::config::{batch_item, parse_key};
+use super::{Outcome, RpcError, decode, decode_flat, required};
+use crate::changes::{self, ChangeSession, Draft, is_stale, parse_action, parse_digest};
+use nacre_auth::ext_authz::Protocol;
+use nacre_node::jobs::Tenant;
+use nacre_proto::standard::Message;
+use nacre_proto::typed::DraftSize;
+use nacre_proto::typed::config::{self as wire, Key, RolloutPlan, rollout_plan};
+use nacre_runtime::executor::for_each;
+use nacre_shards::auth::Action;
+use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
+use nacre_shards::config::change::{Change, ChangeAction, ChangeEvent, ChangeItem};
+use nacre_shards::durable::changes::request::ChangeRef;
+use nacre_shards::key::{ConfigKey, PUBLIC};
+use nacre_shards::message::config::BatchRequest;
+use nacre_transport::grpc::Status;
+use std::pin::pin;
+
+async fn session<'a>(
+    caller: &Caller<'a>,
+    namespace: &'a str,
+    action: Action,
+) -> Outcome<ChangeSession<'a>> {
+    let api = caller.api;
+    let session = ChangeSession {
+        tables: &api.tables,
+        shard_client: &api.shard_client,
+        authenticator: &api.authenticator,
+        read_barrier: api.read_barrier.as_ref(),
+        plugins: &api.plugins,
+        settings: &api.config_settings,
+        metrics: &api.metrics,
+        claims: caller.authenticate().await?,
+        origin: (caller.peer.to_canonical(), Protocol::Grpc),
+        namespace: Some(namespace.trim()).filter(|it| !it.is_empty()).unwrap_or(PUBLIC),
+    };
+    let session = session.open(action).await?;
+    caller.wait_for_read_barrier().await.map(|()| session)
+}
+
+fn key_in(session: &ChangeSession<'_>, key: Option<Key>) -> Outcome<ConfigKey> {
+    let key = required("key", key)?;
+    if !["", session.namespace].contains(&key.namespace.trim()) {
+        return Err(RpcError::invalid("key.namespace", "a key is not in the change's namespace"));
+    }
+    parse_key(Some(Key { namespace: session.namespace.to_owned(), ..key }))
+}
+
+pub async fn save(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let size: DraftSize = decode_flat(message)?;
+    let session = session(caller, &size.namespace, Action::Write).await?;
+    let plan_size = size.plan.as_ref().map(|plan| (plan.stages.len(), plan.services.len()));
+    session.check_size(size.writes.len(), plan_size)?;
+    let wire::SaveChangeRequest { id, digest, comment, writes, plan, .. } = decode_flat(message)?;
+    let mut items = Vec::new();
+    for mut write in writes {
+        let key = key_in(&session, write.key.take())?;
+        items.push(batch_item(write, key.name()));
+    }
+    let (namespace, source) = (session.namespace.to_owned(), String::new());
+    let draft = Draft {
+        replaces: if id == 0 {
+            None
+        } else {
+            Some(ChangeRef { id, digest: parse_digest(&digest)? })
+        },
+        comment,
+        plan: plan.as_ref().map(parse_plan).transpose()?,
+        batch: BatchRequest { namespace, source, apply: None, dry_run: false, items },
+    };
+    let tenant = Tenant::new(session.user(), session.namespace);
+    let stored = tenant.scope(pin!(session.save(draft))).await?;
+    Ok(wire::SaveChangeResponse { change: Some(detail(&session, &stored.change)) }.encode_to_vec())
+}
+
+pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let wire::GetChangeRequest { namespace, id, item } = decode(message)?;
+    let session = session(caller, &namespace, Action::Read).await?;
+    let stored = session.get(id).await?;
+    let change = Some(detail(&session, &stored.change));
+    let mut response = wire::GetChangeResponse { change, ..Default::default() };
+    if item.is_some() {
+        let key = key_in(&session, item)?;
+        if !stored.change.names().any(|name| name == key.name()) {
+            return Err(RpcError::new(Status::NotFound, "the change has no such item"));
+        }
+        response.base_content = changes::content(&stored.undo, key.name())?.unwrap_or_default().0;
+        response.content = changes::content(&stored.batch, key.name())?.unwrap_or_default().0;
+    }
+    Ok(response.encode_to_vec())
+}
+
+pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let wire::ListChangesRequest { namespace, open_only } = decode(message)?;
+    let (session, mut changes) = (session(caller, &namespace, Action::Read).await?, Vec::new());
+    for_each(session.list(open_only).await, |it| changes.push(summary(&session, &it.change))).await;
+    Ok(wire::ListChangesResponse { changes }.encode_to_vec())
+}
+
+pub async fn act(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+    let wire::ActOnChangeRequest { namespace, id, digest, comment, action } = decode(message)?;
+    let action = parse_action(&action);
+    let permission = if action == Ok(ChangeAction::Approve) { Action::Read } else { Action::Write };
+    let session = session(caller, &namespace, permission).await?;
+    let digest = (!digest.is_empty()).then(|| parse_digest(&digest)).transpose()?;
+    let stored = session.act(id, action?, digest, &comment).await?;
+    let change = stored.map(|stored| detail(&session, &stored.change));
+    Ok(wire::ActOnChangeResponse { change }.encode_to_vec())
+}
+
+fn parse_plan(plan: &RolloutPlan) -> Outcome<Plan> {
+    let stages = plan.stages.iter().map(|it| Stage::new(it.clients, it.percent, it.bake_seconds));
+    let stages = stages.collect::<Result<_, _>>().map_err(|it| RpcError::invalid("plan", it))?;
+    let services = plan.services.iter().map(|it| ServiceName::new(&it.group, &it.name)).collect();
+    Ok(Plan { stages, services })
+}
+
+fn encode_plan(plan: &Plan) -> RolloutPlan {
+    let stage = |it: &Stage| {
+        let (clients, percent) = it.size.clients_or_percent();
+        let (clients, percent) = (clients.unwrap_or(0), percent.unwrap_or(0));
+        rollout_plan::Stage { clients, percent, bake_seconds: it.bake_seconds }
+    };
+    let service = |ServiceName { group, name }| rollout_plan::Service { group, name };
+    let services = plan.services.iter().cloned().map(service).collect();
+    RolloutPlan { stages: plan.stages.iter().map(stage).collect(), services }
+}
+
+fn summary(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
+    let changes = session.tables.changes();
+    let review = changes.review(change);
+    wire::Change {
+        id: change.id,
+        state: review.state_name().to_owned(),
+        author: change.author.clone(),
+        comment: change.comment.clone(),
+        digest: hex::encode(change.digest),
+        plan: change.plan.as_ref().map(encode_plan),
+        stage: change.progress.stage,
+        approvers: change.approvals.iter().map(|it| it.approver.user.clone()).collect(),
+        approvals_missing: review.approvals_missing(),
+        actions: session.actions(change).into_iter().map(str::to_owned).collect(),
+        reverts: change.reverts.unwrap_or(0),
+        ..wire::Change::default()
+    }
+}
+
+fn detail(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
+    let item = |item: &ChangeItem| wire::change::Item {
+        key: Some(Key {
+            namespace: change.namespace.clone(),
+            group: item.group.clone(),
+            data_id: item.data_id.clone(),
+        }),
+        base_md5: item.base.map(|md5| md5.to_hex()).unwrap_or_default(),
+        md5: item.md5.map(|md5| md5.to_hex()).unwrap_or_default(),
+        stale: is_stale(session.tables, change, item),
+    };
+    let event = |event: &ChangeEvent| wire::change::Event {
+        unix_ms: event.at_ms,
+        user: event.user.clone(),
+        r#type: event.kind.name().to_owned(),
+        stage: event.stage,
+        reason: event.reason.name().to_owned(),
+        text: event.text.clone(),
+    };
+    wire::Change {
+        items: change.items.iter().map(item).collect(),
+        events: change.events.iter().map(event).collect(),
+        ..summary(session, change)
+    }
+}
