@@ -18,6 +18,7 @@ mod backup;
 mod bad_heads;
 mod bad_input;
 mod boundary;
+mod changes;
 mod check_config;
 mod client_queries;
 mod closed_connections;

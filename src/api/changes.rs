@@ -3,6 +3,7 @@
 //! States and policies are checked when a command is applied. Each command names the digest of the
 //! items that were authorized here, so that a concurrent edit cannot add others.
 
+use crate::denial::denial_rejection;
 use bytes::Bytes;
 use nacre_auth::Authenticator;
 use nacre_auth::ext_authz::Protocol;
@@ -167,10 +168,7 @@ impl ChangeSession<'_> {
     /// Passes the result of an authorization to the audit log.
     fn record(&self, resource: &Resource<'_>, result: Result<(), Denial>) -> Result<(), CallError> {
         audit::current().inspect(|it| it.set_authorization(self.user(), resource, result.err()));
-        result.map_err(|denial| match denial.status() {
-            503 => CallError::busy(denial.text()),
-            _ => CallError::new(ErrorKind::Forbidden, Code::AccessDenied, denial.text()),
-        })
+        result.map_err(denial_rejection)
     }
 
     fn check_permission(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
@@ -322,7 +320,7 @@ impl ChangeSession<'_> {
         &self,
         id: u64,
         action: ChangeAction,
-        digest: Option<Digest>,
+        (digest, stage): (Option<Digest>, Option<u32>),
         comment: &str,
     ) -> Result<Option<Arc<StoredChange>>, CallError> {
         let stored = self.find(id, digest).await?;
@@ -335,7 +333,8 @@ impl ChangeSession<'_> {
             self.authorize(Action::Read, change.names().collect()).await?;
             digest.ok_or_else(|| CallError::invalid("an approval needs the reviewed digest"))?;
         }
-        let (target, stage) = (ChangeRef { id, digest: change.digest }, change.progress.stage);
+        let (target, stage) =
+            (ChangeRef { id, digest: change.digest }, stage.unwrap_or(change.progress.stage));
         let operation = ChangeOperation::Act { target, action, stage };
         let revision = self.submit(operation, comment, &[]).await?;
         match action {

@@ -17,6 +17,7 @@
 
 mod changes;
 mod console;
+mod denial;
 pub mod http_api;
 mod identity_names;
 pub mod local_admin;

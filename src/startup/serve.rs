@@ -107,7 +107,7 @@ pub(super) async fn serve(
         if let Some(webhook) = &shared.webhook {
             replica.set_webhook(Arc::clone(webhook));
         }
-        drive_rollouts(&api, replica.clone());
+
         kubernetes.serve(replica, &peer_client, &shared.info.members)?;
     }
     reactor_state.started = Some(started.clone());
@@ -344,6 +344,7 @@ async fn open_store(
         cores,
         core_links: shared.core_links.clone(),
     };
+    drive_rollouts(&api, replica.clone());
     let console: ConsoleHandler = Rc::new(move |request| api.handle_node_query(request));
     let cluster = it.map(|it| cluster::Node::new(it, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;

@@ -56,6 +56,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "identity_names",
             "ownership",
+            "denial",
             "changes",
             "console",
             "typed_api",

@@ -176,6 +176,7 @@ fn has_own_resource(path: &str) -> bool {
     const EXACT_PATHS: [&str; 3] = ["/v1/cs/capacity", "/v3/admin/cs/capacity", "/v1/cs/listener"];
     PARTS.iter().any(|part| path.contains(part))
         || path.contains("/ns/client")
+        || path.ends_with("/cs/policy")
         || path == "/v1/auth"
         || EXACT_PATHS.contains(&path)
 }

@@ -179,13 +179,7 @@ fn publish_as(
     let name = checked_name(parts, rules)?;
     check_handler_name(parts)?;
     let limits = writer.limits(name, rules)?;
-    let content = request.content.as_deref();
-    let Some(content) = content.filter(|content| !is_blank(content)) else {
-        return Err(invalid(format!("content is blank : {}", content.unwrap_or("null"))));
-    };
-    if is_longer(content, rules.content_units_max) {
-        return Err(invalid(format!("invalid content, over {}", rules.content_units_max)));
-    }
+    let content = checked_content(request.content.as_deref(), rules)?;
     let member = |key| request.addition.get(key).filter(|value| !is_blank(value));
     check_tag(member("tag"))?;
     check_members(member)?;
@@ -238,6 +232,19 @@ fn publish_as(
         is_author_verified,
     };
     Ok(Command::Publish(publish).encode())
+}
+
+fn checked_content<'a>(
+    content: Option<&'a str>,
+    rules: &ConfigSettings,
+) -> Result<&'a str, ValidationError> {
+    let Some(content) = content.filter(|content| !is_blank(content)) else {
+        return Err(invalid(format!("content is blank : {}", content.unwrap_or("null"))));
+    };
+    if is_longer(content, rules.content_units_max) {
+        return Err(invalid(format!("invalid content, over {}", rules.content_units_max)));
+    }
+    Ok(content)
 }
 
 /// Normalizes the addresses of a beta release into `buffer`. Other releases are returned unchanged.

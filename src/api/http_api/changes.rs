@@ -64,7 +64,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/cs/change/clients", READ_CONSOLE),
     config!(act)
         .authenticated()
-        .takes(&["namespaceId id!:i action! digest comment"])
+        .takes(&["namespaceId id!:i action! digest stage:i comment"])
         .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
     config!(policies::list)
@@ -201,6 +201,8 @@ async fn act(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session =
         session(api, input, if is_approval { Action::Read } else { Action::Write }).await?;
     let digest = input.get("digest").map(parse_digest).transpose()?;
-    let stored = session.act(id(input)?, action?, digest, &input.text("comment")).await?;
+    let stage = input.get("stage").map(|stage| stage.trim().parse()).transpose();
+    let stage = stage.map_err(|_| CallError::invalid("invalid stage: expected a number"))?;
+    let stored = session.act(id(input)?, action?, (digest, stage), &input.text("comment")).await?;
     Ok(stored.map_or(Value::Null, |stored| json::detail(&session, &stored.change)))
 }

@@ -4,6 +4,7 @@ use super::input::Input;
 use super::response;
 use super::route::Version;
 use super::{Api, CallError, Outcome};
+pub(super) use crate::denial::denial_rejection;
 use crate::identity_names;
 use nacre_auth::authenticator::Login;
 use nacre_auth::oidc;
@@ -27,11 +28,6 @@ const PAGE_ENTRIES_MAX: usize = 1_000;
 pub(super) fn denied(denial: Denial, path: &str) -> Reply {
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
     response::error(status, denial.text(), path)
-}
-
-pub(super) fn denial_rejection(denial: Denial) -> CallError {
-    let code = if denial.status() == 503 { Code::OverThreshold } else { Code::AccessDenied };
-    CallError::new(ErrorKind::from_number(denial.status()), code, denial.text())
 }
 
 /// Issues a token for a name and password, or for a valid token.

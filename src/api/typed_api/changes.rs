@@ -106,7 +106,7 @@ pub async fn act(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let permission = if action == Ok(ChangeAction::Approve) { Action::Read } else { Action::Write };
     let session = session(caller, &namespace, permission).await?;
     let digest = (!digest.is_empty()).then(|| parse_digest(&digest)).transpose()?;
-    let stored = session.act(id, action?, digest, &comment).await?;
+    let stored = session.act(id, action?, (digest, None), &comment).await?;
     let change = stored.map(|stored| detail(&session, &stored.change));
     Ok(wire::ActOnChangeResponse { change }.encode_to_vec())
 }

@@ -1,1 +1,180 @@
-//! Tests of changes.
+mod fixture;
+mod simulation;
+
+use super::request::ChangeOperation;
+use crate::auth::api_token::{ApiToken, TOKENS_MAX};
+use crate::config::change::ChangeAction::*;
+use crate::config::change::gate::{Gate, ListenerCounts, Observation, Step};
+use crate::config::change::limits::*;
+use crate::config::change::plan::{ALL_ADDRESSES, Baseline, position};
+use crate::config::change::policy::Policy;
+use crate::config::change::{Change, ChangeState, Reason};
+use crate::durable::state::ReplicatedState;
+use crate::durable::{Table, api_tokens, kinds};
+use fixture::{Replicas, name, plan, policy};
+use nacre_proto::code::Code;
+use std::collections::BTreeMap;
+
+fn start_rollout(replicas: &mut Replicas, data_id: &str) -> Result<Change, Code> {
+    let change = replicas.save("ann", None, &[(data_id, "1")], plan())?;
+    replicas.act("ann", &change, Publish).map(|()| replicas.change(change.id))
+}
+
+#[test]
+fn every_covering_policy_must_be_satisfied() {
+    let mut replicas = Replicas::new(&["p"], policy(2));
+    let (approver_roles, bypass_roles) = (vec!["dba".into()], Vec::new());
+    let policy = Policy { name: "database".into(), approver_roles, bypass_roles, ..policy(1) };
+    replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[]).unwrap();
+    let change = replicas.save("ann", None, &[("p", "1")], None).unwrap();
+    assert_eq!(replicas.act("oncall", &change, Bypass), Err(Code::AccessDenied));
+    for approver in ["bo", "cy", "dba"] {
+        assert_eq!(replicas.act("ann", &change, Publish), Err(Code::AccessDenied));
+        replicas.act(approver, &change, Approve).unwrap();
+    }
+    replicas.act("ann", &change, Publish).unwrap();
+}
+
+#[test]
+fn only_the_latest_change_is_reverted_without_approval() {
+    let mut replicas = Replicas::new(&["p"], policy(1));
+    let changes = ["1", "2", "1"].map(|content| {
+        let change = replicas.save("ann", None, &[("p", content)], None).unwrap();
+        replicas.act("oncall", &change, Bypass).map(|()| change).unwrap()
+    });
+    replicas.act("ann", &changes[0], Revert).unwrap();
+    assert_eq!(replicas.change(4).state, ChangeState::Draft);
+    replicas.act("ann", &changes[2], Revert).unwrap();
+    assert_eq!(replicas.formal("p").unwrap(), "2");
+    assert_eq!(replicas.act("ann", &changes[2], Revert), Err(Code::ResourceConflict));
+}
+
+#[test]
+fn a_rollout_ranks_below_gray_releases_and_blocks_a_new_policy() {
+    let mut replicas = Replicas::new(&["a"], policy(1));
+    let change = start_rollout(&mut replicas, "a").unwrap();
+    let step = Step::StartStage { threshold: ALL_ADDRESSES, baseline: Baseline::default() };
+    replicas.step(&change, step).unwrap();
+    replicas.write("", "a", "beta", &[("betaIps", "10.0.0.1")]).unwrap();
+    assert_eq!(["10.0.0.1", "10.0.0.2"].map(|ip| replicas.served("a", ip).unwrap()), ["beta", "1"]);
+    let entry = replicas.states[0].tables().get(name("a")).unwrap();
+    assert_eq!(entry.grays_for_query(Some("tag")).len(), 1);
+    let set = ChangeOperation::SetPolicy { policy: Policy { data_id: "*".into(), ..policy(1) } };
+    assert_eq!(replicas.request("admin", set, &[]), Err(Code::ResourceConflict));
+}
+
+#[test]
+fn limits_reject_new_records_and_evict_closed_changes() {
+    let mut replicas = Replicas::new(&[], policy(1));
+    let fills = |max, add: &mut dyn FnMut(String) -> fixture::Outcome| {
+        (0..max).for_each(|number: usize| add(number.to_string()).unwrap());
+        assert_eq!(add("more".into()), Err(Code::OverThreshold));
+    };
+    fills(POLICIES_MAX - 1, &mut |name| {
+        let policy = Policy { name, ..policy(1) };
+        replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[])
+    });
+    fills(ROLLOUTS_MAX, &mut |data_id| {
+        replicas.write("", &data_id, "0", &[])?;
+        start_rollout(&mut replicas, &data_id).map(drop)
+    });
+    let draft = replicas.changes().pop().unwrap();
+    fills(PARTICIPANTS_MAX, &mut |user| replicas.act(&user, &draft, Approve));
+    fills(OPEN_MAX - ROLLOUTS_MAX - 1, &mut |it| {
+        replicas.save("", None, &[(&it, "2")], None).map(drop)
+    });
+    for action in [Pause, Resume].repeat(EVENTS_MAX) {
+        replicas.act("ann", &replicas.change(1), action).unwrap();
+    }
+    assert_eq!(replicas.change(1).events.len(), EVENTS_MAX);
+    for change in replicas.changes() {
+        let action = if change.state.has_rollout() { Rollback } else { Withdraw };
+        replicas.act("ann", &change, action).unwrap();
+    }
+    let last = replicas.save("ann", None, &[("last", "1")], None).unwrap();
+    replicas.act("ann", &last, Publish).unwrap();
+    replicas.restart();
+    assert_eq!((replicas.changes().len(), replicas.changes()[0].id), (CLOSED_MAX, 2));
+    let (role, created_by) = Default::default();
+    let token = ApiToken { role, hash: [1; 32], created_by, created_ms: 0, expires_ms: 1 };
+    fills(TOKENS_MAX, &mut |name| replicas.apply(&api_tokens::create_command(&name, &token)));
+}
+
+/// Whether a client listens, has the new content, and is listed as healthy.
+type ClientState = [bool; 3];
+const WELL: ClientState = [true; 3];
+const GONE: ClientState = [false; 3];
+
+/// The first step after the start of stage 1, and its time in seconds. `state` gets the time, and
+/// whether the client is selected.
+fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, Step) {
+    let mut replicas = Replicas::new(&["a"], policy(1));
+    let mut change = start_rollout(&mut replicas, "a").unwrap();
+    let mut gate = Gate::new(&change, 0);
+    for second in 0..100 {
+        let (mut observed, mut healthy) = (Observation::default(), BTreeMap::new());
+        observed.unreachable.extend((is_node_down && second > 0).then(|| "node".to_owned()));
+        for ip in (0..10).map(|number| format!("10.0.0.{number}")) {
+            let [listens, is_updated, is_healthy] =
+                if second == 0 { WELL } else { state(second, change.selects(&ip)) };
+            healthy.insert(ip.clone(), is_healthy.into());
+            if listens {
+                observed.add_listeners(
+                    &change,
+                    ip,
+                    ListenerCounts { total: 1, updated: is_updated.into() },
+                );
+            }
+        }
+        observed.healthy = Some(healthy);
+        match gate.decide(&change, &observed, second * 1_000) {
+            Some((step, _)) if second > 0 => return (second, step),
+            Some((step, _)) => replicas.step(&change, step).unwrap(),
+            None => {}
+        }
+        change = replicas.change(1);
+    }
+    panic!("the gate never decides");
+}
+
+#[test]
+fn the_gate_rolls_back_only_for_a_confirmed_loss_among_the_selected() {
+    let pause = |reason| (11, Step::Pause { reason });
+    assert!(matches!(first_step(false, |_, _| WELL), (4, Step::StartStage { .. })));
+    let reconnect = |second, _| [second != 2, true, true];
+    assert!(matches!(first_step(false, reconnect), (6, Step::StartStage { .. })));
+    let crash = |_, is_selected: bool| [!is_selected; 3];
+    assert_eq!(
+        [false, true].map(|it| first_step(it, crash)),
+        [(6, Step::RollBack), (6, Step::RollBack)]
+    );
+    assert_eq!(first_step(false, |_, is_selected| [true, true, !is_selected]), (6, Step::RollBack));
+    let crash_loop = |second, is_selected: bool| [!is_selected || second % 8 > 3; 3];
+    assert_eq!(first_step(false, crash_loop).1, Step::RollBack);
+    let retained = |_, is_selected: bool| [!is_selected, true, true];
+    assert_eq!(first_step(false, retained), (6, Step::RollBack));
+    assert_eq!(first_step(true, retained), pause(Reason::NodeUnreachable));
+    assert_eq!(first_step(false, |_, _| GONE), pause(Reason::NoListeners));
+    assert_eq!(first_step(false, |_, _| [true, false, true]), pause(Reason::NotDelivered));
+}
+
+/// The fixture has the example commands of cluster version 5, and the records that they write.
+#[test]
+fn encodings_match_the_fixture() {
+    let (mut state, mut lines) = (ReplicatedState::new(Default::default()), String::new());
+    let kinds = kinds::ALL.iter().filter(|kind| ["configs", "api_tokens"].contains(&kind.name));
+    for command in kinds.flat_map(|kind| (kind.examples)()) {
+        let mut records = Vec::new();
+        state.apply(1, &command, &mut records);
+        if [10, 64, 65, 66].contains(&command[1]) {
+            lines += &format!("command {}\n", hex::encode(&command));
+            records.retain(|it| [Table::Change, Table::Gray, Table::ApiToken].contains(&it.table));
+            for record in records {
+                let value = record.value.map_or("deleted".into(), hex::encode);
+                lines += &format!("{:?} {} {value}\n", record.table, hex::encode(record.key));
+            }
+        }
+    }
+    assert!(lines == include_str!("tests/version-5.txt"), "\n{lines}");
+    assert_eq!(position(1, "10.0.0.1"), 0x54c_2a14_6db6);
+}

@@ -616,6 +616,7 @@ fn a_comment_counts_against_the_size_of_the_history() {
     let history_bytes = |comment: &str| {
         let mut state = ReplicatedState::new(Arc::default());
         let publish = Publish {
+            is_author_verified: false,
             at_ms: 1,
             limits: LIMITS,
             name: name("a"),

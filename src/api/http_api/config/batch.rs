@@ -115,7 +115,7 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
-pub async fn apply(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub(super) async fn apply(api: &Api, input: &Input<'_>) -> HandlerResult {
     let result = submit(api, input).await;
     if matches!(&result, Err(HandlerError::Rejected(error)) if error.reason == ErrorKind::TooLarge)
     {
@@ -192,7 +192,7 @@ async fn authorize(
 
 /// Returns the baselines of a namespace's readable configs and the apply log of one source, or why
 /// the store does not support them.
-pub async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub(super) async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
     api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
     let query = StateQuery::Baselines { namespace: namespace.into() };

@@ -78,14 +78,11 @@ fn namespace_access(granted: Option<&UserPermissions>, namespace: &str) -> Optio
     };
     let [services, configs, ai] =
         [ResourceKind::Naming, ResourceKind::Config, ResourceKind::Ai].map(access_to);
-    let partial: Vec<Value> = match services.is_empty() || configs.is_empty() {
-        true => {
-            let rows = granted.in_namespace(namespace);
-            rows.map(|(access_to, permission)| json!({ "resource": access_to, "action": permission.text() }))
-                .collect()
-        }
-        false => Vec::new(),
-    };
+    let is_partial =
+        |resource: &str| services.is_empty() || configs.is_empty() || !resource.ends_with(":*:*");
+    let rows = granted.in_namespace(namespace).filter(|(resource, _)| is_partial(resource));
+    let partial: Vec<Value> =
+        rows.map(|(it, action)| json!({ "resource": it, "action": action.text() })).collect();
     let is_empty = services.is_empty() && configs.is_empty() && partial.is_empty();
     (!is_empty)
         .then(|| json!({ "services": services, "configs": configs, "ai": ai, "some": partial }))

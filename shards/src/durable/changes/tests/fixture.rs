@@ -1,0 +1,190 @@
+//! Two replicas that apply the same commands. One of them can restart from its records.
+
+use crate::config::change::gate::Step;
+use crate::config::change::plan::{Plan, Stage};
+use crate::config::change::policy::Policy;
+use crate::config::change::{Actor, Change, ChangeAction};
+use crate::config::gray::Labels;
+use crate::config::md5::Md5;
+use crate::config::rules::ConfigSettings;
+use crate::durable::answer::CommandReply;
+use crate::durable::batch::BatchBuilder;
+use crate::durable::changes::contents;
+use crate::durable::changes::request::{ChangeOperation, ChangeRef, ChangeRequest};
+use crate::durable::state::ReplicatedState;
+use crate::durable::{Record, Table};
+use crate::key::ConfigName;
+use crate::time::Now;
+use crate::validate::config::{self, Caller};
+use bytes::Bytes;
+use nacre_proto::code::Code;
+use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
+use nacre_proto::text::Pairs;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub type Outcome = Result<(), Code>;
+
+pub fn name(data_id: &str) -> ConfigName<'_> {
+    ConfigName { data_id, group: "g", namespace: "n" }
+}
+
+/// Covers the data IDs that start with `p`. Each user has one role, with the user's name.
+pub fn policy(approvals: u32) -> Policy {
+    Policy {
+        name: "production".into(),
+        group: "*".into(),
+        data_id: "p*".into(),
+        approvals,
+        approver_roles: Vec::new(),
+        bypass_roles: vec!["oncall".into()],
+        exempt_users: vec!["robot".into()],
+    }
+}
+
+pub const BAKE_SECONDS: u32 = 3;
+
+pub fn plan() -> Option<Plan> {
+    let stages =
+        [(1, 0), (0, 50), (0, 100)].map(|it| Stage::new(it.0, it.1, BAKE_SECONDS).unwrap());
+    Some(Plan { stages: stages.into(), services: Vec::new() })
+}
+
+pub struct Replicas {
+    pub states: [ReplicatedState; 2],
+    pub records: BTreeMap<(Table, Bytes), Bytes>,
+}
+
+impl Replicas {
+    /// Publishes `0` in each config, and then sets the policy.
+    pub fn new(data_ids: &[&str], policy: Policy) -> Self {
+        let states = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
+        let mut replicas = Self { states, records: BTreeMap::new() };
+        data_ids.iter().for_each(|data_id| replicas.write("", data_id, "0", &[]).unwrap());
+        replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[]).unwrap();
+        replicas
+    }
+
+    pub fn apply(&mut self, command: &[u8]) -> Outcome {
+        let [first, second] = self.states.each_mut().map(|state| {
+            let mut records = Vec::new();
+            (state.apply(1, command, &mut records), records, state.publish())
+        });
+        assert_eq!(first, second, "the replicas diverge");
+        if let CommandReply::Rejected(rejection) = first.0 {
+            assert_eq!(first.1, [], "a rejected command changes nothing");
+            return Err(rejection.code);
+        }
+        for Record { table, key, value } in first.1 {
+            match value {
+                Some(value) => self.records.insert((table, key), value),
+                None => self.records.remove(&(table, key)),
+            };
+        }
+        Ok(())
+    }
+
+    pub fn restart(&mut self) {
+        self.states[1] = ReplicatedState::new(Arc::default());
+        for ((table, key), value) in self.records.clone() {
+            self.states[1].load(Record { table, key, value: Some(value) }).unwrap();
+        }
+        self.states[1].loaded();
+        let [first, second] = self.states.each_ref().map(|state| state.tables());
+        assert_eq!(first.changes().namespaces, second.changes().namespaces);
+        assert_eq!(first.budget().usage().get("n"), second.budget().usage().get("n"));
+    }
+
+    /// Encodes a publish, or a deletion if the content is empty.
+    fn encode(&self, user: &str, data_id: &str, content: &str, fields: &[(&str, &str)]) -> Bytes {
+        let caller = Caller { client_ip: "::1", user, now: Now { unix_ms: 1, tick_ms: 1 } };
+        let [data_id, group, tenant] = [data_id, "g", "n"].map(|part| Some(part.into()));
+        let settings = ConfigSettings::default();
+        if content.is_empty() {
+            let request = ConfigRemoveRequest { data_id, group, tenant, tag: None };
+            return config::remove(&request, &settings, caller).unwrap();
+        }
+        let addition = Pairs(fields.iter().map(|it| (it.0.into(), it.1.into())).collect());
+        let content = Some(content.into());
+        let request = ConfigPublishRequest {
+            data_id,
+            group,
+            tenant,
+            content,
+            addition,
+            ..Default::default()
+        };
+        config::publish(&request, None, self.states[0].tables(), &settings, caller).unwrap()
+    }
+
+    pub fn write(
+        &mut self,
+        user: &str,
+        data_id: &str,
+        content: &str,
+        fields: &[(&str, &str)],
+    ) -> Outcome {
+        self.apply(&self.encode(user, data_id, content, fields))
+    }
+
+    pub fn request(&mut self, user: &str, operation: ChangeOperation, batch: &[u8]) -> Outcome {
+        let actor = Actor { user: user.into(), roles: vec![user.into()], ip: "::1".into() };
+        let (namespace, comment) = ("n".into(), "why".into());
+        self.apply(&ChangeRequest { namespace, at_ms: 2, actor, comment, operation }.encode(batch))
+    }
+
+    /// Saves a draft of (data ID, content) pairs, based on the current contents.
+    pub fn save(
+        &mut self,
+        user: &str,
+        replaces: Option<&Change>,
+        items: &[(&str, &str)],
+        plan: Option<Plan>,
+    ) -> Result<Change, Code> {
+        let mut builder = BatchBuilder::default();
+        for (data_id, content) in items {
+            let base = self.formal(data_id).map(|content| Md5::digest(&content));
+            builder.write(base, &self.encode(user, data_id, content, &[]));
+        }
+        let batch = builder.finish("n", "", None);
+        let digest = contents::digest(&batch, &plan);
+        let replaces = replaces.map(|it| ChangeRef { id: it.id, digest: it.digest });
+        self.request(user, ChangeOperation::Save { replaces, digest, plan }, &batch)?;
+        Ok(replaces.map_or_else(|| self.changes().pop().unwrap(), |it| self.change(it.id)))
+    }
+
+    pub fn act(&mut self, user: &str, change: &Change, action: ChangeAction) -> Outcome {
+        let target = ChangeRef { id: change.id, digest: change.digest };
+        self.request(
+            user,
+            ChangeOperation::Act { target, action, stage: change.progress.stage },
+            &[],
+        )
+    }
+
+    pub fn step(&mut self, change: &Change, step: Step) -> Outcome {
+        self.request(
+            "",
+            ChangeOperation::Step { id: change.id, revision: change.revision(), step },
+            &[],
+        )
+    }
+
+    pub fn changes(&self) -> Vec<Change> {
+        self.states[1].tables().changes().all().map(|stored| stored.change.clone()).collect()
+    }
+
+    pub fn change(&self, id: u64) -> Change {
+        self.states[1].tables().changes().get("n", id).unwrap().change.clone()
+    }
+
+    pub fn formal(&self, data_id: &str) -> Option<String> {
+        Some(self.states[1].tables().get(name(data_id))?.formal.as_ref()?.content().into_owned())
+    }
+
+    pub fn served(&self, data_id: &str, ip: &str) -> Option<String> {
+        let [first, second] = self.states.each_ref().map(|it| it.tables().get(name(data_id)));
+        assert_eq!(first, second);
+        Some(first?.variant_for(Labels::new(ip, None))?.content().into_owned())
+    }
+}

@@ -1,0 +1,231 @@
+//! Random users, clients and leader changes from a seed, checked against the invariants C1 to C8
+//! of `docs/changes.md`. `NACRE_CHANGE_SEEDS` sets the number of seeds.
+
+use super::fixture::{BAKE_SECONDS, Replicas, plan, policy};
+use crate::config::change::gate::{Gate, ListenerCounts, Observation, Step};
+use crate::config::change::{Change, ChangeAction, ChangeState, EventKind, Reason};
+use crate::config::md5::Md5;
+use crate::sim::random::Random;
+use std::collections::{BTreeMap, BTreeSet};
+
+const CONFIGS: [&str; 4] = ["p1", "p2", "p3", "free"];
+const USERS: [&str; 6] = ["ann", "bo", "cy", "oncall", "robot", ""];
+const CLIENTS: [&str; 6] = ["::1", "::2", "::3", "::4", "::5", "::6"];
+
+/// What the simulation itself has seen of a change.
+#[derive(Default)]
+struct Expected {
+    editors: BTreeSet<&'static str>,
+    approvers: BTreeSet<&'static str>,
+    selected: BTreeSet<&'static str>,
+    /// The complete observations of the current stage by the current leader.
+    observations: u32,
+}
+
+struct World {
+    random: Random,
+    replicas: Replicas,
+    expected: BTreeMap<u64, Expected>,
+    formal: BTreeMap<String, Option<Md5>>,
+    gates: BTreeMap<u64, Gate>,
+    /// Earlier versions of changes, as slow users and deposed leaders have them.
+    outdated: Vec<Change>,
+    now_ms: u64,
+}
+
+impl World {
+    fn content(&mut self) -> String {
+        match self.random.below(10) {
+            0 => String::new(),
+            1..=2 => format!("crash {}", self.random.next_u64()),
+            _ => self.random.next_u64().to_string(),
+        }
+    }
+
+    fn pick_change(&mut self) -> Option<Change> {
+        let all =
+            if self.random.percent(15) { self.outdated.clone() } else { self.replicas.changes() };
+        let recent = &all[all.len().saturating_sub(3)..];
+        (!recent.is_empty()).then(|| self.random.pick(recent))
+    }
+
+    fn save(&mut self, user: &'static str) {
+        let replaces = self.pick_change().filter(|_| self.random.percent(40));
+        let data_ids = BTreeSet::from([(); 2].map(|()| self.random.pick(&CONFIGS)));
+        let contents = [self.content(), self.content()];
+        let items: Vec<_> = data_ids.into_iter().zip(contents.iter().map(|it| &**it)).collect();
+        let plan = plan().filter(|_| self.random.percent(70));
+        if let Ok(change) = self.replicas.save(user, replaces.as_ref(), &items, plan) {
+            let expected = self.expected.entry(change.id).or_default();
+            expected.editors.insert(user);
+            expected.approvers.clear();
+            self.outdated.extend(replaces);
+        }
+    }
+
+    fn write(&mut self, user: &str) {
+        let (data_id, content) = (self.random.pick(&CONFIGS), self.content().replace("crash", ""));
+        let is_written =
+            self.replicas.write(user, data_id, &content, &[("src_user", "robot")]).is_ok();
+        assert_eq!(is_written, user == "robot" || data_id == "free", "C3, C7");
+        if is_written {
+            self.formal
+                .insert(data_id.into(), (!content.is_empty()).then(|| Md5::digest(&content)));
+        }
+    }
+
+    fn act(&mut self, user: &'static str) {
+        use ChangeAction::*;
+        let Some(seen) = self.pick_change() else { return };
+        let rare = [Bypass, Withdraw, Pause, Advance, Rollback, Revert];
+        let actions = if self.random.percent(20) { &rare[..] } else { &[Approve, Publish, Resume] };
+        let (action, before) = (self.random.pick(actions), self.replicas.change(seen.id));
+        if self.replicas.act(user, &seen, action).is_err() {
+            let is_valid = before.state.has_rollout() && seen.digest == before.digest;
+            return assert!(action != Rollback || !is_valid || user.is_empty(), "C6");
+        }
+        assert_eq!((&seen.items, &seen.plan), (&before.items, &before.plan), "C1");
+        let is_covered = before.items.iter().any(|item| item.data_id != "free");
+        let Expected { editors, approvers, .. } = self.expected.get_mut(&seen.id).unwrap();
+        match action {
+            Approve => assert!(!editors.contains(user) && approvers.insert(user), "C2"),
+            Publish if is_covered && *editors != ["robot"].into() => {
+                assert!(approvers.len() >= 2 && !approvers.contains(""), "C1, C2");
+            }
+            Bypass if is_covered => assert_eq!(user, "oncall", "C3"),
+            Revert => {
+                let revert = self.replicas.changes().pop().unwrap();
+                let restored = revert.items.iter().map(|item| item.md5);
+                assert!(restored.eq(before.items.iter().map(|item| item.base)), "C3");
+                self.expected.entry(revert.id).or_default().editors.insert(user);
+                self.expect_writes(revert.id);
+            }
+            _ => {}
+        }
+        if matches!(action, Publish | Bypass) {
+            self.expect_writes(seen.id);
+        }
+    }
+
+    fn expect_writes(&mut self, id: u64) {
+        let change = self.replicas.change(id);
+        for item in change.items.into_iter().filter(|_| change.state == ChangeState::Completed) {
+            assert_eq!(self.formal.insert(item.data_id, item.md5), Some(item.base), "C4");
+        }
+    }
+
+    /// One round of the leader. A client exits while it is served staged content with "crash".
+    fn observe(&mut self, change: &Change) {
+        let mut observed = Observation { healthy: Some(BTreeMap::new()), ..Default::default() };
+        let (is_slow, mut has_crashed) = (self.random.percent(10), false);
+        for ip in CLIENTS {
+            let staged = change.items.iter().filter(|item| item.is_staged());
+            let mut contents = staged.map(|item| self.replicas.served(&item.data_id, ip).unwrap());
+            if change.selects(ip) && contents.any(|content| content.starts_with("crash")) {
+                has_crashed = true;
+                continue;
+            }
+            let updated = (change.selects(ip) && !is_slow).into();
+            observed.add_listeners(change, ip.into(), ListenerCounts { total: 1, updated });
+            observed.healthy.as_mut().unwrap().insert(ip.into(), 1);
+        }
+        if self.random.percent(10) {
+            observed.listeners.retain(|_, _| self.random.percent(50));
+            observed.unreachable.push("node".into());
+        }
+        let expected = self.expected.get_mut(&change.id).unwrap();
+        let is_evidence = observed.unreachable.is_empty() && !is_slow && !has_crashed;
+        expected.observations += u32::from(is_evidence);
+        let gate = self.gates.entry(change.id).or_insert_with(|| Gate::new(change, self.now_ms));
+        let Some((step, _)) = gate.decide(change, &observed, self.now_ms) else { return };
+        if matches!(step, Step::StartStage { .. } | Step::Complete) {
+            let has_baked = is_evidence && expected.observations > BAKE_SECONDS;
+            let is_first = change.progress.stage == 0 && observed.unreachable.is_empty();
+            assert!(has_baked || is_first || change.progress.is_advance_requested, "C8");
+            expected.observations = 0;
+        }
+        assert!(step != Step::RollBack || has_crashed, "a good change was rolled back");
+        self.replicas.step(change, step.clone()).unwrap();
+        self.expect_writes(change.id);
+        assert!(self.replicas.step(change, step).is_err(), "C8: a step applies once");
+        self.outdated.push(change.clone());
+    }
+
+    fn check_clients(&mut self) {
+        let md5 = |content: Option<String>| content.map(|content| Md5::digest(&content));
+        let mut rollouts = self.replicas.changes();
+        for draft in rollouts.iter().filter(|change| change.state == ChangeState::Draft) {
+            let is_stale = draft.items.iter().any(|item| item.base != self.formal[&item.data_id]);
+            assert!(!is_stale || draft.approvals.is_empty(), "C1: a stale base voids approvals");
+            self.expected.get_mut(&draft.id).unwrap().approvers.retain(|_| !is_stale);
+        }
+        rollouts.retain(|change| change.state.has_rollout());
+        for (data_id, formal) in &self.formal {
+            assert_eq!(md5(self.replicas.formal(data_id)), *formal, "C3, C4, C6");
+            let items = rollouts.iter().flat_map(|it| it.items.iter().map(move |item| (it, item)));
+            let items: Vec<_> = items.filter(|(_, item)| item.data_id == *data_id).collect();
+            assert!(items.len() <= 1 && items.iter().all(|it| it.1.base == *formal), "C7");
+            for ip in CLIENTS {
+                let staged = items.iter().find(|(it, item)| item.is_staged() && it.selects(ip));
+                let expected = staged.map_or(*formal, |(_, item)| item.md5);
+                assert_eq!(md5(self.replicas.served(data_id, ip)), expected, "C5, C6");
+            }
+        }
+        for change in rollouts {
+            let selected: BTreeSet<_> =
+                CLIENTS.into_iter().filter(|ip| change.selects(ip)).collect();
+            let expected = self.expected.get_mut(&change.id).unwrap();
+            assert!(selected.is_superset(&expected.selected), "C5");
+            expected.selected = selected;
+        }
+    }
+
+    fn run_step(&mut self) {
+        let user = self.random.pick(&USERS);
+        match self.random.below(100) {
+            0 => {
+                self.replicas.restart();
+                self.gates.clear();
+                self.expected.values_mut().for_each(|expected| expected.observations = 0);
+            }
+            1..=3 => self.write(user),
+            4..=9 => self.save(user),
+            10..=59 => self.act(user),
+            _ => {
+                self.now_ms += 1_000;
+                let all = self.replicas.changes();
+                all.iter().filter(|it| it.state.has_rollout()).for_each(|it| self.observe(it));
+            }
+        }
+        self.check_clients();
+    }
+}
+
+#[test]
+fn change_invariants_hold_for_random_users_and_faults() {
+    let seeds = std::env::var("NACRE_CHANGE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
+    let mut events = Vec::new();
+    for seed in 0..seeds {
+        println!("seed {seed}");
+        let mut world = World {
+            random: Random::new(seed),
+            replicas: Replicas::new(&CONFIGS, policy(2)),
+            expected: BTreeMap::new(),
+            formal: CONFIGS.map(|data_id| (data_id.into(), Some(Md5::digest("0")))).into(),
+            gates: BTreeMap::new(),
+            outdated: Vec::new(),
+            now_ms: 0,
+        };
+        (0..600).for_each(|_| world.run_step());
+        events.extend(world.replicas.changes().into_iter().flat_map(|change| change.events));
+    }
+    for outcome in [
+        (EventKind::Completed, Reason::GatesPassed),
+        (EventKind::Completed, Reason::Bypass),
+        (EventKind::RolledBack, Reason::InstancesLost),
+        (EventKind::RolledBack, Reason::BaseChanged),
+        (EventKind::ApprovalsVoided, Reason::BaseChanged),
+    ] {
+        assert!(events.iter().any(|it| (it.kind, it.reason) == outcome), "no {outcome:?}");
+    }
+}

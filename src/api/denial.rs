@@ -1,0 +1,10 @@
+//! Converts a denied authentication or authorization to the error of a call.
+
+use nacre_proto::code::Code;
+use nacre_shards::auth::Denial;
+use nacre_shards::message::result::{CallError, ErrorKind};
+
+pub fn denial_rejection(denial: Denial) -> CallError {
+    let code = if denial.status() == 503 { Code::OverThreshold } else { Code::AccessDenied };
+    CallError::new(ErrorKind::from_number(denial.status()), code, denial.text())
+}
