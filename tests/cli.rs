@@ -1,5 +1,6 @@
 //! The remote commands against real servers.
 
+mod changes;
 mod cluster;
 mod configs;
 mod connection;

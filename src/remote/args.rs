@@ -1,5 +1,6 @@
 //! The command lines of the remote commands.
 
+use crate::change::args::{ChangeCommand, PolicyCommand, Proposal, TokenCommand};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
 use nacre_shards::config::md5::Md5;
@@ -20,6 +21,30 @@ pub enum Remote {
         options: Options,
         #[command(subcommand)]
         command: ConfigCommand,
+    },
+    /// Review, publish and roll back config changes
+    Change {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: ChangeCommand,
+    },
+    /// Manage the policies that require approval for config changes
+    Policy {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: PolicyCommand,
+    },
+    /// Manage API tokens for pipelines
+    Token {
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: TokenCommand,
     },
     /// List and watch the services of a server
     Service {
@@ -59,9 +84,13 @@ impl Remote {
     pub fn connection(&self) -> &Connection {
         match self {
             Self::Config { options, .. }
+            | Self::Change { options, .. }
+            | Self::Policy { options, .. }
             | Self::Service { options, .. }
             | Self::Instance { options, .. } => &options.connection,
-            Self::Namespace { connection, .. } | Self::Login { connection, .. } => connection,
+            Self::Namespace { connection, .. }
+            | Self::Token { connection, .. }
+            | Self::Login { connection, .. } => connection,
         }
     }
 }
@@ -298,6 +327,8 @@ pub struct Apply {
     pub force: bool,
     #[command(flatten)]
     pub mode: WriteMode,
+    #[command(flatten)]
+    pub proposal: Proposal,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]

@@ -28,6 +28,9 @@ pub enum Error {
     Denied(String),
     #[error("{0}")]
     Conflict(String),
+    /// The rollout that `--wait` followed was rolled back.
+    #[error("{0}")]
+    RolledBack(String),
     /// `--wait` timed out.
     #[error("{0}")]
     Undelivered(String),
@@ -38,7 +41,7 @@ pub enum Error {
 impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::NotFound(_) => NEGATIVE,
+            Self::NotFound(_) | Self::RolledBack(_) => NEGATIVE,
             Self::Input(_) | Self::Request(_) | Self::Unavailable(_) | Self::OutputClosed => 2,
             // Exit code 3 is reserved for invalid server settings.
             Self::Denied(_) => 4,

@@ -229,15 +229,20 @@ impl HttpClient {
         self.with_token(&|token| self.send_once(method, path, pairs, headers, token))
     }
 
-    /// Sends a POST request with a JSON body.
-    pub fn post_json(
+    /// Sends a POST or PUT request with a JSON body.
+    pub fn send_json(
         &self,
+        method: Method,
         path: &str,
         query: &[Pair<'_>],
         body: &str,
     ) -> Result<Value, HttpError> {
         let text = self.with_token(&|token| {
-            let mut request = self.agent.post(format!("{}{path}", self.base));
+            let url = format!("{}{path}", self.base);
+            let mut request = match method {
+                Method::Put => self.agent.put(url),
+                _ => self.agent.post(url),
+            };
             if let Some(token) = token {
                 request = request.header("Authorization", format!("Bearer {token}"));
             }

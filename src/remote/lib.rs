@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 pub mod args;
+mod change;
 mod client;
 mod config;
 mod error;
@@ -49,6 +50,18 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
             return in_namespace(options, is_watch, context, |session| {
                 run_config(session, command, context.check_format)
             });
+        }
+        Remote::Change { options, command } => {
+            in_namespace(options, false, context, |session| change::run(session, command))?;
+        }
+        Remote::Policy { options, command } => {
+            in_namespace(options, false, context, |session| {
+                change::admin::policy(session, command)
+            })?;
+        }
+        Remote::Token { json, connection, command } => {
+            let client = new_client(connection, Duration::ZERO, context)?;
+            change::admin::token(&client, Output { json: *json }, command)?;
         }
         Remote::Service { options, command } => {
             let is_watch = matches!(command, ServiceCommand::Watch { .. });

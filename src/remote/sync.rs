@@ -149,6 +149,10 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     check_deletions(&workspace.items, apply.max_deletions)?;
     let remedy = conflict_hint(session, &apply.changes, &workspace);
     let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
+    let is_proposal = apply.proposal.propose || apply.proposal.rollout.is_some();
+    if is_proposal && workspace.items.iter().any(|item| item.action.is_write()) {
+        return upload::propose(session, &mut workspace, apply, &mut report);
+    }
     if apply.comment.is_some() {
         note_unused_comment(&workspace.items);
     }

@@ -5,6 +5,7 @@ use super::workspace::Item;
 use crate::client::Session;
 use crate::config::api::{self, Key, Metadata};
 use crate::error::Error;
+use crate::http::Method;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -119,7 +120,7 @@ pub fn send(
     };
     let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", dry_run)];
     let body = format!(r#"{{"apply":{entry},"items":[{}]}}"#, items.join(","));
-    match session.client.call(|http| http.post_json(BATCH_PATH, &pairs, &body))? {
+    match session.client.call(|http| http.send_json(Method::Post, BATCH_PATH, &pairs, &body))? {
         Value::Bool(true) => Ok(()),
         other => Err(Error::Request(format!("unexpected response to {BATCH_PATH}: {other}"))),
     }

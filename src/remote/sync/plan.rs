@@ -194,7 +194,11 @@ mod tests {
         (0..4_096).map(move |number| Versions {
             file: md5(number),
             server: md5(number >> 2),
-            record: Record { base: md5(number >> 4), diffed: md5(number >> 6), pulled: false },
+            record: Record {
+                base: md5(number >> 4),
+                diffed: md5(number >> 6),
+                ..Record::default()
+            },
             baseline: md5(number >> 8).filter(|_| number & 1_024 > 0),
             is_tracked: number & 1_024 > 0,
             owner: if number & 2_048 > 0 { Owner::Other("other".into()) } else { Owner::None },

@@ -38,6 +38,9 @@ pub struct Record {
     /// version yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pulled: bool,
+    /// The MD5 that a submitted change will publish; empty for a deletion.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proposed: Option<String>,
 }
 
 impl Record {

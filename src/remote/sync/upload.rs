@@ -6,12 +6,14 @@ use super::report::Report;
 use super::workspace::{Item, Workspace};
 use super::{download, read_planned};
 use crate::args::Apply;
+use crate::change;
 use crate::client::{JOBS, Session};
 use crate::config::{api, new_metadata};
 use crate::error::Error;
 use crate::output::{count, note};
 use crate::parallel;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
+use serde_json::{Value, json};
 
 /// Performs the planned writes, or only checks them in a dry run.
 pub fn write_changes(
@@ -63,6 +65,30 @@ pub fn write_changes(
         items.iter_mut().for_each(|item| written(item));
     }
     Ok(())
+}
+
+/// Submits the planned writes as one change. The server records their baselines when it completes.
+pub fn propose(
+    session: &Session,
+    workspace: &mut Workspace,
+    apply: &Apply,
+    report: &mut Report,
+) -> Result<(), Error> {
+    if let Some(cause) = workspace.unsupported {
+        return Err(Error::Request(format!("changes are unavailable, because {}", cause.reason())));
+    }
+    let mut draft = json!({ "comment": apply.comment, "apply": workspace.log_entry() });
+    let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
+    let parse = |item: &String| item.parse::<Value>().expect("an encoded item is JSON");
+    draft["items"] = encode(session, &mut items, None)?.iter().map(parse).collect();
+    for Item { versions, .. } in items {
+        versions.record.proposed = Some(versions.file.clone().unwrap_or_default());
+    }
+    workspace.save()?;
+    let submitted = change::submit(session, &workspace.source, draft, &apply.proposal)?;
+    workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
+    record_unchanged(session, workspace, apply.force);
+    change::finish(session, submitted, apply.mode.wait.then_some(apply.mode.wait_timeout))
 }
 
 /// Encodes the batch items. Reads the current configs to keep their metadata, which a publish would

@@ -102,6 +102,10 @@ impl Workspace {
         let mut items: Vec<_> = sides.into_values().collect();
         for item in &mut items {
             item.versions.record = records.remove(&names::path(&item.key)).unwrap_or_default();
+            let Versions { record, server, .. } = &item.versions;
+            if record.proposed.as_deref() == Some(server.as_deref().unwrap_or_default()) {
+                item.set_synchronized(server.clone());
+            }
             item.versions.is_tracked = unsupported.is_none();
             item.action = decide(&item.versions);
             if item.action == Action::Unchanged {

@@ -1,0 +1,230 @@
+//! `nacre change`, and the submission of changes by `config apply`.
+
+pub mod admin;
+pub mod args;
+
+use crate::client::Session;
+use crate::error::Error;
+use crate::http::Method;
+use crate::output::{cell, format_time, note, table};
+use args::{ChangeCommand, Proposal, Target};
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::escape;
+use nacre_shards::config::change::plan::{ServiceName, Stage};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const PATH: &str = "/v3/console/cs/change";
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
+    let change = match command {
+        ChangeCommand::List { all } => return list(session, *all),
+        ChangeCommand::Show { id } => return show(session, *id),
+        ChangeCommand::Rollback(target) => return roll_back(session, target),
+        ChangeCommand::Publish { target, bypass, wait, wait_timeout } => {
+            let change = act(session, target, if *bypass { "bypass" } else { "publish" })?;
+            return finish(session, change, wait.then_some(*wait_timeout));
+        }
+        ChangeCommand::Approve(target) => act(session, target, "approve")?,
+        ChangeCommand::Pause(target) => act(session, target, "pause")?,
+        ChangeCommand::Resume(target) => act(session, target, "resume")?,
+        ChangeCommand::Advance(target) => act(session, target, "advance")?,
+        ChangeCommand::Withdraw(target) => act(session, target, "withdraw")?,
+    };
+    finish(session, change, None)
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn time(unix_ms: &Value) -> String {
+    format_time(unix_ms.as_u64().unwrap_or(0))
+}
+
+fn id(change: &Value) -> u64 {
+    change["id"].as_u64().unwrap_or(0)
+}
+
+fn has_rollout(change: &Value) -> bool {
+    change["state"] == "rolling-out" || change["state"] == "paused"
+}
+
+fn status(change: &Value) -> String {
+    let (state, stages) = (cell(&change["state"]), elements(&change["plan"]["stages"]).count());
+    match change["approvalsMissing"].as_u64() {
+        Some(missing @ 1..) => format!("{state} (missing approvals: {missing})"),
+        _ if has_rollout(change) => format!("{state} (stage {} of {stages})", change["stage"]),
+        _ => state,
+    }
+}
+
+fn get(session: &Session, id: u64) -> Result<Value, Error> {
+    session.client.get(PATH, &[("namespaceId", &session.namespace), ("id", &id.to_string())])
+}
+
+fn act(session: &Session, target: &Target, action: &str) -> Result<Value, Error> {
+    // An advance names its stage, so that a retry on another node cannot skip a second one.
+    let stage = (action == "advance").then(|| get(session, target.id)).transpose()?;
+    let stage = stage.map(|change| cell(&change["stage"])).unwrap_or_default();
+    let pairs = [
+        ("namespaceId", &*session.namespace),
+        ("id", &*target.id.to_string()),
+        ("action", action),
+        ("stage", &*stage),
+        ("digest", target.digest.as_deref().unwrap_or_default()),
+        ("comment", target.comment.as_deref().unwrap_or_default()),
+    ];
+    session.client.call(|http| http.json(Method::Post, &format!("{PATH}/action"), &pairs, &[]))
+}
+
+fn roll_back(session: &Session, target: &Target) -> Result<(), Error> {
+    let is_completed = get(session, target.id)?["state"] == "completed";
+    let change = act(session, target, if is_completed { "revert" } else { "rollback" })?;
+    finish(session, change.clone(), None)?;
+    if change["state"] != "draft" {
+        return Ok(());
+    }
+    Err(Error::Conflict(format!(
+        "nothing was reverted, because the configs have changed since; review draft {}",
+        change["id"]
+    )))
+}
+
+fn list(session: &Session, all: bool) -> Result<(), Error> {
+    let pairs = [("namespaceId", &*session.namespace), ("open", &*(!all).to_string())];
+    let changes: Value = session.client.get(&format!("{PATH}/list"), &pairs)?;
+    let row = |it: &Value| {
+        let [id, author, comment] = ["id", "author", "comment"].map(|field| cell(&it[field]));
+        let configs = elements(&it["items"]).count().to_string();
+        [id, status(it), author, configs, time(&it["modifyTime"]), comment]
+    };
+    let header = ["ID", "STATE", "AUTHOR", "CONFIGS", "MODIFIED", "COMMENT"];
+    session.output.print(&changes, || table(header, elements(&changes).map(row)))
+}
+
+fn show(session: &Session, id: u64) -> Result<(), Error> {
+    let mut change = get(session, id)?;
+    let digest = change["digest"].clone();
+    for item in change["items"].as_array_mut().into_iter().flatten() {
+        item["diff"] = diff(session, id, &digest, item)?.into();
+    }
+    session.output.print(&change, || {
+        let mut text = format!("change {id}: {}\n", status(&change));
+        for field in ["namespaceId", "author", "comment", "digest", "plan"] {
+            let value = Some(cell(&change[field])).filter(|value| !value.is_empty());
+            text.extend(value.map(|value| format!("{field}: {}\n", escape::line(&value))));
+        }
+        let row = |it: &Value| {
+            let [kind, user, reason, text] =
+                ["type", "user", "reason", "text"].map(|f| cell(&it[f]));
+            [time(&it["time"]), kind, user, reason, text]
+        };
+        let events = elements(&change["events"]).map(row);
+        text += &format!("\n{}\n", table(["TIME", "EVENT", "USER", "REASON", "DETAILS"], events));
+        text.extend(elements(&change["items"]).map(|item| cell(&item["diff"])));
+        text
+    })
+}
+
+/// The unified diff of one item, followed by its modified attributes.
+fn diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<String, Error> {
+    let (id, group, data_id) = (id.to_string(), cell(&item["groupName"]), cell(&item["dataId"]));
+    let namespace = &*session.namespace;
+    let pairs =
+        [("namespaceId", namespace), ("id", &id), ("groupName", &group), ("dataId", &data_id)];
+    let sides: Value = session.client.get(&format!("{PATH}/item"), &pairs)?;
+    if sides["digest"] != *digest {
+        return Err(Error::Conflict(format!("change {id} was edited while it was read")));
+    }
+    let (before, after) = (&sides["before"], &sides["after"]);
+    let label = |side: &Value| match side {
+        Value::Null => "/dev/null".to_owned(),
+        _ => format!("{group}/{data_id}"),
+    };
+    let stale = if item["stale"] == true { " (stale: the config has changed since)" } else { "" };
+    let mut text = format!("--- {}{stale}\n+++ {}\n", label(before), label(after));
+    text += &nacre_reconcile::diff::unified(&cell(&before["content"]), &cell(&after["content"]));
+    for (name, new) in after.as_object().into_iter().flatten() {
+        if name != "content" && cell(new) != cell(&before[name]) {
+            text += &format!("# {name}: {} -> {new}\n", before[name]);
+        }
+    }
+    Ok(text)
+}
+
+/// Creates a draft, or finds the identical one of an earlier run, and publishes it if requested.
+pub fn submit(
+    session: &Session,
+    source: &str,
+    mut draft: Value,
+    proposal: &Proposal,
+) -> Result<Value, Error> {
+    if let Some(plan) = &proposal.rollout {
+        let stage = |stage: &Stage| {
+            let (clients, percent) = stage.size.clients_or_percent();
+            json!({ "clients": clients, "percent": percent, "bakeSeconds": stage.bake_seconds })
+        };
+        let service = |it: &ServiceName| json!({ "groupName": it.group, "serviceName": it.name });
+        draft["plan"]["stages"] = plan.stages.iter().map(stage).collect();
+        draft["plan"]["services"] = proposal.watch_service.iter().map(service).collect();
+    }
+    let (pairs, body) =
+        ([("namespaceId", &*session.namespace), ("source", source)], draft.to_string());
+    let change = session.client.call(|http| http.send_json(Method::Post, PATH, &pairs, &body));
+    let change = change.map_err(|error| error.during("failed to submit the change"))?;
+    if proposal.propose || has_rollout(&change) {
+        return Ok(change);
+    }
+    let target = Target { id: id(&change), digest: Some(cell(&change["digest"])), comment: None };
+    let published = act(session, &target, "publish");
+    published.map_err(|error| error.during(format_args!("change {} was saved", target.id)))
+}
+
+/// Prints the state of a change. With `wait_seconds`, waits for the end of its rollout first.
+pub fn finish(
+    session: &Session,
+    mut change: Value,
+    wait_seconds: Option<u64>,
+) -> Result<(), Error> {
+    let result = wait_seconds.map_or(Ok(()), |seconds| wait(session, &mut change, seconds));
+    session.output.print(&change, || format!("change {}: {}\n", id(&change), status(&change)))?;
+    result
+}
+
+fn wait(session: &Session, change: &mut Value, timeout_seconds: u64) -> Result<(), Error> {
+    let stages = elements(&change["plan"]["stages"]);
+    let bake_seconds: u64 = stages.filter_map(|stage| stage["bakeSeconds"].as_u64()).sum();
+    let (clock, id, mut reported) = (Epoch::now(), id(change), String::new());
+    let describe = |change: &Value| {
+        let details = elements(&change["events"]).last().map(|event| cell(&event["text"]));
+        let text = format!("change {id}: {}: {}", status(change), details.unwrap_or_default());
+        escape::line(text.trim_end_matches([':', ' '])).into_owned()
+    };
+    let mut progress = describe(change);
+    // A node that is behind may still show the draft.
+    while change["state"] != "completed" {
+        if change["state"] == "rolled-back" {
+            return Err(Error::RolledBack(progress));
+        }
+        if clock.elapsed_us() / 1_000_000 >= bake_seconds + timeout_seconds {
+            return Err(Error::Undelivered(format!(
+                "timed out; the rollout continues: {progress}"
+            )));
+        }
+        if progress != reported {
+            note(&progress);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        let latest = match get(session, id) {
+            Err(Error::Unavailable(reason)) => reason,
+            result => {
+                *change = result?;
+                describe(change)
+            }
+        };
+        reported = std::mem::replace(&mut progress, latest);
+    }
+    Ok(())
+}

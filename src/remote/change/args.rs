@@ -1,0 +1,160 @@
+//! The command lines of `nacre change`, `nacre policy` and `nacre token`.
+
+use clap::{Args, Subcommand, value_parser};
+use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum ChangeCommand {
+    /// List the drafts and rollouts of a namespace
+    List {
+        /// Include closed changes
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show a change with its digest, events and diff
+    Show {
+        /// ID of the change
+        id: u64,
+    },
+    /// Approve the version of a change that has this digest
+    #[command(mut_arg("digest", |digest| digest.required(true)))]
+    Approve(Target),
+    /// Publish a change, or start its rollout
+    Publish {
+        #[command(flatten)]
+        target: Target,
+        /// Publish immediately, without approvals or stages; needs a bypass role
+        #[arg(long, requires = "comment")]
+        bypass: bool,
+        /// Wait until the rollout ends; exit code 1 if it is rolled back, 6 after the timeout
+        #[arg(long)]
+        wait: bool,
+        /// Timeout of --wait, in addition to the bake times
+        #[arg(long, value_name = "SECONDS", default_value_t = 60, requires = "wait")]
+        #[arg(value_parser = value_parser!(u64).range(1..=86_400))]
+        wait_timeout: u64,
+    },
+    /// Roll back a rollout, or revert a completed change
+    #[command(visible_alias = "revert")]
+    Rollback(Target),
+    /// Pause a rollout; it is still rolled back if its instances fail
+    Pause(Target),
+    /// Resume a paused rollout
+    Resume(Target),
+    /// Start the next stage of a rollout, regardless of its gates and bake time
+    Advance(Target),
+    /// Close a draft without publishing it
+    Withdraw(Target),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Target {
+    /// ID of the change
+    pub id: u64,
+    /// Fail unless the change has this digest, which `change show` prints
+    #[arg(long)]
+    pub digest: Option<String>,
+    /// Comment for the change's events and the audit log
+    #[arg(long, short = 'm', value_name = "TEXT")]
+    pub comment: Option<String>,
+}
+
+/// The options of `config apply` that submit a change instead of writing directly.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Proposal {
+    /// Submit the differences as a draft, and publish nothing
+    #[arg(long, conflicts_with_all = ["wait", "dry_run"])]
+    pub propose: bool,
+    /// Roll out in stages of CLIENTS:BAKE_TIME, such as 1:2m,25%:5m,100%:5m
+    #[arg(long, value_name = "STAGES", value_parser = plan, conflicts_with = "dry_run")]
+    pub rollout: Option<Plan>,
+    /// Service whose instances must stay healthy; may be repeated [default: all of the namespace]
+    #[arg(long, value_name = "[GROUP@@]NAME", value_parser = service, requires = "rollout")]
+    pub watch_service: Vec<ServiceName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum PolicyCommand {
+    /// List the approval policies of a namespace
+    List,
+    /// Create or replace a policy
+    Set(PolicyOptions),
+    /// Delete a policy
+    Delete {
+        /// Name of the policy
+        name: String,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct PolicyOptions {
+    /// Name of the policy
+    pub name: String,
+    /// Groups that the policy covers; * matches any text
+    #[arg(long, short, value_name = "PATTERN", default_value = "*")]
+    pub group: String,
+    /// Data IDs that the policy covers
+    #[arg(long, value_name = "PATTERN", default_value = "*")]
+    pub data_id: String,
+    /// Number of users, other than the editors, who must approve
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    pub approvals: u32,
+    /// Role that may approve; may be repeated [default: any user with write permission]
+    #[arg(long, value_name = "ROLE")]
+    pub approver_role: Vec<String>,
+    /// Role that may publish without approval in an emergency; may be repeated
+    #[arg(long, value_name = "ROLE", default_value = "ROLE_ADMIN")]
+    pub bypass_role: Vec<String>,
+    /// User who may write directly; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub exempt_user: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum TokenCommand {
+    /// List the API tokens
+    List,
+    /// Create an API token and print it; it cannot be shown again
+    Create {
+        /// Name of the token
+        name: String,
+        /// Role whose permissions the token has
+        #[arg(long)]
+        role: String,
+        /// Lifetime, such as 12h or 90d
+        #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = seconds)]
+        ttl: u32,
+    },
+    /// Revoke an API token
+    Revoke {
+        /// Name of the token
+        name: String,
+    },
+}
+
+fn seconds(text: &str) -> Result<u32, String> {
+    let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
+    let parse = |(unit, factor)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(factor);
+    let seconds = units.into_iter().find_map(parse);
+    seconds.ok_or_else(|| format!("invalid duration '{text}': expected a number and s, m, h or d"))
+}
+
+fn plan(text: &str) -> Result<Plan, String> {
+    let stage = |text: &str| {
+        let invalid = || format!("invalid stage '{text}': expected a form like 1:30s or 50%:5m");
+        let (size, bake) = text.split_once(':').ok_or_else(invalid)?;
+        let number = |text: &str| text.trim().parse().map_err(|_| invalid());
+        match size.trim().strip_suffix('%') {
+            Some(percent) => Stage::new(0, number(percent)?, seconds(bake.trim())?),
+            None => Stage::new(number(size)?, 0, seconds(bake.trim())?),
+        }
+    };
+    let stages = text.split(',').map(stage).collect::<Result<_, _>>()?;
+    let plan = Plan { stages, services: Vec::new() };
+    plan.validate().map(|()| plan)
+}
+
+fn service(text: &str) -> Result<ServiceName, &'static str> {
+    let (group, name) = text.split_once("@@").unwrap_or(("", text));
+    Some(ServiceName::new(group, name)).filter(|it| !it.name.is_empty()).ok_or("the name is empty")
+}

@@ -1,0 +1,41 @@
+//! A pipeline that proposes changes with an API token.
+
+use super::support::{Cli, assert_contains};
+use nacre_testkit::auth_checks::Node;
+
+#[test]
+fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
+    let node = Node::start(&[]);
+    node.create_user("deploy", "public:*:*", "rw");
+    let admin = Cli::new(&node.server.address()).with("NACRE_TOKEN", &node.admin);
+    let pipeline = admin.with("NACRE_TOKEN", admin.ok("token create ci --role deploy").trim());
+    let edit = |content| pipeline.write("configs/DEFAULT_GROUP/a", content);
+    edit("old\n");
+    pipeline.ok("config apply configs");
+    admin.ok("policy set production");
+    assert_contains(&pipeline.ok("policy list"), "ROLE_ADMIN");
+
+    edit("new\n");
+    pipeline.fails(4, "config apply configs", "requires approval by policy production");
+    pipeline.fails(2, "config apply configs --rollout 50%:1s,1:1s", "stages must grow");
+    let apply = "config apply configs --rollout 100%:1s";
+    let change = pipeline.json(&format!("{apply} --propose"));
+    pipeline.fails(4, apply, "missing approvals: 1");
+    assert_contains(&admin.ok("change show 1"), "-old\n+new\n");
+    admin.fails(5, &format!("change approve 1 --digest {}", "0".repeat(64)), "another digest");
+    admin.ok(&format!("change approve 1 --digest {}", change["digest"].as_str().unwrap()));
+    let watcher = pipeline.start("config watch a", "");
+    watcher.wait_for("old");
+    assert_contains(&pipeline.ok(&format!("{apply} --wait")), "change 1: completed");
+    watcher.wait_for("new");
+
+    edit("newer\n");
+    pipeline.ok("config apply configs --propose");
+    admin.ok("change publish 2 --bypass -m outage");
+    assert_contains(&pipeline.ok("change rollback 2"), "change 3: completed");
+    assert_eq!(pipeline.get("a"), "new\n");
+    pipeline.fails(5, "config apply configs --propose", "conflicts");
+    assert_eq!(pipeline.json("change list --all").as_array().unwrap().len(), 3);
+    admin.ok("token revoke ci");
+    pipeline.fails(4, "change list", "the token was rejected");
+}
