@@ -4,6 +4,7 @@ mod availability;
 mod backups;
 mod balance;
 mod bootstrap;
+mod changes;
 mod clients;
 mod configs;
 mod consistency;

@@ -42,4 +42,7 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     let baselines =
         call(&node, "GET", "/nacos/v3/console/cs/config/baselines?namespaceId=public", "");
     assert_eq!(baselines.data()["unsupported"], "database");
+    let (target, lines) = ("/nacos/v3/admin/cs/policy", "content-type: application/json\r\n");
+    let policy = send_with(&node, "PUT", target, lines, br#"{"name":"p"}"#);
+    assert!(policy.status == 400 && policy.text().contains("embedded store"), "{}", policy.text());
 }

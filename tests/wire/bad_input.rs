@@ -255,8 +255,16 @@ fn ignores_query(path: &str, method: &str) -> bool {
 }
 
 fn is_paged(path: &str) -> bool {
-    let unpaged =
-        ["/instance/list", "/listener", "/listener/ip", "/history/configs", "/plugin/list"];
+    let unpaged = [
+        "/instance/list",
+        "/listener",
+        "/listener/ip",
+        "/history/configs",
+        "/plugin/list",
+        "/change/list",
+        "/policy/list",
+        "/token/list",
+    ];
     let is_list = ["/list", "/services", "/searchDetail"].iter().any(|end| path.ends_with(end));
     is_list && !unpaged.iter().any(|end| path.ends_with(end))
 }

@@ -1,0 +1,62 @@
+//! A staged rollout whose leader fails.
+
+use crate::cluster::upgrade::await_supported_version;
+use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_shards::config::md5::Md5;
+use nacre_testkit::auth_checks::call;
+use nacre_testkit::http::{metric, request, send};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::wait::{WAIT, until};
+use serde_json::json;
+
+const CHANGE: &str = "/nacos/v3/admin/cs/change";
+
+#[test]
+fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
+    let mut nodes = Nodes::start(3);
+    await_supported_version(&nodes);
+    until("a leader, which becomes node 0", || {
+        let leader = nodes.nodes.iter().position(|it| metric(it, "nacre_raft_leader") == Some(1.0));
+        leader.map(|leader| nodes.nodes.swap(0, leader)).is_some()
+    });
+    assert!(nodes.publish(1, "a", "good"));
+    let name = json!({ "group": "g", "dataId": "a", "md5": "" });
+    let listen = json!({ "listen": true, "configListenContexts": [name] });
+    let start_application = |number: usize| {
+        let ip = format!("127.0.1.{number}");
+        let [config, naming] = ["config", "naming"].map(|module| {
+            let profile = Profile { client_ip: ip.clone(), ..Profile::module(module) };
+            let address = nodes.nodes[1 + number % 2].grpc_address();
+            let mut client = Client::connect(address, profile).unwrap();
+            client.set_call_timeout(WAIT);
+            client
+        });
+        call(&config, "ConfigBatchListenRequest", &listen, "");
+        naming.register(&ServiceName::public("orders"), &instance(&ip, 80, &[])).unwrap();
+        (config, naming)
+    };
+    let mut applications: Vec<_> = (1..=4).map(start_application).collect();
+    until("the leader lists all instances", || {
+        let list = send(&nodes.nodes[0], "GET", "/nacos/v1/ns/instance/list?serviceName=orders");
+        list.json()["hosts"].as_array().unwrap().len() == 4
+    });
+    let mut item = json!({ "action": "publish", "groupName": "g", "dataId": "a" });
+    (item["content"], item["baseMd5"]) = ("bad".into(), Md5::digest("good").to_hex().into());
+    let stages = json!([{ "clients": 1, "bakeSeconds": 600 }]);
+    let draft = json!({ "items": [item], "plan": { "stages": stages } }).to_string();
+    let create =
+        request(&nodes.nodes[1], "POST", CHANGE).header("content-type", "application/json");
+    create.body(draft).send_ok();
+    send(&nodes.nodes[2], "POST", &format!("{CHANGE}/action?id=1&action=publish")).data();
+    let is_good = |(config, _): &(Client, _)| {
+        call(config, "ConfigQueryRequest", &name, "")["content"] == "good"
+    };
+    until("the canary has the content", || !applications.iter().all(is_good));
+
+    nodes.nodes[0].kill();
+    until("the rollback", || {
+        applications.retain(is_good);
+        send(&nodes.nodes[1], "GET", &format!("{CHANGE}?id=1")).data()["state"] == "rolled-back"
+    });
+    assert_eq!(applications.len(), 3);
+}
