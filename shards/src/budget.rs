@@ -129,6 +129,10 @@ impl Budget {
         &self.usage
     }
 
+    pub fn storage_quota(&self, namespace: &str) -> Option<u64> {
+        self.quotas.stored_bytes.limit(namespace)
+    }
+
     /// Sets the lowest limit among the other members. State is replicated to all of them.
     pub fn set_peer_limit(&self, limit: Option<u64>) {
         let smaller = limit.filter(|peer| *peer < self.limit);

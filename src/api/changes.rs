@@ -18,7 +18,7 @@ use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_runtime::heap;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
-use nacre_shards::config::change::limits::{COMMENT_UNITS_MAX, ITEMS_MAX};
+use nacre_shards::config::change::limits::{COMMENT_UNITS_MAX, ITEMS_MAX, closed_bytes_max};
 use nacre_shards::config::change::plan::Plan;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, ChangeAction, ChangeItem, Digest, EventKind};
@@ -162,6 +162,7 @@ impl ChangeSession<'_> {
             user: self.user().to_owned(),
             roles: roles.collect(),
             ip: self.origin.0.to_string(),
+            token_creator: identities.api_token(self.user()).map(|it| it.created_by.clone()),
         }
     }
 
@@ -345,7 +346,7 @@ impl ChangeSession<'_> {
 
     fn created_at(&self, revision: u64) -> Result<Arc<StoredChange>, CallError> {
         let changes = self.tables.changes();
-        let mut transitions = changes.transitions(self.namespace, revision);
+        let mut transitions = changes.transitions(revision);
         let created = transitions.find(|(_, event)| event.kind == EventKind::Created);
         let lagging = || CallError::busy("the change was created, but this node does not have it");
         created.map(|(stored, _)| stored.clone()).ok_or_else(lagging)
@@ -364,6 +365,7 @@ impl ChangeSession<'_> {
         let request = ChangeRequest {
             namespace: self.namespace.to_owned(),
             at_ms: self.authenticator.now().unix_ms,
+            closed_bytes_max: closed_bytes_max(self.tables.budget(), self.namespace),
             actor: self.actor(),
             comment: comment.trim().to_owned(),
             operation,

@@ -1,10 +1,14 @@
 //! Validates the names of users, roles and resources for the HTTP API and the admin socket.
 
+use nacre_shards::auth::api_token::USER_PREFIX;
 use nacre_shards::durable::identity::change::{IdentityChange, ValidationError};
 
 /// [`IdentityChange::check`], with a separate message for control characters.
 pub fn check(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
     let names = match *change {
+        IdentityChange::CreateUser { name, .. } if name.starts_with(USER_PREFIX) => {
+            return Err(format!("username is illegal, the prefix {USER_PREFIX} is reserved").into());
+        }
         IdentityChange::CreateUser { name, .. }
         | IdentityChange::SetPassword { name, .. }
         | IdentityChange::DeleteUser { name } => [("username", name), ("", "")],

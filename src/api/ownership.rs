@@ -16,7 +16,7 @@ use nacre_shards::durable::ownership;
 /// Maximum attempts to update a record that is being changed concurrently.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Commits a user change through `put`, together with its effect on resource ownership.
+/// Commits a user change through `put`, together with its effect on ownership and API tokens.
 pub async fn commit<E>(
     tables: &Tables,
     change: IdentityChange<'_>,
@@ -27,6 +27,13 @@ pub async fn commit<E>(
         && let Some(rejection) = clear_owner(tables, name, put).await?
     {
         return Ok(rejection);
+    }
+    if let IdentityChange::RemoveRole { role, user: "" } = change {
+        // The role's permissions outlive it, so its tokens would keep them.
+        let identities = tables.identities().load_full();
+        for (name, _) in identities.api_tokens().iter().filter(|(_, token)| token.role == role) {
+            put(Command::RevokeToken { name }.encode()).await?;
+        }
     }
     let reply = put(Command::Identity(change).encode()).await?;
     match (change, &reply) {

@@ -281,7 +281,7 @@ impl Submission {
             Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => Outcome::from_status(200, ""),
             Ok(CommandReply::Rejected(rejection)) => {
                 let status = read::to_call_error(rejection.clone()).reason.number();
-                Outcome { status, result: "rejected", reason: &rejection.text }
+                Outcome::from_status(status, &rejection.text)
             }
             Err(error @ CommitError::Unknown) => Outcome::unknown(error.message()),
             Err(error) => Outcome::from_status(503, error.message()),

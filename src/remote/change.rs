@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 const PATH: &str = "/v3/console/cs/change";
+pub const LIST_PATH: &str = "/v3/console/cs/change/list";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
@@ -25,6 +26,10 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
         ChangeCommand::Publish { target, bypass, wait, wait_timeout } => {
             let change = act(session, target, if *bypass { "bypass" } else { "publish" })?;
             return finish(session, change, wait.then_some(*wait_timeout));
+        }
+        ChangeCommand::Delete(target) => {
+            act(session, target, "delete")?;
+            json!({ "id": target.id, "state": "deleted" })
         }
         ChangeCommand::Approve(target) => act(session, target, "approve")?,
         ChangeCommand::Pause(target) => act(session, target, "pause")?,
@@ -64,7 +69,7 @@ fn get(session: &Session, id: u64) -> Result<Value, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace), ("id", &id.to_string())])
 }
 
-fn act(session: &Session, target: &Target, action: &str) -> Result<Value, Error> {
+pub fn act(session: &Session, target: &Target, action: &str) -> Result<Value, Error> {
     // An advance names its stage, so that a retry on another node cannot skip a second one.
     let stage = (action == "advance").then(|| get(session, target.id)).transpose()?;
     let stage = stage.map(|change| cell(&change["stage"])).unwrap_or_default();
@@ -87,14 +92,15 @@ fn roll_back(session: &Session, target: &Target) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::Conflict(format!(
-        "nothing was reverted, because the configs have changed since; review draft {}",
+        "nothing was reverted yet: draft {} needs a review, because it undoes a revert or its \
+         configs have changed since",
         change["id"]
     )))
 }
 
 fn list(session: &Session, all: bool) -> Result<(), Error> {
     let pairs = [("namespaceId", &*session.namespace), ("open", &*(!all).to_string())];
-    let changes: Value = session.client.get(&format!("{PATH}/list"), &pairs)?;
+    let changes: Value = session.client.get(LIST_PATH, &pairs)?;
     let row = |it: &Value| {
         let [id, author, comment] = ["id", "author", "comment"].map(|field| cell(&it[field]));
         let configs = elements(&it["items"]).count().to_string();

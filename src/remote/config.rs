@@ -190,6 +190,11 @@ fn apply_change(
     comment: Option<&str>,
     mode: &WriteMode,
 ) -> Result<(), Error> {
+    if let Some(id) = current.as_ref().and_then(|config| config.rollout) {
+        return Err(Error::Conflict(format!(
+            "change {id} is rolling out {key}; wait for it, or run: nacre change rollback {id}"
+        )));
+    }
     let old = current.as_ref().map(|config| (&*config.content, &config.metadata));
     let action = match (old, new) {
         _ if old == new => "unchanged",

@@ -4,6 +4,7 @@ mod batch;
 mod directory;
 mod names;
 mod order;
+mod pending;
 mod plan;
 mod report;
 mod revision;
@@ -130,13 +131,15 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
         let conflicts = listing("warning: apply will fail with conflicts", &conflicts);
         note_lines(&format!("{conflicts}\n{}", conflict_hint(session, diff, &workspace)));
     }
+    let superseded = pending::superseded(session, &workspace, diff.scope.group.as_deref())?;
+    superseded.iter().for_each(|change| note(&format!("apply would cancel change {}", change.id)));
     let detects_drift = workspace.unsupported.is_none();
     let json =
         json!({ "changes": changes, "source": workspace.source, "detectsDrift": detects_drift });
     // Only a diff that was printed counts as reviewed.
     session.output.print(&json, || text)?;
     workspace.save()?;
-    Ok(if changes.is_empty() { SUCCESS } else { NEGATIVE })
+    Ok(if changes.is_empty() && superseded.is_empty() { SUCCESS } else { NEGATIVE })
 }
 
 pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Result<(), Error> {
@@ -147,10 +150,18 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         workspace.check_target("run config diff first")?;
     }
     check_deletions(&workspace.items, apply.max_deletions)?;
-    let remedy = conflict_hint(session, &apply.changes, &workspace);
+    let mut remedy = conflict_hint(session, &apply.changes, &workspace);
+    if apply.proposal.is_requested() {
+        remedy += "\nRepeat --propose or --rollout there; otherwise apply publishes directly.";
+    }
     let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
-    let is_proposal = apply.proposal.propose || apply.proposal.rollout.is_some();
-    if is_proposal && workspace.items.iter().any(|item| item.action.is_write()) {
+    for change in pending::superseded(session, &workspace, apply.changes.scope.group.as_deref())? {
+        match mode.dry_run {
+            true => note(&format!("apply would cancel change {}", change.id)),
+            false => pending::cancel(session, change)?,
+        }
+    }
+    if apply.proposal.is_requested() && workspace.items.iter().any(|item| item.action.is_write()) {
         return upload::propose(session, &mut workspace, apply, &mut report);
     }
     if apply.comment.is_some() {

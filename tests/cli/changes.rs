@@ -1,6 +1,6 @@
 //! A pipeline that proposes changes with an API token.
 
-use super::support::{Cli, assert_contains};
+use super::support::{Cli, assert_contains, start};
 use nacre_testkit::auth_checks::Node;
 
 #[test]
@@ -36,6 +36,22 @@ fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
     assert_eq!(pipeline.get("a"), "new\n");
     pipeline.fails(5, "config apply configs --propose", "conflicts");
     assert_eq!(pipeline.json("change list --all").as_array().unwrap().len(), 3);
-    admin.ok("token revoke ci");
+    node.admin_ok("DELETE", "/v3/auth/role?role=deploy");
     pipeline.fails(4, "change list", "the token was rejected");
+    admin.fails(1, "token revoke ci", "does not exist");
+}
+
+#[test]
+fn restoring_a_file_cancels_its_rollout() {
+    let (_server, cli) = start();
+    let edit = |content| cli.write("configs/DEFAULT_GROUP/a", content);
+    edit("good");
+    cli.ok("config apply configs");
+    edit("bad");
+    cli.ok("config apply configs --rollout 1:1h");
+    cli.fails(5, "config delete a", "nacre change rollback 1");
+    edit("good");
+    cli.fails(1, "config diff configs", "would cancel change 1");
+    cli.ok("config apply configs");
+    assert_eq!(cli.json("change show 1")["state"], "rolled-back");
 }

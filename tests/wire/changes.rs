@@ -215,6 +215,19 @@ fn a_good_rollout_completes_and_one_that_stops_its_client_is_rolled_back() {
 }
 
 #[test]
+fn closed_changes_do_not_fill_the_storage_quota() {
+    let node = Node::start(&["-D", "nacre.quota.stored-bytes=*=100000"].map(str::to_owned));
+    node.admin_ok("POST", &format!("{CONFIG}&content=0"));
+    let mut base = "0".to_owned();
+    for content in (1..=9).map(|digit| digit.to_string().repeat(10_000)) {
+        let draft = json!({ "items": items(&base, &content) });
+        let change = send_json(&node, "POST", CHANGE, &node.admin, &draft).data();
+        assert_eq!(act(&node, &node.admin, &change, "publish").data()["state"], "completed");
+        base = content;
+    }
+}
+
+#[test]
 fn an_api_token_has_its_role_until_it_expires_or_is_revoked() {
     let mut node = Node::start(&[]);
     node.create_user("deploy", "dev:g:*", "rw");

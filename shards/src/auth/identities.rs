@@ -138,7 +138,7 @@ impl Identities {
     }
 
     /// The API token that acts under this user name.
-    fn api_token(&self, user: &str) -> Option<&ApiToken> {
+    pub fn api_token(&self, user: &str) -> Option<&ApiToken> {
         self.api_tokens.get(user.strip_prefix(USER_PREFIX)?)
     }
 

@@ -87,6 +87,7 @@ named! {
         NotDelivered = (7, "not-delivered"),
         InstancesLost = (8, "instances-lost"),
         WriteRejected = (9, "write-rejected"),
+        ApproverRemoved = (10, "approver-removed"),
     }
 }
 
@@ -97,6 +98,8 @@ encoded! {
         pub user: String,
         pub roles: Vec<String>,
         pub ip: String,
+        /// The user who has created the caller's API token.
+        pub token_creator: Option<String>,
     }
 }
 
@@ -175,6 +178,8 @@ encoded! {
         /// All users who have saved the draft, including the author.
         pub editors: Vec<String>,
         pub comment: String,
+        /// The directory that `config apply` has submitted, or empty.
+        pub source: String,
         pub digest: Digest,
         pub items: Vec<ChangeItem>,
         pub plan: Option<Plan>,

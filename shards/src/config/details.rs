@@ -50,6 +50,23 @@ impl<'a> Details<'a> {
         ]
     }
 
+    /// Takes from `current` each user-editable attribute that `self` has not changed from `base`.
+    pub fn merge(self, base: Self, current: Self) -> Self {
+        let pick = |field: fn(Self) -> &'a str| {
+            field(if field(self) == field(base) { current } else { self })
+        };
+        Self {
+            config_type: pick(|it| it.config_type),
+            app_name: pick(|it| it.app_name),
+            tags: pick(|it| it.tags),
+            description: pick(|it| it.description),
+            usage: pick(|it| it.usage),
+            effect: pick(|it| it.effect),
+            schema: pick(|it| it.schema),
+            ..self
+        }
+    }
+
     /// The total length of all fields.
     pub fn bytes(&self) -> usize {
         self.fields().iter().map(|text| text.len()).sum()

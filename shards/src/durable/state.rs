@@ -59,7 +59,7 @@ impl ReplicatedState {
         let before = self.cx.revision;
         self.cx.cluster_version = self.cluster_version();
         let reply = match Command::decode(command) {
-            Ok(command) => self.kinds.apply(&command, &mut self.cx),
+            Ok(command) => self.apply_decoded(&command),
             Err(reason) => CommandReply::rejected(Code::ServerError, reason),
         };
         records.append(&mut self.cx.records);
@@ -67,6 +67,16 @@ impl ReplicatedState {
             records.push(record::revision(self.cx.revision));
         }
         reply
+    }
+
+    fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
+        match (self.kinds.apply(command, &mut self.cx), command) {
+            (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
+                self.kinds.configs.remove_approver(command, &mut self.cx);
+                self.cx.done()
+            }
+            (reply, _) => reply,
+        }
     }
 
     /// Makes applied changes visible to readers, and returns those that every core must be notified

@@ -29,6 +29,8 @@ pub fn table(name: &str) -> &str {
         "metadata" => "service metadata record",
         "identity" => "user or permission record",
         "global" => "internal state record",
+        "change" => "change or policy record",
+        "apitoken" => "API token",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,

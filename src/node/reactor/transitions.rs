@@ -6,7 +6,7 @@
 use crate::audit::{Request, Submission};
 use crate::hooks::webhook::Queue;
 use crate::hooks::webhook::event::Write;
-use nacre_shards::config::change::EventKind;
+use nacre_shards::config::change::{ChangeEvent, EventKind, Reason};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::changes::contents;
@@ -18,14 +18,13 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
     if !changes.may_have_transitions(revision) {
         return;
     }
-    let Some((namespace, at_ms)) = namespace_and_time(command) else { return };
-    // A command without effect returns the revision of an earlier one, but has another time.
-    let transitions = changes.transitions(namespace, revision).filter(|it| it.1.at_ms == at_ms);
+    let Ok(command) = Command::decode(command) else { return };
+    let transitions = changes.transitions(revision).filter(|(_, event)| is_cause(command, event));
     let reply = CommandReply::Done { revision };
     for (stored, event) in transitions {
         let request = Request::record_transition(&stored.change, event);
         if event.kind == EventKind::Completed {
-            let command = &contents::completion(stored, at_ms);
+            let command = &contents::completion(stored, event.at_ms);
             if let Some(submission) = Submission::new(Some(request), command) {
                 submission.finish(Ok(&reply));
             }
@@ -36,9 +35,17 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
     }
 }
 
-fn namespace_and_time(command: &[u8]) -> Option<(&str, u64)> {
-    match Command::decode(command).ok()? {
-        Command::Change(change) => Some((change.namespace(), change.request().at_ms)),
-        write => write.flatten().last()?.config_write().map(|it| (it.0.namespace, it.1)),
+/// A command without effect returns the revision of an earlier one, so the revision is not enough.
+fn is_cause(command: Command<'_>, event: &ChangeEvent) -> bool {
+    match command {
+        Command::Change(change) => change.request().at_ms == event.at_ms,
+        Command::Identity(_) | Command::RevokeToken { .. } => {
+            event.reason == Reason::ApproverRemoved
+        }
+        write => write
+            .flatten()
+            .iter()
+            .filter_map(Command::config_write)
+            .any(|(_, at_ms, _)| at_ms == event.at_ms),
     }
 }

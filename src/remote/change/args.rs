@@ -45,6 +45,8 @@ pub enum ChangeCommand {
     Advance(Target),
     /// Close a draft without publishing it
     Withdraw(Target),
+    /// Delete a closed change, which frees its storage; administrators only
+    Delete(Target),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -71,6 +73,12 @@ pub struct Proposal {
     /// Service whose instances must stay healthy; may be repeated [default: all of the namespace]
     #[arg(long, value_name = "[GROUP@@]NAME", value_parser = service, requires = "rollout")]
     pub watch_service: Vec<ServiceName>,
+}
+
+impl Proposal {
+    pub fn is_requested(&self) -> bool {
+        self.propose || self.rollout.is_some()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]

@@ -79,6 +79,9 @@ pub struct Config {
     pub encrypted_data_key: String,
     #[serde(default, skip_serializing)]
     pub gray_names: Vec<String>,
+    /// The id of the change that is rolling out new content.
+    #[serde(default, skip_serializing)]
+    pub rollout: Option<u64>,
     /// The server could not decrypt `content`.
     #[serde(default, skip_serializing)]
     pub is_ciphertext: bool,

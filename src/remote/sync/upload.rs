@@ -84,6 +84,7 @@ pub fn propose(
     for Item { versions, .. } in items {
         versions.record.proposed = Some(versions.file.clone().unwrap_or_default());
     }
+    workspace.set_applied();
     workspace.save()?;
     let submitted = change::submit(session, &workspace.source, draft, &apply.proposal)?;
     workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));

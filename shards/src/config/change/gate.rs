@@ -41,7 +41,7 @@ encoded! {
     }
 }
 
-/// The listeners of one address on the configs of a change.
+/// The listeners of one address on the configs of a change, except those of gray releases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ListenerCounts {
     pub total: u32,
@@ -66,8 +66,16 @@ impl Observation {
         sum.updated = sum.updated.saturating_add(counts.updated);
     }
 
-    pub fn selected(&self, change: &Change) -> impl Iterator<Item = &ListenerCounts> {
-        self.listeners.range(..(change.progress.threshold, String::new())).map(|(_, it)| it)
+    /// The addresses that can receive the change, in rollout order, with their positions.
+    pub fn candidates(&self) -> impl Iterator<Item = (u64, &str, ListenerCounts)> {
+        let all = self.listeners.iter().filter(|(_, counts)| counts.total > 0);
+        all.map(|((position, ip), counts)| (*position, &**ip, *counts))
+    }
+
+    pub fn selected(&self, change: &Change) -> impl Iterator<Item = ListenerCounts> {
+        let selected =
+            self.candidates().take_while(|(position, ..)| *position < change.progress.threshold);
+        selected.map(|(.., counts)| counts)
     }
 
     fn healthy_at(&self, ip: &str) -> Option<u32> {
@@ -217,7 +225,7 @@ fn blocker(
     let (total, updated) = observed.selected(change).fold((0, 0), |(total, updated), counts| {
         (total + u64::from(counts.total), updated + u64::from(counts.updated))
     });
-    if observed.listeners.is_empty() || (change.progress.stage > 0 && total == 0) {
+    if observed.candidates().next().is_none() || (change.progress.stage > 0 && total == 0) {
         return Some((Reason::NoListeners, "no selected client listens to the configs".to_owned()));
     }
     (updated * 100 < total * DELIVERED_PERCENT_MIN).then(|| {
@@ -229,19 +237,18 @@ fn next_stage(change: &Change, observed: &Observation) -> (Step, String) {
     let Some(stage) = change.stages().get(change.progress.stage as usize) else {
         return (Step::Complete, String::new());
     };
-    let positions: Vec<_> = observed.listeners.keys().map(|(position, _)| *position).collect();
+    let (positions, addresses): (Vec<_>, Vec<_>) =
+        observed.candidates().map(|(position, ip, _)| (position, ip)).unzip();
     let threshold = stage.size.threshold(&positions).max(change.progress.threshold);
-    let sample = |((_, ip), _): (&(u64, String), _)| Sample {
-        ip: ip.clone(),
-        healthy: observed.healthy_at(ip).unwrap_or(0),
-    };
-    let (all, boundary) = (&observed.listeners, (threshold, String::new()));
+    let sample =
+        |ip: &&str| Sample { ip: (*ip).to_owned(), healthy: observed.healthy_at(ip).unwrap_or(0) };
+    let selected = positions.partition_point(|position| *position < threshold);
     let baseline = Baseline {
         // In reverse, so that the sample has the addresses that this stage adds.
-        selected: all.range(..boundary.clone()).rev().take(SAMPLE_MAX).map(sample).collect(),
-        control: all.range(boundary..).take(SAMPLE_MAX).map(sample).collect(),
+        selected: addresses[..selected].iter().rev().take(SAMPLE_MAX).map(sample).collect(),
+        control: addresses[selected..].iter().take(SAMPLE_MAX).map(sample).collect(),
     };
-    let selected = positions.partition_point(|position| *position < threshold);
+
     let text = format!("{selected} of {} addresses are selected", positions.len());
     (Step::StartStage { threshold, baseline }, text)
 }

@@ -1,5 +1,7 @@
 //! Limits of changes and policies. Commands depend on them, so they must be equal on all nodes.
 
+use crate::budget::Budget;
+
 pub const ITEMS_MAX: usize = 100;
 
 /// Maximum drafts and rollouts per namespace.
@@ -11,7 +13,14 @@ pub const ROLLOUTS_MAX: usize = 10;
 /// Maximum number and size of a namespace's closed changes. The oldest are removed first, and the
 /// newest is always kept.
 pub const CLOSED_MAX: usize = 100;
-pub const CLOSED_BYTES_MAX: usize = 16 << 20;
+pub const CLOSED_BYTES_MAX: u64 = 16 << 20;
+
+/// The size limit of closed changes that this node puts in its commands. It leaves most of the
+/// namespace's storage to its configs.
+pub fn closed_bytes_max(budget: &Budget, namespace: &str) -> u64 {
+    let quota = budget.storage_quota(namespace).unwrap_or(u64::MAX);
+    CLOSED_BYTES_MAX.min(quota / 10).min(budget.state_limit() / 100)
+}
 
 /// Maximum events of a change. The oldest after its creation is removed.
 pub const EVENTS_MAX: usize = 100;

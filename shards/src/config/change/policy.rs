@@ -67,6 +67,12 @@ impl Policy {
     }
 }
 
+impl Actor {
+    fn acts_for(&self, user: &str) -> bool {
+        self.user == user || self.token_creator.as_deref() == Some(user)
+    }
+}
+
 fn has_any_role(actor: &Actor, roles: &[String]) -> bool {
     actor.roles.iter().any(|role| roles.contains(role))
 }
@@ -79,7 +85,7 @@ pub enum ActionError {
     Anonymous,
     #[error("it was edited without authentication, so its editors are unknown")]
     AnonymousEditor,
-    #[error("a user who has edited it cannot approve it")]
+    #[error("its editors, and the API tokens that they have created, cannot approve it")]
     OwnChange,
     #[error("the user has already approved it")]
     AlreadyApproved,
@@ -181,9 +187,12 @@ impl<'a> Review<'a> {
             Err(ActionError::Anonymous)
         } else if editors.iter().any(String::is_empty) {
             Err(ActionError::AnonymousEditor)
-        } else if editors.contains(&actor.user) {
+        } else if editors.iter().any(|editor| actor.acts_for(editor)) {
             Err(ActionError::OwnChange)
-        } else if approvals.iter().any(|it| it.approver.user == actor.user) {
+        } else if approvals
+            .iter()
+            .any(|it| actor.acts_for(&it.approver.user) || it.approver.acts_for(&actor.user))
+        {
             Err(ActionError::AlreadyApproved)
         } else if !counts && !self.policies.is_empty() {
             Err(ActionError::NotApprover)

@@ -56,6 +56,12 @@ impl ChangeTable {
         self.namespaces.get(namespace).into_iter().flat_map(|all| all.changes.values())
     }
 
+    /// The id of the change whose rollout includes this config.
+    pub fn rollout_of(&self, name: ConfigName<'_>) -> Option<u64> {
+        let mut all = self.in_namespace(name.namespace).map(|stored| &stored.change);
+        all.find(|it| it.state.has_rollout() && it.names().any(|it| it == name)).map(|it| it.id)
+    }
+
     /// The id of the change that has reverted this one, or is drafted to.
     pub fn revert_of(&self, change: &Change) -> Option<u64> {
         let mut all = self.in_namespace(&change.namespace).map(|stored| &stored.change);
@@ -72,13 +78,12 @@ impl ChangeTable {
         revision <= self.revision
     }
 
-    /// The transitions in a namespace that have this revision.
+    /// The transitions that have this revision.
     pub fn transitions(
         &self,
-        namespace: &str,
         revision: u64,
     ) -> impl Iterator<Item = (&Arc<StoredChange>, &ChangeEvent)> + use<'_> {
-        self.in_namespace(namespace).flat_map(move |stored| {
+        self.all().filter(move |it| it.change.revision() >= revision).flat_map(move |stored| {
             let events = stored.change.events.iter().filter(move |it| it.revision == revision);
             events.map(move |event| (stored, event))
         })

@@ -98,7 +98,27 @@ pub(super) fn undo(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes {
         };
         builder.write(md5, &command);
     }
-    builder.finish(batch.namespace, "", None)
+    // The copy has no spare capacity.
+    Bytes::copy_from_slice(&builder.finish(batch.namespace, "", None))
+}
+
+/// Keeps the attributes that were edited after the draft was saved, unless the draft modifies them.
+/// `bases` has the current variant for each item.
+pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Variant>]) {
+    let Some(batch) = decode(&stored.batch) else { return };
+    let mut builder = BatchBuilder::default();
+    for ((item, original), current) in batch.items().zip(items(&stored.undo)).zip(bases) {
+        let Some(mut command) = item.command() else { continue };
+        if let (Command::Publish(draft), Operation::Publish(original), Some(current)) =
+            (&mut command, original.operation, current)
+        {
+            draft.details = draft.details.merge(original.details, current.details());
+        }
+        builder.write(item.base, &command.encode());
+    }
+    let merged = builder.finish(batch.namespace, batch.source, None);
+    stored.undo = undo(&batch, bases);
+    stored.batch = Bytes::copy_from_slice(&merged);
 }
 
 /// The batch that completes a change at this time, attributed to its author.

@@ -11,8 +11,14 @@ use bytes::Bytes;
 pub fn commands(namespace: &str, batch: &[u8]) -> [Bytes; 4] {
     let request = |user: &str, operation| ChangeRequest {
         at_ms: 10,
+        closed_bytes_max: 1 << 20,
         namespace: namespace.to_owned(),
-        actor: Actor { user: user.to_owned(), roles: vec!["ops".to_owned()], ip: "::1".to_owned() },
+        actor: Actor {
+            user: user.to_owned(),
+            roles: vec!["ops".to_owned()],
+            ip: "::1".to_owned(),
+            token_creator: None,
+        },
         comment: "why".to_owned(),
         operation,
     };

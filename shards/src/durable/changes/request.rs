@@ -33,6 +33,8 @@ encoded! {
     pub struct ChangeRequest {
         pub namespace: String,
         pub at_ms: u64,
+        /// The size to which the namespace's closed changes are reduced.
+        pub closed_bytes_max: u64,
         pub actor: Actor,
         pub comment: String,
         pub operation: ChangeOperation,

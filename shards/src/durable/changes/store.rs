@@ -3,7 +3,7 @@
 use crate::budget::usage::Amount;
 use crate::codec::fields::{Field, encoded};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::config::change::limits::{CLOSED_BYTES_MAX, CLOSED_MAX};
+use crate::config::change::limits::CLOSED_MAX;
 use crate::config::change::policy::Policy;
 use crate::config::change::table::{ChangeTable, NamespaceChanges, StoredChange};
 use crate::config::table::Tables;
@@ -84,7 +84,7 @@ impl ChangeStore {
     }
 
     /// Stores the changes that one command has modified, and gives their new events its revision.
-    pub fn commit(&mut self, namespace: &str, modified: Vec<StoredChange>, cx: &mut ApplyContext) {
+    pub fn commit(&mut self, modified: Vec<StoredChange>, cx: &mut ApplyContext) {
         if modified.is_empty() {
             return;
         }
@@ -93,7 +93,7 @@ impl ChangeStore {
         for mut stored in modified {
             let new_events = stored.change.events.iter_mut().filter(|event| event.revision == 0);
             new_events.for_each(|event| event.revision = cx.revision);
-            let id = stored.change.id;
+            let (namespace, id) = (&*stored.change.namespace.clone(), stored.change.id);
             if id > self.last_id {
                 self.last_id = id;
                 cx.records.push(RecordKey::LastId.put(&|writer| writer.u64(id)));
@@ -107,7 +107,6 @@ impl ChangeStore {
             }
             self.replace(namespace, id, Some(stored), cx);
         }
-        self.evict_closed(namespace, cx);
     }
 
     pub fn remove(&mut self, namespace: &str, id: u64, cx: &mut ApplyContext) {
@@ -118,15 +117,15 @@ impl ChangeStore {
         self.replace(namespace, id, None, cx);
     }
 
-    fn evict_closed(&mut self, namespace: &str, cx: &mut ApplyContext) {
+    pub fn evict_closed(&mut self, namespace: &str, bytes_max: u64, cx: &mut ApplyContext) {
         let all = self.table.in_namespace(namespace);
         let mut closed: Vec<_> = all.filter(|it| !it.change.state.is_open()).cloned().collect();
         closed.sort_by_key(|stored| Reverse(stored.change.revision()));
         let newest = closed.first().map_or(0, |stored| stored.change.revision());
         let mut bytes = 0;
         for (newer, stored) in closed.iter().enumerate() {
-            bytes += content_bytes(stored);
-            let is_over_limit = newer >= CLOSED_MAX || bytes > CLOSED_BYTES_MAX;
+            bytes += footprint(stored) as u64;
+            let is_over_limit = newer >= CLOSED_MAX || bytes > bytes_max;
             if is_over_limit && stored.change.revision() < newest {
                 self.remove(namespace, stored.change.id, cx);
             }

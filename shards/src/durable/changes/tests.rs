@@ -9,6 +9,8 @@ use crate::config::change::limits::*;
 use crate::config::change::plan::{ALL_ADDRESSES, Baseline, position};
 use crate::config::change::policy::Policy;
 use crate::config::change::{Change, ChangeState, Reason};
+use crate::durable::command::Command;
+use crate::durable::identity::change::IdentityChange;
 use crate::durable::state::ReplicatedState;
 use crate::durable::{Table, api_tokens, kinds};
 use fixture::{Replicas, name, plan, policy};
@@ -47,6 +49,43 @@ fn only_the_latest_change_is_reverted_without_approval() {
     replicas.act("ann", &changes[2], Revert).unwrap();
     assert_eq!(replicas.formal("p").unwrap(), "2");
     assert_eq!(replicas.act("ann", &changes[2], Revert), Err(Code::ResourceConflict));
+    replicas.act("ann", &replicas.change(5), Revert).unwrap();
+    assert_eq!(replicas.change(6).state, ChangeState::Draft);
+}
+
+#[test]
+fn an_editors_token_and_a_deleted_user_do_not_count_as_approvers() {
+    let mut replicas = Replicas::new(&["p"], policy(1));
+    let change = replicas.save("ann", None, &[("p", "1")], None).unwrap();
+    assert_eq!(replicas.act("api-token:ann", &change, Approve), Err(Code::AccessDenied));
+    for removal in [
+        IdentityChange::DeleteUser { name: "bo" },
+        IdentityChange::RemoveRole { role: "bo", user: "" },
+    ] {
+        replicas.act("bo", &change, Approve).unwrap();
+        replicas.apply(&Command::Identity(removal).encode()).unwrap();
+        assert_eq!(replicas.act("ann", &change, Publish), Err(Code::AccessDenied));
+    }
+}
+
+#[test]
+fn a_publish_and_a_revert_keep_later_edits_of_attributes() {
+    let mut replicas = Replicas::new(&["a"], policy(1));
+    let change = replicas.save("ann", None, &[("a", "1")], None).unwrap();
+    for (content, action) in [("0", Publish), ("1", Revert)] {
+        replicas.write("bo", "a", content, &[("desc", action.name())]).unwrap();
+        replicas.act("ann", &change, action).unwrap();
+        let formal = replicas.states[0].tables().get(name("a")).unwrap().formal.clone().unwrap();
+        assert!(formal.content() != content && formal.details().description == action.name());
+    }
+}
+
+#[test]
+fn publishing_the_base_again_ends_a_rollout() {
+    let mut replicas = Replicas::new(&["a"], policy(1));
+    start_rollout(&mut replicas, "a").unwrap();
+    replicas.write("bo", "a", "0", &[]).unwrap();
+    assert_eq!(replicas.change(1).state, ChangeState::RolledBack);
 }
 
 #[test]

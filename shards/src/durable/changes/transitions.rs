@@ -43,8 +43,12 @@ impl Configs {
             ChangeOperation::Step { id, revision, step } => transaction.step(*id, *revision, step),
         };
         let modified = transaction.modified;
-        self.changes.commit(&request.namespace, modified, cx);
-        result.err().unwrap_or_else(|| cx.done())
+        if let Err(rejection) = result {
+            return rejection;
+        }
+        self.changes.commit(modified, cx);
+        self.changes.evict_closed(&request.namespace, request.closed_bytes_max, cx);
+        cx.done()
     }
 }
 
@@ -182,8 +186,8 @@ impl<'a> Transaction<'a> {
             return invalid("each item must publish a config, or delete one that exists");
         }
         let (items, plan) = (batch.items().map(contents::summarize).collect(), plan.clone());
-        let comment = self.request.comment.clone();
-        let mut change = Change { digest, plan, items, comment, reverts: None, ..old };
+        let (comment, source) = (self.request.comment.clone(), batch.source.to_owned());
+        let mut change = Change { digest, plan, items, comment, source, reverts: None, ..old };
         self.check_edit(&change)?;
         if !change.editors.contains(&self.request.actor.user) {
             change.editors.push(self.request.actor.user.clone());
@@ -196,7 +200,7 @@ impl<'a> Transaction<'a> {
         let bases: Vec<_> = change.names().map(|name| self.configs.formal(name)).collect();
         let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().bytes());
         check_limit(replaced.sum(), BATCH_BYTES_MAX, "bytes of replaced content per change")?;
-        let undo = Bytes::copy_from_slice(&contents::undo(&batch, &bases));
+        let undo = contents::undo(&batch, &bases);
         self.configs.record_apply(&batch, self.cx)?;
         change.transition(kind, self.cause(Reason::User));
         self.modified.push(StoredChange { change, batch: Bytes::copy_from_slice(encoded), undo });
@@ -269,8 +273,11 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    fn complete(&mut self, stored: StoredChange, reason: Reason) -> Checked {
+    fn complete(&mut self, mut stored: StoredChange, reason: Reason) -> Checked {
         let ChangeRequest { at_ms, namespace, .. } = self.request;
+        self.check_bases(&stored.change)?;
+        let bases: Vec<_> = stored.change.names().map(|name| self.configs.formal(name)).collect();
+        contents::merge_attributes(&mut stored, &bases);
         let batch = contents::completion(&stored, *at_ms);
         let reply = self.configs.apply_batch(&decode(&batch)?, self.cx);
         if matches!(reply, CommandReply::Rejected(_)) {
@@ -303,8 +310,11 @@ impl<'a> Transaction<'a> {
         let is_latest = self.configs.stale_item(&change).is_none()
             && !later().any(|it| it.state == ChangeState::Completed && it.overlaps(&original));
 
+        // Undoing a revert publishes content that a user has rejected, so it is reviewed again.
+        let needs_review = original.reverts.is_some()
+            && self.configs.changes.table.review(&change).approvals_missing() > 0;
         let stored = StoredChange { change, batch: undo, undo: batch };
-        if is_latest {
+        if is_latest && !needs_review {
             return self.complete(stored, Reason::User);
         }
         self.check_open_limit().map(|()| self.modified.push(stored))

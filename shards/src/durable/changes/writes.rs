@@ -1,16 +1,18 @@
 //! The interaction of changes with config writes: policies, rollout variants and stale bases.
 
+use crate::auth::api_token::USER_PREFIX;
 use crate::config::change::limits::EVENTS_MAX;
 use crate::config::change::table::{ChangeTable, StoredChange};
 use crate::config::change::{
-    Change, ChangeEvent, ChangeItem, ChangeState, EventKind, Progress, Reason, plan,
+    Actor, Change, ChangeEvent, ChangeItem, ChangeState, EventKind, Progress, Reason, plan,
 };
 use crate::config::entry::{self, Entry, Gray, Variant, VariantDraft};
 use crate::config::gray::{Rule, RuleKind};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::contents;
-use crate::durable::command::Command;
+use crate::durable::command::{Command, Publish};
 use crate::durable::configs::Configs;
+use crate::durable::identity::change::IdentityChange;
 use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
 use crate::key::ConfigName;
@@ -106,18 +108,22 @@ impl Configs {
             {
                 return rejection;
             }
-            names.insert(name);
+            let is_gray = match single {
+                Command::Remove(remove) => !remove.gray.trim().is_empty(),
+                _ => matches!(single, Command::Publish(Publish { gray: Some(_), .. })),
+            };
+            names.extend((!is_gray).then_some(name));
             at_ms = time;
         }
         if let rejection @ CommandReply::Rejected(_) = write(self, cx) {
             return rejection;
         }
         let stale = self.invalidate(namespace, &names, None, at_ms, cx);
-        self.changes.commit(namespace, stale, cx);
+        self.changes.commit(stale, cx);
         cx.done()
     }
 
-    /// Ends the rollouts and voids the approvals whose base a write of `names` has replaced.
+    /// Ends the rollouts of `names`, and voids the approvals whose base their write has replaced.
     /// `writer` is the change that has made the write.
     pub(super) fn invalidate(
         &mut self,
@@ -137,8 +143,12 @@ impl Configs {
         let affected: Vec<_> = all.filter(|it| is_affected(&it.change)).cloned().collect();
         let mut modified = Vec::new();
         for stored in affected {
-            let Some(item) = self.stale_item(&stored.change) else { continue };
-            let text = &format!("{} was modified by another write", item.label());
+            // Publishing the base again also ends a rollout: its writer wants clients to have it.
+            let change = &stored.change;
+            let written = change.items.iter().find(|item| names.contains(&change.name(item)));
+            let item = if change.state.has_rollout() { written } else { self.stale_item(change) };
+            let Some(item) = item else { continue };
+            let text = &format!("another writer has published or deleted {}", item.label());
             let mut stored = StoredChange::clone(&stored);
             let kind = match stored.change.state {
                 ChangeState::Draft => EventKind::ApprovalsVoided,
@@ -150,6 +160,34 @@ impl Configs {
             modified.push(stored);
         }
         modified
+    }
+
+    /// Voids the approvals of each draft with an approver whose access `command` has removed.
+    pub(in crate::durable) fn remove_approver(
+        &mut self,
+        command: &Command<'_>,
+        cx: &mut ApplyContext,
+    ) {
+        let is_removed = |approver: &Actor| match *command {
+            Command::Identity(IdentityChange::DeleteUser { name }) => approver.user == name,
+            Command::Identity(IdentityChange::RemoveRole { role, user }) => {
+                ["", &approver.user].contains(&user) && approver.roles.iter().any(|it| it == role)
+            }
+            Command::RevokeToken { name } => approver.user.strip_prefix(USER_PREFIX) == Some(name),
+            _ => false,
+        };
+        let drafts = self.changes.table.all().filter(|it| it.change.state == ChangeState::Draft);
+        let voided = drafts.filter_map(|stored| {
+            let approval = stored.change.approvals.iter().find(|it| is_removed(&it.approver))?;
+            let text = &format!("{} can no longer approve", approval.approver.user);
+            // These commands carry no time.
+            let at_ms = stored.change.events.last()?.at_ms;
+            let mut stored = StoredChange::clone(stored);
+            let cause = Cause { at_ms, user: "", reason: Reason::ApproverRemoved, text };
+            stored.change.transition(EventKind::ApprovalsVoided, cause);
+            Some(stored)
+        });
+        self.changes.commit(voided.collect(), cx);
     }
 
     pub(super) fn formal(&self, name: ConfigName<'_>) -> Option<&Variant> {

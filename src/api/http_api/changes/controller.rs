@@ -8,6 +8,7 @@ use futures_util::{StreamExt, stream};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::sleep;
 use nacre_shards::config::change::gate::{Gate, Step};
+use nacre_shards::config::change::limits::closed_bytes_max;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, Reason};
 use nacre_shards::durable::answer::CommitError;
@@ -80,6 +81,7 @@ async fn submit(api: &Api, change: &Change, step: Step, text: String) -> Result<
     let request = ChangeRequest {
         namespace: change.namespace.clone(),
         at_ms: api.authenticator.now().unix_ms,
+        closed_bytes_max: closed_bytes_max(api.tables.budget(), &change.namespace),
         actor: Actor::default(),
         comment: text,
         operation: ChangeOperation::Step { id: change.id, revision: change.revision(), step },

@@ -83,6 +83,7 @@ pub fn summary(tables: &Tables, change: &Change, actions: &[&str]) -> Value {
         "author": change.author,
         "editors": change.editors,
         "comment": change.comment,
+        "source": change.source,
         "createTime": change.events.first().map(|event| event.at_ms),
         "modifyTime": change.events.last().map(|event| event.at_ms),
         "digest": hex::encode(change.digest),
@@ -131,7 +132,7 @@ pub fn version(version: Option<(String, Details<'_>)>) -> Value {
 }
 
 pub fn clients(change: &Change, observed: &Observation) -> Value {
-    let rows = observed.listeners.iter().take(CLIENT_ROWS_MAX).map(|((_, ip), counts)| {
+    let rows = observed.candidates().take(CLIENT_ROWS_MAX).map(|(_, ip, counts)| {
         json!({
             "ip": ip,
             "selected": change.selects(ip),
@@ -140,7 +141,7 @@ pub fn clients(change: &Change, observed: &Observation) -> Value {
         })
     });
     json!({
-        "addresses": observed.listeners.len(),
+        "addresses": observed.candidates().count(),
         "selected": observed.selected(change).count(),
         "updated": observed.selected(change).filter(|it| it.updated == it.total).count(),
         "rows": rows.collect::<Value>(),

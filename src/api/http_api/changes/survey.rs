@@ -30,8 +30,8 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
             let md5 = Md5::parse(&md5);
             // A gray release outranks the rollout, so its clients never receive the change.
             let has_release = releases.iter().any(|gray| Some(gray.variant.md5) == md5);
+            let counts = addresses.entry(ip).or_default();
             if !has_release || [item.base, item.md5].contains(&md5) {
-                let counts = addresses.entry(ip).or_default();
                 counts.total += 1;
                 counts.updated += u32::from(md5 == item.md5);
             }

@@ -48,7 +48,10 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
             // nacre adds `hasBeta` and `grayNames`; Nacos' console queries each config's beta.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(render::gray_names);
-            let more = json!({ "hasBeta": has_beta, "grayNames": names });
+            let mut more = json!({ "hasBeta": has_beta, "grayNames": names });
+            if let Some(id) = api.tables.changes().rollout_of(name) {
+                more["rollout"] = id.into();
+            }
             let json = render::merge_fields(render::detail_info(name, formal), more);
             render::detail_with_content(json, name.data_id, formal)?
         }

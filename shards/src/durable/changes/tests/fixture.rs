@@ -128,9 +128,24 @@ impl Replicas {
     }
 
     pub fn request(&mut self, user: &str, operation: ChangeOperation, batch: &[u8]) -> Outcome {
-        let actor = Actor { user: user.into(), roles: vec![user.into()], ip: "::1".into() };
+        let actor = Actor {
+            user: user.into(),
+            roles: vec![user.into()],
+            ip: "::1".into(),
+            token_creator: user.strip_prefix("api-token:").map(Into::into),
+        };
         let (namespace, comment) = ("n".into(), "why".into());
-        self.apply(&ChangeRequest { namespace, at_ms: 2, actor, comment, operation }.encode(batch))
+        self.apply(
+            &ChangeRequest {
+                namespace,
+                at_ms: 2,
+                closed_bytes_max: 1 << 20,
+                actor,
+                comment,
+                operation,
+            }
+            .encode(batch),
+        )
     }
 
     /// Saves a draft of (data ID, content) pairs, based on the current contents.

@@ -1,0 +1,62 @@
+//! The open changes that a source has submitted, and that its files no longer match.
+
+use super::workspace::Workspace;
+use crate::change::{self, args::Target};
+use crate::client::Session;
+use crate::config::api::Key;
+use crate::error::Error;
+use crate::output::note;
+use serde::Deserialize;
+
+#[derive(Deserialize)]
+pub struct OpenChange {
+    pub id: u64,
+    state: String,
+    digest: String,
+    source: String,
+    items: Vec<OpenItem>,
+}
+
+#[derive(Deserialize)]
+struct OpenItem {
+    #[serde(flatten)]
+    key: Key,
+    /// Empty for a deletion.
+    md5: String,
+}
+
+/// The source's open changes that would publish something other than its files.
+pub fn superseded(
+    session: &Session,
+    workspace: &Workspace,
+    group: Option<&str>,
+) -> Result<Vec<OpenChange>, Error> {
+    // An older commit must not cancel the change of a newer one.
+    if workspace.unsupported.is_some() || workspace.outdated.is_some() {
+        return Ok(Vec::new());
+    }
+    let pairs = [("namespaceId", &*session.namespace), ("open", "true")];
+    let mut all: Vec<OpenChange> = match session.client.get_if_supported(change::LIST_PATH, &pairs)
+    {
+        // A user who cannot list the changes cannot have submitted any.
+        Err(Error::Denied(_)) => Vec::new(),
+        all => all.map_err(|error| error.during("failed to list the changes"))?.unwrap_or_default(),
+    };
+    let differs = |open: &OpenItem| {
+        let item = workspace.items.iter().find(|item| item.key == open.key);
+        let file = item.and_then(|item| item.versions.file.as_deref());
+        group.is_none_or(|group| group == open.key.group) && file.unwrap_or_default() != open.md5
+    };
+    all.retain(|change| change.source == workspace.source && change.items.iter().any(differs));
+    Ok(all)
+}
+
+/// Withdraws a draft, or rolls back a rollout.
+pub fn cancel(session: &Session, change: OpenChange) -> Result<(), Error> {
+    let OpenChange { id, state, digest, .. } = change;
+    let action = if matches!(&*state, "draft" | "approved") { "withdraw" } else { "rollback" };
+    let comment = Some("superseded by a later apply of the same source".to_owned());
+    change::act(session, &Target { id, digest: Some(digest), comment }, action)?;
+    note(&format!("cancelled change {id}, which no longer matches the files"));
+    Ok(())
+}
