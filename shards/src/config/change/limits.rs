@@ -10,8 +10,8 @@ pub const OPEN_MAX: usize = 100;
 /// Maximum rollouts per namespace. The leader queries all nodes for each, once a second.
 pub const ROLLOUTS_MAX: usize = 10;
 
-/// Maximum number and size of a namespace's closed changes. The oldest are removed first, and the
-/// newest is always kept.
+/// Maximum number and size of a namespace's closed changes. The newest, and the newest completed
+/// one, are always kept.
 pub const CLOSED_MAX: usize = 100;
 pub const CLOSED_BYTES_MAX: u64 = 16 << 20;
 

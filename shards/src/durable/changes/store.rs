@@ -3,6 +3,7 @@
 use crate::budget::usage::Amount;
 use crate::codec::fields::{Field, encoded};
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::change::ChangeState;
 use crate::config::change::limits::CLOSED_MAX;
 use crate::config::change::policy::Policy;
 use crate::config::change::table::{ChangeTable, NamespaceChanges, StoredChange};
@@ -120,13 +121,16 @@ impl ChangeStore {
     pub fn evict_closed(&mut self, namespace: &str, bytes_max: u64, cx: &mut ApplyContext) {
         let all = self.table.in_namespace(namespace);
         let mut closed: Vec<_> = all.filter(|it| !it.change.state.is_open()).cloned().collect();
-        closed.sort_by_key(|stored| Reverse(stored.change.revision()));
-        let newest = closed.first().map_or(0, |stored| stored.change.revision());
+        // Completed changes have priority, because they can be reverted.
+        closed.sort_by_key(|it| {
+            (it.change.state != ChangeState::Completed, Reverse(it.change.revision()))
+        });
+        let newest = closed.iter().map(|stored| stored.change.revision()).max().unwrap_or(0);
         let mut bytes = 0;
-        for (newer, stored) in closed.iter().enumerate() {
+        for (rank, stored) in closed.iter().enumerate() {
             bytes += footprint(stored) as u64;
-            let is_over_limit = newer >= CLOSED_MAX || bytes > bytes_max;
-            if is_over_limit && stored.change.revision() < newest {
+            let is_over_limit = rank >= CLOSED_MAX || bytes > bytes_max;
+            if is_over_limit && rank > 0 && stored.change.revision() < newest {
                 self.remove(namespace, stored.change.id, cx);
             }
         }

@@ -81,6 +81,16 @@ fn a_publish_and_a_revert_keep_later_edits_of_attributes() {
 }
 
 #[test]
+fn a_large_withdrawn_draft_does_not_evict_completed_changes() {
+    let (mut replicas, large) = (Replicas::new(&[], policy(1)), "x".repeat(1 << 20));
+    for (content, action) in [("1", Publish), ("2", Publish), (&large, Withdraw), ("3", Publish)] {
+        let change = replicas.save("ann", None, &[("a", content)], None).unwrap();
+        replicas.act("ann", &change, action).unwrap();
+    }
+    assert!(replicas.changes().iter().map(|change| change.id).eq([1, 2, 4]));
+}
+
+#[test]
 fn publishing_the_base_again_ends_a_rollout() {
     let mut replicas = Replicas::new(&["a"], policy(1));
     start_rollout(&mut replicas, "a").unwrap();
