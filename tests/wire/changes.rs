@@ -242,6 +242,11 @@ fn an_api_token_has_its_role_until_it_expires_or_is_revoked() {
     {
         assert_eq!(create(&node, &format!("{query}&ttlSeconds=9")).status, status, "{query}");
     }
+    assert_eq!(
+        node.send("POST", "/v3/auth/user?username=api-token:x&password=a-secret", &node.admin)
+            .status,
+        400
+    );
     let session = node.send("POST", "/v3/auth/user/login", &token).json();
     assert!(session["tokenTtl"].as_u64().unwrap() <= 600, "{session}");
     let session = session["accessToken"].as_str().unwrap();

@@ -148,7 +148,7 @@ pub(super) async fn users(api: &Api, input: &Input<'_>) -> Outcome {
                             `/nacos/v1/auth/users/admin` API to init `nacos` users.";
                 return Err(CallError::new(ErrorKind::Conflict, Code::Conflict, text));
             }
-            check_names(&IdentityChange::DeleteUser { name })?;
+            check_names(&IdentityChange::CreateUser { name, hash: Secret("") })?;
             require_local_user(api, name)?;
             let hash = hash(api, input.required("password")?).await?;
             propose(api, IdentityChange::CreateUser { name, hash: Secret(&hash) }).await?;

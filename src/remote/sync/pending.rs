@@ -31,8 +31,7 @@ pub fn superseded(
     workspace: &Workspace,
     group: Option<&str>,
 ) -> Result<Vec<OpenChange>, Error> {
-    // An older commit must not cancel the change of a newer one.
-    if workspace.unsupported.is_some() || workspace.outdated.is_some() {
+    if workspace.unsupported.is_some() {
         return Ok(Vec::new());
     }
     let pairs = [("namespaceId", &*session.namespace), ("open", "true")];
@@ -48,7 +47,15 @@ pub fn superseded(
         group.is_none_or(|group| group == open.key.group) && file.unwrap_or_default() != open.md5
     };
     all.retain(|change| change.source == workspace.source && change.items.iter().any(differs));
-    Ok(all)
+    // An older commit must not cancel the change of a newer one.
+    match workspace.outdated.zip(all.first()) {
+        Some((outdated, change)) => Err(Error::Conflict(format!(
+            "the files differ from open change {}, and {}",
+            change.id,
+            outdated.reason()
+        ))),
+        None => Ok(all),
+    }
 }
 
 /// Withdraws a draft, or rolls back a rollout.

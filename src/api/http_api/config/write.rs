@@ -7,6 +7,7 @@ use super::{
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, encoding, memory, response};
+use nacre_proto::code::Code;
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
 use nacre_runtime::heap::Reservation;
@@ -107,6 +108,10 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let Some(formal) = entry.as_ref().and_then(|entry| entry.formal.as_ref()) else {
         return Err(config_not_found().into());
     };
+    if let Some(id) = api.tables.changes().rollout_of(name) {
+        let text = format!("change {id} is rolling out this config, and a publish would end that");
+        return Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text).into());
+    }
     let details = formal.details();
     let content = reserve_rewrite(formal).map(|_reservation| formal.content().into_owned())?;
     let mut request = parts.publish_request(content);
