@@ -12,5 +12,6 @@ pub mod md5;
 pub mod names;
 pub mod rules;
 pub mod search;
+pub mod sharing;
 pub mod switches;
 pub mod table;

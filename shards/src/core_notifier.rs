@@ -30,8 +30,8 @@ pub struct CoreNotifier {
     services_changed: Vec<bool>,
     /// False if `changes`, `notices` and `services_changed` have nothing to send.
     has_changes: bool,
-    /// Version of users and permissions at the last notification.
-    auth_epoch: u64,
+    /// The sum of the epochs of identities and sharing rules at the last notification.
+epoch: u64,
 }
 
 impl CoreNotifier {
@@ -42,14 +42,14 @@ impl CoreNotifier {
             notices: VecDeque::new(),
             services_changed: vec![false; cores],
             has_changes: false,
-            auth_epoch: 0,
+            epoch: 0,
         }
     }
 
-    /// Queues changed configs, and the change of users and permissions if `epoch` is new. The
+    /// Queues changed configs, and the change of identities or sharing rules if `epoch` is new. The
     /// tables already contain the new state.
     pub fn queue_configs(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
-        if std::mem::replace(&mut self.auth_epoch, epoch) == epoch && changes.is_empty() {
+        if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
             return;
         }
         self.has_changes = true;

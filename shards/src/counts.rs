@@ -127,7 +127,9 @@ pub struct ServiceCounts {
     pub instances: usize,
     /// Persistent instances.
     pub persistent: usize,
-    /// Names in this core's directory.
+    /// Linked services that clients use, and those of them that are falling back to a source.
+pub linked: usize, pub fallbacks: usize,
+/// Names in this core's directory.
     pub names: usize,
     /// Fuzzy patterns in this core's directory.
     pub patterns: usize,

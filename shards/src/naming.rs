@@ -14,6 +14,7 @@ pub mod replicated;
 pub mod rules;
 pub(crate) mod services;
 pub mod shared;
+pub mod sources;
 pub mod switches;
 pub mod version;
 pub mod view;

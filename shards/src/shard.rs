@@ -12,6 +12,7 @@ use crate::config::table::Tables;
 use crate::core_notifier::CoreNotifier;
 use crate::counts::ShardMetrics;
 use crate::home::HomeState;
+use crate::home::config::links::LinkNotifier;
 use crate::home::latency::Delivery;
 use crate::home::turn::{Phase, Turn};
 use crate::inspect::{Clock, clients};
@@ -52,7 +53,7 @@ pub struct Shard {
     home: HomeState,
     owner: OwnerState,
     /// Sends the messages of the Raft core: config changes and responses to proposals.
-    notifier: CoreNotifier,
+    notifier: CoreNotifier, links: LinkNotifier,
     local_requests: VecDeque<CoreRequest>,
     /// The time of the last drain, if its changes found a queue full.
     blocked_at: Option<u64>,
@@ -77,7 +78,7 @@ impl Shard {
             home: HomeState::new(core, map, settings, hasher),
             owner,
             notifier: CoreNotifier::new(usize::from(map.cores)),
-            local_requests: VecDeque::new(),
+            links: LinkNotifier::default(), local_requests: VecDeque::new(),
             blocked_at: None,
             next_owner_tick_ms: 0,
             stalled_ms: 0,
@@ -126,7 +127,8 @@ impl Shard {
                 self.handle_request(now, from, core_request, effects);
             }
             Message::Applied { changes, removals, slots } => {
-                let epoch = self.home.cx.env.config_tables.identities().load().epoch();
+                let tables = &self.home.cx.env.config_tables;
+let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
                 self.notifier.queue_configs(&changes, epoch);
                 self.notifier.queue_services(self.home.cx.env.map, self.core, &slots);
                 self.owner.catch_up(now);
@@ -151,7 +153,13 @@ impl Shard {
                 self.owner.catch_up(now);
                 self.blocked_at = None;
             }
-            Message::StateRead { to, waiter, result } => {
+            Message::CoreReply { from, core_reply: CoreReply::ConfigsChanged { changes } } => {
+self.owner.catch_up(now);
+let changes = self.links.observe(&self.home.cx.env.config_tables, changes);
+let reply = CoreReply::ConfigsChanged { changes };
+self.turn(now, effects, |home, _, turn| home.on_core_reply(from, reply, turn));
+}
+Message::StateRead { to, waiter, result } => {
                 self.notifier.queue_reply(to, CoreReply::ApiReply { waiter, result });
                 self.blocked_at = None;
             }
@@ -196,7 +204,12 @@ impl Shard {
         if self.has_owner_output() {
             self.drain_owner(now, limits.changes, effects);
         }
-        let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
+        if self.links.has_work() {
+let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
+let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
+self.links.notify_some(&mut self.home, &turn);
+}
+let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
     }
 
@@ -242,7 +255,7 @@ impl Shard {
 
     /// Returns true if [`Shard::drain`] has work now, without further input.
     pub fn has_work(&self) -> bool {
-        self.home.has_work() || (self.has_owner_output() && self.blocked_at.is_none())
+        self.home.has_work() || self.links.has_work() || (self.has_owner_output() && self.blocked_at.is_none())
     }
 
     /// Returns true if more than `count` pushes and notifications are waiting to be sent.
@@ -305,9 +318,15 @@ impl Shard {
         self.credit.requests.extend(self.home.cx.env.queues.credit());
         self.credit.requests[local] = usize::MAX;
         let mut is_blocked = self.notifier.drain(&mut self.credit.replies, &mut self.sent);
-        is_blocked |=
+        for effect in &mut self.sent {
+if let Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } = effect && to.0 == self.core {
+*changes = self.links.observe(&self.home.cx.env.config_tables, changes.clone());
+}
+}
+is_blocked |=
             self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
-        self.blocked_at = is_blocked.then_some(now.tick_ms);
+        self.owner.update_linked_names();
+self.blocked_at = is_blocked.then_some(now.tick_ms);
         self.flush_sent(now, effects);
         self.local_requests.shrink_to(RETAINED_CAPACITY);
     }

@@ -27,7 +27,7 @@ use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, MustExist, Name};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::Filter;
@@ -271,8 +271,9 @@ impl Exporter {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = Name { namespace, group, service };
-        let view = match self.shards.call(Call::Watch { name, after: 0 })? {
-            CallResult::View(view) => view,
+        let (clusters, needs) = (String::new(), MustExist::OwnOrEmpty);
+let call = Call::List { name, clusters, healthy_only: true, needs, poller: None };
+let view = match self.shards.call(call)? { CallResult::Instances { view, .. } => view,
             other => {
                 return Err(ExportError::Failed(format!("cannot read its instances: {other:?}")));
             }

@@ -207,7 +207,7 @@ impl Xds {
         let names = ResourceNames::new(domain);
         Rc::new(Self {
             services: ServiceCache::new(shard_client.clone(), names.clone()),
-            catalog: ServiceCatalog::new(shard_client, cores),
+            catalog: ServiceCatalog::new(shard_client, tables.clone(), cores),
             rules: RuleCache::new(tables, names.clone()),
             bodies: BodyCache::default(),
             names,

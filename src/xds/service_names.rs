@@ -7,6 +7,8 @@ use super::service_entry;
 use super::signal::ChangeSignal;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, now, sleep, spawn};
+use nacre_shards::config::table::Tables;
+use std::sync::Arc;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
@@ -19,7 +21,7 @@ use std::rc::{Rc, Weak};
 /// One core's cache of the service names.
 pub struct ServiceCatalog {
     shard_client: ShardClient,
-    cores: u16,
+    tables: Arc<Tables>, cores: u16,
     list: RefCell<ServiceList>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
     task: RefCell<Option<Task<()>>>,
@@ -87,9 +89,9 @@ impl ServiceList {
 }
 
 impl ServiceCatalog {
-    pub fn new(shard_client: ShardClient, cores: u16) -> Rc<Self> {
+    pub fn new(shard_client: ShardClient, tables: Arc<Tables>, cores: u16) -> Rc<Self> {
         let (list, streams, task) = Default::default();
-        Rc::new(Self { shard_client, cores, list, streams, task })
+        Rc::new(Self { shard_client, tables, cores, list, streams, task })
     }
 
     /// Notifies a stream of changes until its signal is dropped.
@@ -123,7 +125,12 @@ impl ServiceCatalog {
                 next = next_page;
             }
         }
-        Some(names)
+        let sharing = self.tables.sharing().load_full();
+for namespace in sharing.rules.linking_namespaces() {
+names.extend(sharing.linked_services(namespace, &|_| true));
+futures_lite::future::yield_now().await;
+}
+Some(names)
     }
 
     /// Notifies the streams if `is_new`. Returns whether any stream is left.

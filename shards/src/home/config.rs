@@ -11,6 +11,7 @@ pub mod call;
 pub mod client_metrics;
 #[cfg(test)]
 pub(crate) mod fixture;
+pub(crate) mod links;
 pub mod poll;
 pub mod verify;
 pub mod watch;

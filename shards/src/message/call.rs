@@ -42,11 +42,14 @@ pub struct Poller {
     pub agent: Box<str>,
 }
 
-/// The resource that must exist for an instance listing to succeed.
+/// The resource that must exist for an instance listing to succeed. Only a client's read follows
+/// links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MustExist {
-    /// No requirement: an unknown service is listed as empty, as clients expect.
-    Nothing,
+    /// A client's read: it includes active sources, and an unknown service is listed as empty.
+Nothing,
+/// No requirement, and only the service's own instances.
+OwnOrEmpty,
     /// The service, and one of the clusters if it has instances.
     Service,
     /// The cluster, with instances or explicit settings.
@@ -154,14 +157,16 @@ pub enum Call {
         needs: MustExist,
         poller: Option<Poller>,
     },
-    /// Wait for a state of the service with a revision higher than `after`.
+    /// A service's own instances and its sources.
+Sources { name: Name, },
+/// Wait for the clients' view of the service with a revision higher than `after`.
     Watch {
         name: Name,
         after: u64,
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     CancelWatch,
-    /// A page of the service names that are not `hidden`.
+    /// A page of the service names that clients see, including linked ones, without the `hidden`.
     Names {
         name: Name,
         page_no: i64,

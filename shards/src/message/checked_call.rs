@@ -69,7 +69,8 @@ pub enum CheckedCall {
         needs: MustExist,
         poller: Option<Poller>,
     },
-    Names {
+    Sources { service: ServiceKey, },
+Names {
         namespace: Box<str>,
         group: Box<str>,
         page_no: i64,
@@ -127,7 +128,7 @@ impl CheckedCall {
             | CheckedCall::Heartbeat { service, .. }
             | CheckedCall::List { service, .. }
             | CheckedCall::Create { service, .. }
-            | CheckedCall::Delete { service }
+            | CheckedCall::Delete { service } | CheckedCall::Sources { service }
             | CheckedCall::Service { service, .. } => Some(service),
         }
     }

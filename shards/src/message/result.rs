@@ -8,6 +8,7 @@ use crate::message::checked_call::{Approved, InstanceAddr};
 use crate::message::inspection::InspectionReply;
 use crate::naming::detail::ServiceDetail;
 use crate::naming::host::Host;
+use crate::naming::linked::ServiceSources;
 use crate::naming::view::{Filter, View};
 use crate::{distro, message};
 use bytes::Bytes;
@@ -31,7 +32,9 @@ pub enum CallResult {
     },
     /// The result of `Call::Service`.
     Service(Box<ServiceDetail>),
-    /// The result of `Call::Watch`.
+    /// The result of `Call::Sources`.
+Sources(Box<ServiceSources>),
+/// The result of `Call::Watch`.
     View(Arc<View>),
     /// The number of matching services, and one page of them.
     Services {

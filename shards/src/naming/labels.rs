@@ -26,6 +26,10 @@ fn label(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().take(LABEL_BYTES_MAX).map(label_byte)
 }
 
+pub fn has_same_label(one: &str, other: &str) -> bool {
+label(one).eq(label(other))
+}
+
 /// Hash key of a namespace, group and service. Names with equal labels hash equally.
 struct LabelKey<'a>([&'a str; 3]);
 
@@ -81,8 +85,8 @@ impl LabelIndex {
         let visit = |at| {
             let key = &self.keys[at];
             let is_match = key.namespace() == namespace
-                && label(key.group()).eq(label(group))
-                && label(key.service()).eq(label(service));
+                && has_same_label(key.group(), group)
+                && has_same_label(key.service(), service);
             let mut found = found.borrow_mut();
             if is_match {
                 found.push(key.clone());

@@ -5,6 +5,7 @@ use crate::key::ServiceKey;
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
 use crate::naming::cores::CoreSet;
 use crate::naming::host::Host;
+use crate::naming::linked::Selection;
 use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::view::{BodyCache, Frame, ServiceMetadata, View};
@@ -14,7 +15,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 /// A service's slot, and the slot's generation: it differs when the slot is used again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceId {
     slot: u32,
     generation: u32,
@@ -67,6 +68,18 @@ impl ReplicatedPart {
     }
 }
 
+/// The sources of a linked service that clients use (`owner/table/links.rs`).
+#[derive(Debug, Default)]
+pub struct LinkedPart {
+pub selection: Selection,
+/// The tick time until which it is kept without subscribers.
+pub used_until_ms: u64,
+/// True while the metrics count it as an active fallback.
+pub is_counted: bool,
+/// The cached view without sources.
+own_view: Option<Arc<View>>,
+}
+
 /// One service: its publications, and the home cores to notify of changes.
 #[derive(Debug)]
 pub struct Service {
@@ -101,6 +114,12 @@ pub struct Service {
     pub replicated: Option<Box<ReplicatedPart>>,
     /// The subscriptions of polling clients; `None` for nearly all services, and never empty.
     pub pollers: Option<Box<PollerIndexes>>,
+/// `None` for nearly all services.
+pub linked: Option<Box<LinkedPart>>,
+/// The epoch of the exports and links that `linked` reflects.
+pub rules_epoch: u32,
+/// True while the sharing table has a copy of the instances.
+pub has_copy: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,7 +156,7 @@ impl Service {
             persistent: false,
             pollers_queued: false,
             replicated: None,
-            pollers: None,
+            pollers: None, linked: None, rules_epoch: 0, has_copy: false,
         }
     }
 
@@ -195,12 +214,47 @@ impl Service {
         over.map_or(Cow::Borrowed(host), |over| Cow::Owned(over.apply(host)))
     }
 
-    /// The current view; built on first use after a change.
+    /// Whether a home core or a polling client subscribes to the service.
+pub fn is_watched(&self) -> bool {
+!self.subscribed_cores.is_empty() || self.pollers.is_some()
+}
+
+pub fn has_active_source(&self) -> bool {
+self.linked.as_ref().is_some_and(|part| part.selection.is_active())
+}
+
+/// Selects the sources that the instances require. Returns whether they have changed.
+pub fn select_sources(&mut self, now_ms: u64) -> bool {
+let Some(part) = &self.linked else { return false };
+let needed = part.selection.needed(self.hosts());
+self.linked.as_mut().is_some_and(|part| part.selection.update(now_ms, needed))
+}
+
+/// The view for clients, which includes active sources; built on first use after a change.
     pub fn view(&mut self, context: ViewContext<'_>) -> Arc<View> {
         if let Some(view) = &self.view {
             return view.clone();
         }
-        let entry = self.entry();
+        if let Some(part) = &mut self.linked {
+part.selection.mark_served();
+}
+let selection = self.linked.as_ref().map(|part| &part.selection);
+let view = self.build_view(context, selection);
+self.view.insert(view).clone()
+}
+
+/// The view for operators and tools, which never includes sources.
+pub fn own_view(&mut self, context: ViewContext<'_>) -> Arc<View> {
+let Some(mut part) = self.linked.take_if(|part| part.selection.is_active()) else {
+return self.view(context);
+};
+let view = part.own_view.get_or_insert_with(|| self.build_view(context, None)).clone();
+self.linked = Some(part);
+view
+}
+
+fn build_view(&self, context: ViewContext<'_>, sources: Option<&Selection>) -> Arc<View> {
+let entry = self.entry();
         let explicit = entry.and_then(|entry| entry.explicit.as_deref());
         let frame = Frame {
             service: &self.key,
@@ -211,7 +265,12 @@ impl Service {
             }),
             hasher: context.hasher,
         };
-        let view = match entry {
+        if let Some(selection) = sources {
+let own: Vec<_> = self.hosts().collect();
+let hosts = selection.combine(&own).into_iter().map(|(_, host)| host);
+return Arc::new(View::build(&frame, hosts));
+}
+let view = match entry {
             None => View::build(&frame, self.publishers.hosts()),
             Some(entry) if entry.overrides.is_empty() => {
                 let stored = entry.instances.iter().map(|stored| &stored.host);
@@ -222,9 +281,7 @@ impl Service {
                 View::build(&frame, hosts.iter().map(|host| &**host))
             }
         };
-        let view = Arc::new(view);
-        self.view = Some(view.clone());
-        view
+        Arc::new(view)
     }
 
     /// The current view for pushes, or `None` if the last one was built too recently: a list of
@@ -245,11 +302,12 @@ impl Service {
         self.bodies.get_or_insert_default()
     }
 
-    /// Call when publishers changed: sets a new revision and drops the caches.
-    pub fn mark_changed(&mut self, now_ms: u64, unix_ms: u64) {
-        // Reuse a revision that no view has, so that a burst of changes does not outrun the clock.
-        self.revision = unix_ms.max(self.revision + u64::from(self.view.is_some()));
-        self.changed_ms = now_ms;
+    /// Call when the list has changed: sets a new revision and drops the caches.
+    pub fn mark_changed(&mut self, unix_ms: u64) {
+        let own_view = self.linked.as_mut().and_then(|part| part.own_view.take());
+let has_view = self.view.is_some() || own_view.is_some();
+// Reuse a revision that no view has, so that a burst of changes does not outrun the clock.
+        self.revision = unix_ms.max(self.revision + u64::from(has_view));
         self.view = None;
         self.bodies = None;
         self.counts.set(None);
@@ -260,8 +318,7 @@ impl Service {
         let has_replicated =
             self.replicated.as_ref().is_some_and(|has_replicated| !has_replicated.is_idle());
         let is_referenced = self.listed || self.name_queued || has_replicated;
-        let is_watched = !self.subscribed_cores.is_empty() || self.pollers.is_some();
-        self.publishers.is_empty() && !is_referenced && !is_watched
+        self.publishers.is_empty() && !is_referenced && !self.is_watched() && self.linked.is_none()
     }
 }
 
@@ -333,8 +390,13 @@ impl Services {
     pub fn find(&self, key: &ServiceKey) -> Option<ServiceId> {
         let has_key = |slot| self.at(slot).is_some_and(|service| service.key == *key);
         let slot = self.by_key.find(key, has_key)?;
-        Some(ServiceId { slot, generation: self.slots[slot as usize].generation })
-    }
+        Some(self.id_at(slot))
+}
+
+/// The id of the service in an occupied slot.
+pub fn id_at(&self, slot: u32) -> ServiceId {
+ServiceId { slot, generation: self.slots[slot as usize].generation }
+}
 
     /// The service of an id, unless it was removed since.
     pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {

@@ -1,12 +1,14 @@
 //! HTTP API calls on the owner core of their service.
 
 use crate::auth::private::HiddenItems;
+use crate::config::sharing::Sharing;
 use crate::distro::Route;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
-use crate::message::call::{MustExist, Page};
+use crate::message::call::{MustExist, Name, Page};
 use crate::message::checked_call::{CheckedCall, InstanceAddr};
 use crate::message::result::{CallError, CallResult, ErrorKind};
+use crate::naming::labels::{MATCHES_MAX, has_same_label};
 use crate::naming::view::Filter;
 use crate::owner::context::Context;
 use crate::owner::directory::Directory;
@@ -19,6 +21,12 @@ use nacre_proto::code::Code;
 type Outcome = Result<CallResult, CallError>;
 
 impl OwnerState {
+/// Updates the fuzzy watches after a change of exported services, exports or links.
+pub(crate) fn update_linked_names(&mut self) {
+self.directory.set_sharing(self.services.sharing());
+}
+
+
     pub(super) fn execute(&mut self, now: Now, call: CheckedCall) -> CallResult {
         self.execute_via(now, call, Route::DIRECT)
     }
@@ -67,8 +75,9 @@ impl OwnerState {
                 api_list(cx, &service, filter, needs)
             }
             CheckedCall::Names { namespace, group, page_no, page_size, hidden } => {
-                api_names(&self.directory, &namespace, &group, Page { page_no, page_size }, hidden)
-            }
+                let page = Page { page_no, page_size };
+api_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden) }
+CheckedCall::Sources { service } => { Ok(CallResult::Sources(Box::new(cx.services.sources_of(now, &service)))) }
             CheckedCall::Search { namespace, name, case, page_no, page_size } => {
                 let page = Page { page_no, page_size };
                 let (count, services) =
@@ -76,9 +85,7 @@ impl OwnerState {
                 Ok(CallResult::Services { count, services })
             }
             CheckedCall::FindByLabels { namespace, name } => {
-                let services =
-                    self.directory.find_by_labels(&namespace, &name.group, &name.service);
-                Ok(CallResult::Services { count: services.len(), services })
+                Ok(api_labels(&self.directory, cx.services.sharing(), &namespace, &name))
             }
             CheckedCall::Create { service, settings, persistent } => {
                 settings::api_create(cx.services, &service, &settings, persistent)
@@ -116,13 +123,16 @@ fn api_list(
     must_exist: MustExist,
 ) -> Outcome {
     let mut has_cluster_settings = false;
-    let view = match cx.services.find(key) {
+    let is_client = must_exist == MustExist::Nothing;
+let found = match is_client { true => cx.services.find_for_client(cx.now, cx.env, key), false => cx.services.find(key), };
+let view = match found {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
             has_cluster_settings = must_exist == MustExist::Cluster
                 && service.entry().is_some_and(|entry| entry.cluster(name).is_some());
-            service.view(cx.env.view_context())
+            let context = cx.env.view_context();
+if is_client { service.view(context) } else { service.own_view(context) }
         }
         None => {
             let revision = cx.services.absent_revision(cx.now.unix_ms);
@@ -130,7 +140,7 @@ fn api_list(
         }
     };
     let exists = match must_exist {
-        MustExist::Nothing => true,
+        MustExist::Nothing | MustExist::OwnOrEmpty => true,
         MustExist::Service => {
             cx.services.exists(key) && (view.is_empty() || view.has_clusters(&filter))
         }
@@ -150,19 +160,35 @@ fn api_list(
     Ok(CallResult::Instances { view, filter: Box::new(filter) })
 }
 
+/// Finds services by their DNS labels. Own services take precedence over linked ones.
+fn api_labels(directory: &Directory, sharing: &Sharing, namespace: &str, name: &Name) -> CallResult {
+let mut services = directory.find_by_labels(namespace, &name.group, &name.service);
+if services.is_empty() {
+let selects = |label: &str, text: &str| label.is_empty() || has_same_label(label, text);
+let linked = sharing.linked_services(namespace, &|it| selects(&name.service, it));
+let linked = linked.into_iter().filter(|key| selects(&name.group, key.group()));
+services.extend(linked.take(MATCHES_MAX));
+}
+CallResult::Services { count: services.len(), services }
+}
+
 fn api_names(
-    directory: &Directory,
+    directory: &Directory, sharing: &Sharing,
     namespace: &str,
     group: &str,
     page: Page,
     hidden: Option<HiddenItems>,
 ) -> Outcome {
-    let Some(hidden) = hidden.filter(|it| it.may_hide_in(group)) else {
+    let mut linked = sharing.linked_services(namespace, &|_| true);
+linked.retain(|key| key.group() == group);
+let hidden = hidden.filter(|it| it.may_hide_in(group));
+if hidden.is_none() && linked.is_empty() {
         let (count, names) = directory.page(namespace, group, page);
-        return names_page(count, names);
-    };
+        return names_page(count, names); }
     let (_, all) = directory.page(namespace, group, Page { page_no: 1, page_size: i64::MAX });
-    let visible: Vec<_> = all.filter(|name| !hidden.has_service(name)).collect();
+    let mut visible: Vec<_> = all.chain(&linked).collect();
+visible.retain(|name| hidden.as_ref().is_none_or(|hidden| !hidden.has_service(name)));
+visible.sort(); visible.dedup();
     let (start, items) = page.range();
     names_page(visible.len(), visible.into_iter().skip(start).take(items))
 }

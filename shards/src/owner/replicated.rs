@@ -103,7 +103,8 @@ impl ReplicatedView {
     /// Applies the current replicated state. Costs one load if nothing changed, otherwise 2 µs for
     /// the slots of a whole node, plus the changes.
     pub fn catch_up(&mut self, cx: &mut Context<'_>, heartbeats: &mut Heartbeats) {
-        let version = cx.env.tables.services().version();
+        cx.services.catch_up_sharing(cx.now, cx.env);
+let version = cx.env.tables.services().version();
         if version == self.applied_version {
             return;
         }

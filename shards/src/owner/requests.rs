@@ -70,7 +70,7 @@ pub fn subscribe(
     age_ms: Option<u32>,
 ) -> Arc<View> {
     debug_assert_eq!(cx.env.map.owner(key).0, cx.env.core, "another core's service");
-    let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms);
+    let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms); cx.services.attach_sources(cx.now, id);
     if let Some(age_ms) = age_ms.filter(|_| cx.env.reachability.peers_may_differ) {
         cx.services.refresh_revision(cx.now, id, age_ms);
     }
@@ -88,7 +88,7 @@ pub fn query(
 ) -> CoreReply {
     let context = cx.env.view_context();
     let mut watched = None;
-    let info = match cx.services.find(key) {
+    let info = match cx.services.find_for_client(cx.now, cx.env, key) {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let view = service.view(context);

@@ -121,7 +121,8 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             let namespace = namespace.into();
             Ok(CheckedCall::Search { namespace, name, case, page_no, page_size })
         }
-        Call::FindByLabels { name } => {
+        Call::Sources { name } => Ok(CheckedCall::Sources { service: name.required_key()? }),
+Call::FindByLabels { name } => {
             let namespace = name.namespace.as_str().into();
             Ok(CheckedCall::FindByLabels { namespace, name })
         }

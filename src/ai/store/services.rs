@@ -116,7 +116,7 @@ impl Store {
             name: service.to_name(),
             clusters: String::new(),
             healthy_only: false,
-            needs: MustExist::Nothing,
+            needs: MustExist::OwnOrEmpty,
             poller: None,
         };
         let CallResult::Instances { view, filter } = self.call_shard(call).await? else {

@@ -337,7 +337,7 @@ async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
     caller.authorize_service(Action::Read, &name).await?;
     let entry = caller.api.tables.services().get(&key_of(&name, true)?);
     if entry.is_none_or(|entry| entry.instances.is_empty()) {
-        let (clusters, needs) = (String::new(), MustExist::Nothing);
+        let (clusters, needs) = (String::new(), MustExist::OwnOrEmpty);
         let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
         let reply = caller.api.call_shard(call).await?;
         if matches!(reply, CallResult::Instances { view, .. } if !view.is_empty()) {

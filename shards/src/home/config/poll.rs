@@ -12,6 +12,7 @@ pub mod respond;
 
 use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
+use std::sync::Arc;
 use crate::config::gray::Labels;
 use crate::config::md5::{Md5, md5_string};
 use crate::config::table::Tables;
@@ -25,7 +26,7 @@ use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
 use receipts::{PollEvent, Receipts};
 use std::collections::VecDeque;
-use std::sync::Arc;
+
 
 #[derive(Debug)]
 struct HeldPoll {
@@ -233,7 +234,12 @@ impl Polls {
         }
     }
 
-    /// Number of polls that wait for a config.
+    /// One beyond the highest index of a polled config.
+pub(crate) fn config_slots(&self) -> u32 { self.configs.end() }
+
+pub(crate) fn config_at(&self, index: u32) -> Option<&ConfigKey> { self.configs.get(index).map(|config| &config.key) }
+
+/// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }
@@ -295,10 +301,10 @@ impl Polls {
     }
 
     /// The change to respond with, if the client's variant differs from its copy.
-    fn change_for(&self, link: u32, entry: Option<&Arc<Entry>>) -> Option<ChangedConfig> {
+    fn change_for(&self, link: u32, candidates: &[Arc<Entry>]) -> Option<ChangedConfig> {
         let link = &self.links[link];
         let labels = self.held[link.poll].labels();
-        let served = entry.and_then(|entry| entry.variant_for(labels)).map(|served| served.md5);
+        let served = candidates.iter().find_map(|entry| Some(entry.variant_for(labels)?.md5));
         let key = self.configs[link.config].key.clone();
         (served != link.md5 && !link.is_unverified)
             .then_some(ChangedConfig { key, with_tenant: link.with_tenant })

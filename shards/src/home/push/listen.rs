@@ -64,7 +64,8 @@ impl Subscriptions<Configs> {
         if self.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
         }
-        let entry = cx.env.config_tables.get(self.topic_of(index).key.name());
+        let config = cx.env.config_tables.resolve(self.topic_of(index).key.name(), |_| true);
+let entry = config.as_ref().map(|config| config.entry());
         let listener = &mut self.records[index];
         // As for any change, the client's own request decides which gray variant it gets.
         let formal = entry.filter(|entry| entry.grays.is_empty());

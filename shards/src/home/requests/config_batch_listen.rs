@@ -4,6 +4,7 @@ use super::{Outcome, UnaryCall, UnaryRequest, permission};
 use crate::auth::request::config_resource;
 use crate::auth::resource::{Action, Resource};
 use crate::config::md5::Md5;
+use crate::config::table::linked::Served;
 use crate::home::HomeState;
 use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
@@ -44,8 +45,10 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         home.listeners.notifications_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
-            let slot = home.cx.env.config_tables.slot(name.slot());
-            let entry = slot.get(name);
+            let config = home.cx.env.config_tables.resolve(name, |entry| {
+entry.gray_for(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
+});
+let entry = config.as_ref().map(Served::entry);
             let served = entry.and_then(|entry| match entry.grays.is_empty() {
                 true => entry.formal.as_ref(),
                 false => entry.variant_for(home.cx.conns.client_labels(waiter, tag).labels()),
@@ -53,9 +56,9 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let client_md5 = context.md5.as_deref().unwrap_or("");
             let is_current =
                 served.map_or(client_md5.is_empty(), |served| served.md5.eq_hex(client_md5));
-            let key = entry.map_or_else(|| ConfigKey::from_valid(name), |entry| entry.key.clone());
+            let key = Served::key(config.as_ref(), name);
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
-            drop(slot);
+            drop(config);
             let listener = Listener::new(Md5::parse(client_md5), blank_tenant);
             let is_verified =
                 home.listeners.listen(&mut home.cx, waiter.conn, &key, listener, is_current);

@@ -12,15 +12,20 @@ use crate::http_api::{Api, Outcome, unexpected_reply};
 use nacre_auth::ext_authz::Protocol;
 use nacre_shards::auth::identities::UserPermissions;
 use nacre_shards::auth::resource::for_service;
-use nacre_shards::auth::{Action, Denial};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
+use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::key::ServiceKey;
+use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
-use nacre_shards::message::result::CallError;
+use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::naming::host::Host;
 use std::collections::BTreeSet;
 
 /// Interval at which a blocking query compares the revision of its namespace.
 const POLL_INTERVAL_MS: u64 = 250;
+
+/// The bits of a revision that count the changes of services.
+const EPOCH_SHIFT: u32 = 40;
 
 /// Work units per instance and per byte of its metadata; see [`pace`].
 const INSTANCE_WORK: usize = 4 << 10;
@@ -72,7 +77,8 @@ impl Query<'_> {
         let from = (*source, Protocol::Http);
         let reach =
             api.authenticator.namespace_access(claims.as_deref(), from, &[Action::Read]).await;
-        match reach.map_err(denial_rejection)?.may_read_in(self.namespace) {
+        let services = Resource::Item { namespace: self.namespace, group: "", kind: ResourceKind::Naming, name: "" };
+match reach.map_err(denial_rejection)?.allows(Action::Read, &services) {
             true => Ok(()),
             false => Err(denial_rejection(Denial::PolicyDenied)),
         }
@@ -80,7 +86,12 @@ impl Query<'_> {
 
     fn revisions(&self) -> Revisions {
         let tables = &self.request.api.tables;
-        (tables.namespace_revisions().get(self.namespace), tables.identities().load().epoch())
+        let rules = tables.sharing().rules();
+let sources = rules.source_namespaces(Kind::Service, self.namespace);
+let namespaces = sources.into_iter().chain([self.namespace]);
+let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
+// The epoch is more significant, so the revision also rises when a source is removed.
+((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
     async fn read(&self, freshness: Freshness) -> Result<(Revisions, CachedDocument), CallError> {
@@ -104,7 +115,15 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
     if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_in(namespace)) {
         return Ok(Document::default());
     }
-    let target_filter = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
+    let linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
+for service in &linked {
+let call = Call::Sources { name: instance::name(service) };
+let CallResult::Sources(found) = api.call_shard(call).await? else { return Err(unexpected_reply()); };
+let hosts = found.selection.combine(&found.own).into_iter().map(|(_, host)| host.clone());
+listing.add(service.clone(), &hosts.collect::<Vec<_>>()).await?;
+listing.rows.check_size()?;
+}
+let target_filter = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
     for core in api.core_query.cores() {
         let mut next = Some((0, 0));
         while let Some(from) = next {
@@ -115,7 +134,7 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
             let InspectionReply::Targets { rows, next: after } = page else {
                 return Err(unexpected_reply());
             };
-            for (service, hosts) in rows {
+            for (service, hosts) in rows.into_iter().filter(|(key, _)| !linked.contains(key)) {
                 listing.add(service, &hosts).await?;
             }
             listing.rows.check_size()?;

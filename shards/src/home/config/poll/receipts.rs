@@ -71,7 +71,7 @@ struct ServedVariant {
 
 impl ServedVariant {
     fn new(tables: &Tables, key: &ConfigKey, client: Labels<'_>) -> Self {
-        let entry = tables.get(key.name());
+        let entry = tables.for_client(key.name(), client);
         let variant: Option<&Variant> = entry.as_ref().and_then(|entry| entry.variant_for(client));
         Self { md5: variant.map(|it| it.md5), version: variant.map_or(0, |it| it.modified_ms) }
     }

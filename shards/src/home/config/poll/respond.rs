@@ -32,9 +32,9 @@ impl ConfigListeners {
         cx.env.counters.configs.polls += 1;
         let labels = Labels::new(&poll.client_ip, tag);
         let differs = |item: &&PollItem| {
-            let name = item.key.name();
-            let slot = cx.env.config_tables.slot(name.slot());
-            let served = slot.get(name).and_then(|entry| entry.variant_for(labels));
+            let tables = &cx.env.config_tables;
+let config = tables.resolve(item.key.name(), |it| it.gray_for(labels).is_some());
+let served = config.as_ref().and_then(|config| config.entry().variant_for(labels));
             !served.map_or(item.md5.is_empty(), |served| served.md5.eq_hex(&item.md5))
         };
         let (mut changed, mut unverified) = (Vec::new(), Vec::new());
@@ -125,8 +125,8 @@ impl Polls {
     }
 
     fn current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
-        let entry = tables.get(self.configs[self.links[link].config].key.name());
-        self.change_for(link, entry.as_ref())
+        let candidates = tables.candidates(self.configs[self.links[link].config].key.name());
+        self.change_for(link, &candidates)
     }
 
     /// The changes that may be reported to a poll now.
@@ -165,7 +165,7 @@ impl Polls {
             && let Some(config) = self.check_queue.pop_front()
         {
             let Some(polled) = self.configs.get(config) else { continue };
-            let entry = tables.get(polled.key.name());
+            let candidates = tables.candidates(polled.key.name());
             let mut is_done = false;
             while left > 0 && visits > 0 && !is_done {
                 let Some(link) = self.next_link(config) else {
@@ -173,7 +173,7 @@ impl Polls {
                     continue;
                 };
                 visits -= 1;
-                if let Some(changed) = self.change_for(link, entry.as_ref()) {
+                if let Some(changed) = self.change_for(link, &candidates) {
                     left -= 1;
                     let poll = self.links[link].poll;
                     self.complete(poll, vec![changed], tables, turn);

@@ -115,10 +115,8 @@ impl ConfigListeners {
                 return false;
             }
             self.listeners.mark_verified(index);
-            let (entry, client) = (
-                cx.env.config_tables.get(key.name()),
-                cx.conns.client_labels(waiter, tag.as_deref()),
-            );
+            let client = cx.conns.client_labels(waiter, tag.as_deref());
+let entry = cx.env.config_tables.for_client(key.name(), client.labels());
             let served = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
             served.map(|served| served.md5) != self.listeners.records()[index].client.md5
         });

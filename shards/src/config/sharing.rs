@@ -1,0 +1,104 @@
+//! Services and configs that are shared between namespaces (`docs/sharing.md`).
+//!
+//! [`Rules::sources`] alone decides what crosses a namespace. Shared data is never stored under the
+//! linked name, so code that reads the stored state sees only own data. Clients' reads go through
+//! `Tables::for_client` and `ServiceTable::find_for_client`.
+
+pub mod pattern;
+pub mod record;
+pub mod rules;
+
+use crate::key::ServiceKey;
+use crate::naming::fuzzy::Name;
+use crate::naming::linked::{Fallback, LinkedSource, Selection};
+use crate::naming::sources::SourceCopies;
+use arc_swap::{ArcSwap, Guard};
+use record::{Kind, Mode};
+use rules::{Parts, Rules};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The rules, written by the Raft core, and the exported services, written by their owner cores.
+#[derive(Debug, Clone, Default)]
+pub struct Sharing {
+    pub rules: Arc<Rules>,
+    pub copies: SourceCopies,
+}
+
+pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
+    ServiceKey::from_valid(namespace, group, name)
+}
+
+impl Sharing {
+    /// The sources of a service, none of them included yet. `None` if it has no source.
+    pub fn selection(&self, key: &ServiceKey) -> Option<Selection> {
+        let link = self.rules.link(Kind::Service, key.parts())?;
+        let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
+        let sources: Vec<_> =
+            keys.map(|key| LinkedSource { copy: self.copies.get(&key).cloned(), key }).collect();
+        let fallback = (link.mode == Mode::Fallback).then(|| Fallback {
+            min_available: link.min_available as usize,
+            stable_ms: u64::from(link.stable_seconds) * 1_000,
+        });
+        (!sources.is_empty()).then(|| Selection::new(sources, fallback))
+    }
+
+    /// The first source of a service that has instances.
+    pub fn first_source(&self, key: &ServiceKey) -> Option<ServiceKey> {
+        let mut sources = self.rules.sources(Kind::Service, key.parts()).map(service_key);
+        sources.find(|source| self.copies.get(source).is_some())
+    }
+
+    /// The services of a namespace that have instances in a source, and whose name `selects`.
+    pub fn linked_services(
+        &self,
+        namespace: &str,
+        selects: &dyn Fn(&str) -> bool,
+    ) -> BTreeSet<ServiceKey> {
+        let namespaces = self.rules.source_namespaces(Kind::Service, namespace);
+        let sources = namespaces.into_iter().flat_map(|source| self.copies.keys_in(source));
+        sources
+            .filter(|source| selects(source.service()))
+            .flat_map(|source| self.rules.dependents_in(Kind::Service, source.parts(), namespace))
+            .map(service_key)
+            .collect()
+    }
+}
+
+/// The current [`Sharing`], for all cores.
+#[derive(Debug, Default)]
+pub struct SharingTable {
+    version: AtomicU64,
+    current: ArcSwap<Sharing>,
+}
+
+impl SharingTable {
+    /// Increases after each change; 0 if nothing was ever shared.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// Drop the guard within the same event-loop iteration.
+    pub fn load(&self) -> Guard<Arc<Sharing>> {
+        self.current.load()
+    }
+
+    pub fn load_full(&self) -> Arc<Sharing> {
+        self.current.load_full()
+    }
+
+    pub fn rules(&self) -> Arc<Rules> {
+        self.load().rules.clone()
+    }
+
+    /// Publishes a change. It is repeated if another core writes at the same time.
+    pub(crate) fn update(&self, change: impl Fn(&mut Sharing)) {
+        self.current.rcu(|current| {
+            let mut next = Sharing::clone(current);
+            change(&mut next);
+            next
+        });
+        self.version.fetch_add(1, Ordering::Release);
+    }
+}

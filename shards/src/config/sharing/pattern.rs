@@ -1,0 +1,64 @@
+//! Patterns of groups and names, in which one `*` stands for any text.
+
+pub fn matches(pattern: &str, text: &str) -> bool {
+    match pattern.split_once('*') {
+        None => pattern == text,
+        Some((start, end)) => text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+    }
+}
+
+/// Whether some text matches both patterns. These may have any number of `*`.
+pub fn overlap(left: &str, right: &str) -> bool {
+    match (ends(left), ends(right)) {
+        (None, None) => left == right,
+        (None, Some(_)) => overlap(right, left),
+        (Some((start, end)), None) => {
+            let middle = right.strip_prefix(start).and_then(|rest| rest.strip_suffix(end));
+            let mut parts = left[start.len()..left.len() - end.len()].split('*');
+            middle
+                .and_then(|all| parts.try_fold(all, |rest, part| Some(rest.split_once(part)?.1)))
+                .is_some()
+        }
+        (Some(left), Some(right)) => {
+            (left.0.starts_with(right.0) || right.0.starts_with(left.0))
+                && (left.1.ends_with(right.1) || right.1.ends_with(left.1))
+        }
+    }
+}
+
+/// The text before the first `*`, and after the last.
+fn ends(pattern: &str) -> Option<(&str, &str)> {
+    Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
+}
+
+/// Ranks an exact name above any pattern, and a longer pattern above a shorter one.
+pub fn specificity(pattern: &str) -> (bool, usize) {
+    (!pattern.contains('*'), pattern.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ends_of_a_pattern_do_not_share_characters() {
+        assert!(matches("ab*ba", "abba") && matches("*", "") && matches("*.yaml", "a.yaml"));
+        assert!(!matches("ab*ba", "aba") && !matches("a", "ab") && !matches("a", "*"));
+    }
+
+    #[test]
+    fn patterns_overlap_if_a_name_matches_both() {
+        for (left, right, expected) in [
+            ("db*", "*.yaml", true),
+            ("db*", "d*", true),
+            ("db*", "log*", false),
+            ("*.yaml", "*.json", false),
+            ("*b*c*", "abc", true),
+            ("*c*b*", "abc", false),
+            ("ab*ba", "aba", false),
+            ("a", "b", false),
+        ] {
+            assert_eq!([overlap(left, right), overlap(right, left)], [expected; 2], "{left}");
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! All exports and links, and the resolution of names by them.
+
+use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
+use crate::config::sharing::pattern::{overlap, specificity};
+use crate::config::sharing::record::{Export, Kind, Link, Source};
+use crate::key::slot_of;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::BuildHasherDefault;
+use std::sync::Arc;
+
+/// Namespace, group, and service name or data ID.
+pub type Parts<'a> = [&'a str; 3];
+
+/// The records of each namespace, sorted by name. No list is empty.
+pub(crate) type ByNamespace<T> = HashMap<String, Vec<Arc<T>>, BuildHasherDefault<ahash::AHasher>>;
+
+#[derive(Debug, Clone, Default)]
+pub struct Rules {
+    pub(crate) exports: ByNamespace<Export>,
+    pub(crate) links: ByNamespace<Link>,
+    /// Increases with each change on this node.
+    epoch: u64,
+    /// By the slot of a namespace: the last epoch that may have changed its configs' sources.
+    config_epochs: BTreeMap<u32, u64>,
+}
+
+/// Whether a name may belong to the AI registry, whose resources have owners and scopes of their
+/// own. It is decided by the name alone, so it also holds for deleted resources.
+pub fn is_reserved(kind: Kind, group: &str, name: &str) -> bool {
+    let (group, name) = (group.trim(), name.trim());
+    match kind {
+        Kind::Service => [MCP_SERVICE_GROUP, "agent-endpoints"].contains(&group),
+        Kind::Config => {
+            ["agent", "agent-version"].contains(&group)
+                || !ConfigClass::from_key(group, name).is_user()
+        }
+    }
+}
+
+impl Rules {
+    pub fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    pub fn exports_of(&self, namespace: &str) -> &[Arc<Export>] {
+        self.exports.get(namespace).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn links_of(&self, namespace: &str) -> &[Arc<Link>] {
+        self.links.get(namespace).map_or(&[], Vec::as_slice)
+    }
+
+    /// In no particular order.
+    pub fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {
+        self.exports.values().flatten()
+    }
+
+    /// The namespaces that have links, in no particular order.
+    pub fn linking_namespaces(&self) -> impl Iterator<Item = &str> {
+        self.links.keys().map(String::as_str)
+    }
+
+    /// The most specific link that matches a name.
+    pub fn link(&self, kind: Kind, [namespace, group, name]: Parts<'_>) -> Option<&Link> {
+        let links = self.links_of(namespace).iter().map(|link| &**link);
+        links
+            .filter(|link| link.header.matches(kind, group, name))
+            .min_by_key(|it| Reverse([&it.header.pattern, &it.header.group].map(|it| specificity(it))))
+            .filter(|_| !is_reserved(kind, group, name))
+    }
+
+    fn matching_exports<'a>(
+        &'a self,
+        kind: Kind,
+        [namespace, group, name]: Parts<'a>,
+    ) -> impl Iterator<Item = &'a Arc<Export>> {
+        self.exports_of(namespace).iter().filter(move |export| {
+            export.header.matches(kind, group, name) && !is_reserved(kind, group, name)
+        })
+    }
+
+    pub fn is_exported(&self, kind: Kind, name: Parts<'_>) -> bool {
+        self.matching_exports(kind, name).next().is_some()
+    }
+
+    /// The sources of a name, in order: those that its link lists and that export it.
+    pub fn sources<'a>(&'a self, kind: Kind, name: Parts<'a>) -> impl Iterator<Item = Parts<'a>> {
+        let [consumer, group, item] = name;
+        let sources = self.link(kind, name).into_iter().flat_map(|link| &link.sources);
+        sources.map(move |source| [&*source.namespace, source.group_for(group), item]).filter(
+            move |source| self.matching_exports(kind, *source).any(|it| it.allows(consumer)),
+        )
+    }
+
+    /// The names in one namespace that have this source.
+    pub fn dependents_in<'a>(
+        &'a self,
+        kind: Kind,
+        source: Parts<'a>,
+        consumer: &'a str,
+    ) -> Vec<Parts<'a>> {
+        let mut found = Vec::new();
+        for link in self.links_of(consumer) {
+            let group = if link.header.group.contains('*') { source[1] } else { &link.header.group };
+            let name = [consumer, group, source[2]];
+            if link.header.matches(kind, group, source[2])
+                && !found.contains(&name)
+                && self.sources(kind, name).any(|other| other == source)
+            {
+                found.push(name);
+            }
+        }
+        found
+    }
+
+    /// All names that have this source.
+    pub fn dependents<'a>(&'a self, kind: Kind, source: Parts<'a>) -> Vec<Parts<'a>> {
+        let exports = self.matching_exports(kind, source);
+        let consumers: BTreeSet<_> = exports.flat_map(|export| &export.consumers).collect();
+        consumers.into_iter().flat_map(|it| self.dependents_in(kind, source, it)).collect()
+    }
+
+    /// The namespaces from which a namespace may receive data.
+    pub fn source_namespaces(&self, kind: Kind, consumer: &str) -> BTreeSet<&str> {
+        let links = self.links_of(consumer).iter().filter(|link| link.header.kind == kind);
+        links
+            .flat_map(|link| link.sources.iter().filter(|source| self.is_offered(link, source)))
+            .map(|source| &*source.namespace)
+            .collect()
+    }
+
+    /// Whether a source exports any of the names that a link matches.
+    pub fn is_offered(&self, link: &Link, source: &Source) -> bool {
+        self.exports_of(&source.namespace).iter().any(|export| supplies(export, link, source))
+    }
+
+    /// The links that use an export.
+    pub fn dependent_links<'a>(&'a self, export: &'a Export) -> impl Iterator<Item = &'a Arc<Link>> {
+        let links = export.consumers.iter().flat_map(|consumer| self.links_of(consumer));
+        links.filter(|link| link.sources.iter().any(|source| supplies(export, link, source)))
+    }
+
+    /// Whether the sources of a namespace's configs may have changed after `epoch`.
+    pub(crate) fn configs_relinked(&self, namespace: &str, epoch: u64) -> bool {
+        self.config_epochs.get(&slot_of(namespace)).is_some_and(|changed| *changed > epoch)
+    }
+
+    /// These records as the next epoch after `previous`.
+    pub(crate) fn succeeding(&self, previous: &Self) -> Self {
+        let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
+        for (one, other) in [(self, previous), (previous, self)] {
+            for link in one.links.values().flatten().filter(|it| it.header.kind == Kind::Config) {
+                if !other.links_of(&link.header.namespace).contains(link) {
+                    config_epochs.insert(slot_of(&link.header.namespace), epoch);
+                }
+            }
+            for export in one.exports().filter(|it| it.header.kind == Kind::Config) {
+                let others = other.exports_of(&export.header.namespace);
+                if others.contains(export) {
+                    continue;
+                }
+                let same = others.iter().find(|it| it.header.has_patterns_of(&export.header));
+                let consumers = export.consumers.iter();
+                let changed = consumers.filter(|it| same.is_none_or(|same| !same.allows(it)));
+                config_epochs.extend(changed.map(|consumer| (slot_of(consumer), epoch)));
+            }
+        }
+        Self { exports: self.exports.clone(), links: self.links.clone(), epoch, config_epochs }
+    }
+}
+
+fn supplies(export: &Export, link: &Link, source: &Source) -> bool {
+    export.header.namespace == source.namespace
+        && export.header.kind == link.header.kind
+        && export.allows(&link.header.namespace)
+        && overlap(&export.header.group, source.group_for(&link.header.group))
+        && overlap(&export.header.pattern, &link.header.pattern)
+}

@@ -1,0 +1,104 @@
+//! Clients' reads of configs, which follow links. All other methods of [`Tables`] see own data.
+
+use super::{Slot, Tables};
+use crate::config::entry::Entry;
+use crate::config::gray::Labels;
+use crate::config::sharing::record::Kind;
+use crate::config::sharing::rules::{Parts, Rules};
+use crate::key::{ConfigKey, ConfigName, slot_of_hash};
+use crate::naming::fuzzy::Name;
+use arc_swap::Guard;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub fn config_name([namespace, group, data_id]: Parts<'_>) -> ConfigName<'_> {
+    ConfigName { data_id, group, namespace }
+}
+
+/// The config that a client is served, without a reference count. Drop it within the turn.
+pub struct Served {
+    slot: Guard<Arc<Slot>>,
+    at: usize,
+    is_own: bool,
+}
+
+impl Served {
+    /// Its key may be that of a source, which must not reach the client.
+    pub fn entry(&self) -> &Arc<Entry> {
+        &self.slot.entries[self.at]
+    }
+
+    /// The key of the `requested` name.
+    pub fn key(served: Option<&Self>, requested: ConfigName<'_>) -> ConfigKey {
+        let own = served.filter(|served| served.is_own);
+        own.map_or_else(|| ConfigKey::from_valid(requested), |own| own.entry().key.clone())
+    }
+}
+
+impl Tables {
+    /// The named config if it has content for a client, or else the first source that has.
+    /// `has_gray` is called for configs without formal content.
+    pub fn resolve(&self, name: ConfigName<'_>, has_gray: impl Fn(&Entry) -> bool) -> Option<Served> {
+        let find = |name: ConfigName<'_>, is_own| {
+            let hash = name.hash();
+            let slot = self.slot(slot_of_hash(hash));
+            let at = slot.find(hash, name).ok()?;
+            let has_content = slot.entries[at].formal.is_some() || has_gray(&slot.entries[at]);
+            has_content.then_some(Served { slot, at, is_own })
+        };
+        find(name, true).or_else(|| {
+            let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
+            sharing.rules.sources(Kind::Config, parts).find_map(|it| find(config_name(it), false))
+        })
+    }
+
+    /// The config that a client with these labels is served; see [`Tables::resolve`].
+    pub fn for_client(&self, name: ConfigName<'_>, labels: Labels<'_>) -> Option<Arc<Entry>> {
+        Some(self.resolve(name, |entry| entry.gray_for(labels).is_some())?.entry().clone())
+    }
+
+    /// The config that is served to clients whom no gray release selects.
+    pub fn for_most_clients(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
+        Some(self.resolve(name, |_| false)?.entry().clone())
+    }
+
+    /// The configs that any client of a name may be served, in order of precedence.
+    pub fn candidates(&self, name: ConfigName<'_>) -> Vec<Arc<Entry>> {
+        let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
+        let names = std::iter::once(parts).chain(sharing.rules.sources(Kind::Config, parts));
+        let mut found: Vec<_> = names.filter_map(|name| self.get(config_name(name))).collect();
+        if let Some(last) = found.iter().position(|entry| entry.formal.is_some()) {
+            found.truncate(last + 1);
+        }
+        found
+    }
+
+    pub(crate) fn has_formal(&self, name: ConfigName<'_>) -> bool {
+        self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
+    }
+
+    /// The linked names that read `source`, because no config before it has formal content.
+    pub fn readers_of(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
+        let source = [source.namespace, source.group, source.data_id];
+        let mut names = rules.dependents(Kind::Config, source);
+        names.retain(|name| {
+            let all = std::iter::once(*name).chain(rules.sources(Kind::Config, *name));
+            !all.take_while(|it| *it != source).any(|it| self.has_formal(config_name(it)))
+        });
+        names.into_iter().map(|name| ConfigKey::from_valid(config_name(name))).collect()
+    }
+
+    /// The configs of a namespace that have formal content in a source. Scans the sources' names.
+    pub fn linked_configs(&self, rules: &Rules, namespace: &str) -> BTreeSet<ConfigKey> {
+        let (names, mut found) = (self.names(), BTreeSet::new());
+        for source in rules.source_namespaces(Kind::Config, namespace) {
+            let range = names.namespace_range(source);
+            let mut scan = names.scan(range.start);
+            for key in range.map_while(|_| Some(scan.step()?.key())) {
+                let linked = rules.dependents_in(Kind::Config, key.parts(), namespace);
+                found.extend(linked.into_iter().map(|it| ConfigKey::from_valid(config_name(it))));
+            }
+        }
+        found
+    }
+}

@@ -1,0 +1,157 @@
+//! Notifies the clients of linked configs when a source, an export or a link changes.
+//!
+//! Listeners stay registered under the name that they requested. Each home core translates changes
+//! into those names, in order and in bounded slices. A needless notification is harmless, because
+//! the client compares MD5s.
+
+use crate::config::sharing::record::Kind;
+use crate::config::sharing::rules::Rules;
+use crate::config::table::Tables;
+use crate::durable::state::ConfigChange;
+use crate::home::HomeState;
+use crate::home::turn::Turn;
+use crate::key::ConfigKey;
+use crate::naming::fuzzy::{Name, NameChange};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// The names that one turn visits, about a millisecond of work.
+const NAMES_PER_TURN: usize = 2_048;
+
+#[derive(Debug)]
+enum Job {
+    Source(ConfigKey),
+    /// Adopts the current rules. Queued at most once.
+    Rules,
+    /// Visits the listened and polled configs from this index, after a change of the rules.
+    Listeners { previous_epoch: u64, next: u32 },
+    /// Reports the names that a change of the rules has added to a namespace, or removed from it.
+    Watches { previous: Arc<Rules>, namespace: String },
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct LinkNotifier {
+    /// The rules as of the last [`Job::Rules`].
+    rules: Arc<Rules>,
+    has_queued_rules: bool,
+    jobs: VecDeque<Job>,
+    /// The sources in `jobs`, each with whether it was created or deleted.
+    sources: BTreeMap<ConfigKey, bool>,
+}
+
+impl LinkNotifier {
+    pub fn has_work(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+
+    /// Queues the changes of exported configs and of the rules. Returns the changes as their own
+    /// namespaces see them: a deleted config still exists if a source has it.
+    pub fn observe(&mut self, tables: &Tables, changes: Arc<[ConfigChange]>) -> Arc<[ConfigChange]> {
+        if tables.sharing().version() == 0 {
+            return changes;
+        }
+        let current = tables.sharing().rules();
+        for change in changes.iter() {
+            let name = change.key.parts();
+            if [&current, &self.rules].iter().any(|it| it.is_exported(Kind::Config, name)) {
+                *self.sources.entry(change.key.clone()).or_insert_with(|| {
+                    self.jobs.push_back(Job::Source(change.key.clone()));
+                    false
+                }) |= change.presence.is_some();
+            }
+        }
+        if current.epoch() != self.rules.epoch() && !self.has_queued_rules {
+            self.has_queued_rules = true;
+            self.jobs.push_back(Job::Rules);
+        }
+        let is_replaced = |change: &ConfigChange| {
+            change.presence == Some(NameChange::Deleted)
+                && tables.for_most_clients(change.key.name()).is_some_and(|it| it.key != change.key)
+        };
+        let visible = |it: &ConfigChange| ConfigChange {
+            presence: if is_replaced(it) { Some(NameChange::Added) } else { it.presence },
+            ..it.clone()
+        };
+        if changes.iter().any(is_replaced) { changes.iter().map(visible).collect() } else { changes }
+    }
+
+    pub fn notify_some(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
+        let (tables, mut visits) = (home.cx.env.config_tables.clone(), 0);
+        while visits < NAMES_PER_TURN
+            && let Some(job) = self.jobs.pop_front()
+        {
+            visits += if matches!(job, Job::Source(_)) { 8 } else { NAMES_PER_TURN / 2 };
+            let mut changes = match job {
+                Job::Source(key) => self.source_changes(&tables, &key),
+                Job::Rules => {
+                    self.adopt_rules(home);
+                    continue;
+                }
+                Job::Listeners { previous_epoch, next } => self.relinked(home, previous_epoch, next),
+                Job::Watches { previous, namespace } => {
+                    let [old, new] =
+                        [&previous, &self.rules].map(|it| tables.linked_configs(it, &namespace));
+                    let added = new.iter().map(|key| (key, NameChange::Added));
+                    let deleted = old.difference(&new).map(|key| (key, NameChange::Deleted));
+                    let change = |(key, presence): (&ConfigKey, _)| ConfigChange {
+                        presence: confirmed(&tables, key, presence),
+                        key: key.clone(),
+                        notifies: false,
+                    };
+                    added.chain(deleted).map(change).collect()
+                }
+            };
+            visits += changes.len();
+            home.configs_changed(&changes);
+            changes.retain(|change| home.listeners.polls.count(&change.key) > 0);
+            home.listeners.begin_receipts(&changes, turn);
+        }
+    }
+
+    fn source_changes(&mut self, tables: &Tables, source: &ConfigKey) -> Vec<ConfigChange> {
+        let exists = tables.has_formal(source.name());
+        let presence = if exists { NameChange::Added } else { NameChange::Deleted };
+        let presence = (self.sources.remove(source) == Some(true)).then_some(presence);
+        let change = |key| {
+            let presence = presence.and_then(|presence| confirmed(tables, &key, presence));
+            ConfigChange { key, notifies: true, presence }
+        };
+        tables.readers_of(&self.rules, source.name()).into_iter().map(change).collect()
+    }
+
+    fn adopt_rules(&mut self, home: &HomeState) {
+        let current = home.cx.env.config_tables.sharing().rules();
+        let previous = std::mem::replace(&mut self.rules, current);
+        self.has_queued_rules = false;
+        let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
+        for namespace in watched {
+            if self.rules.configs_relinked(namespace, previous.epoch()) {
+                let (previous, namespace) = (previous.clone(), namespace.to_owned());
+                self.jobs.push_front(Job::Watches { previous, namespace });
+            }
+        }
+        self.jobs.push_front(Job::Listeners { previous_epoch: previous.epoch(), next: 0 });
+    }
+
+    fn relinked(&mut self, home: &HomeState, previous_epoch: u64, from: u32) -> Vec<ConfigChange> {
+        let (topics, polls) = (home.listeners.notifications().topics(), &home.listeners.polls);
+        let end = topics.end().max(polls.config_slots());
+        let next = end.min(from + NAMES_PER_TURN as u32);
+        if next < end {
+            self.jobs.push_front(Job::Listeners { previous_epoch, next });
+        }
+        (from..next)
+            .flat_map(|at| [topics.get(at).map(|topic| &topic.key), polls.config_at(at)])
+            .flatten()
+            .filter(|key| self.rules.configs_relinked(key.name().namespace, previous_epoch))
+            .filter(|key| !home.cx.env.config_tables.has_formal(key.name()))
+            .map(|key| ConfigChange { key: key.clone(), notifies: true, presence: None })
+            .collect()
+    }
+}
+
+/// The change, if it agrees with what clients are served now.
+fn confirmed(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
+    let exists = tables.for_most_clients(key.name()).is_some();
+    (exists == (change == NameChange::Added)).then_some(change)
+}

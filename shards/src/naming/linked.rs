@@ -1,0 +1,133 @@
+//! Decides which sources a linked service includes, and combines their instances with its own.
+
+use crate::key::ServiceKey;
+use crate::naming::host::Host;
+use crate::naming::sources::SourceCopy;
+use std::borrow::{Borrow, Cow};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Whether clients send requests to an instance.
+pub fn is_available(host: &Host) -> bool {
+    host.healthy() && host.enabled() && host.weight() > 0.0
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fallback {
+    pub min_available: usize,
+    pub stable_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct LinkedSource {
+    pub key: ServiceKey,
+    /// `None` while the source has no instances.
+    pub copy: Option<Arc<SourceCopy>>,
+}
+
+impl LinkedSource {
+    pub fn hosts(&self) -> &[Host] {
+        self.copy.as_ref().map_or(&[], |copy| &copy.hosts)
+    }
+}
+
+/// The sources of one service, and how many of them its list includes.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Selection {
+    pub sources: Vec<LinkedSource>,
+    /// `None` merges all sources.
+    pub fallback: Option<Fallback>,
+    included: usize,
+    /// How many sources clients were served. Only those wait for stability, so the order in which a
+    /// starting node loads its instances causes no fallback.
+    served: usize,
+    /// While fewer sources suffice than were served: how many, and since which tick time.
+    recovery: Option<(usize, u64)>,
+}
+
+impl Selection {
+    pub fn new(sources: Vec<LinkedSource>, fallback: Option<Fallback>) -> Self {
+        Self { sources, fallback, ..Self::default() }
+    }
+
+    pub fn has_same_link(&self, other: &Self) -> bool {
+        let others = other.sources.iter().map(|source| &source.key);
+        self.fallback == other.fallback && self.sources.iter().map(|it| &it.key).eq(others)
+    }
+
+    pub fn included(&self) -> &[LinkedSource] {
+        &self.sources[..self.included]
+    }
+
+    /// Whether an included source has instances.
+    pub fn is_active(&self) -> bool {
+        self.included().iter().any(|source| source.copy.is_some())
+    }
+
+    pub fn is_recovering(&self) -> bool {
+        self.recovery.is_some()
+    }
+
+    pub fn mark_served(&mut self) {
+        let last = self.included().iter().rposition(|source| source.copy.is_some());
+        self.served = last.map_or(0, |at| at + 1);
+    }
+
+    /// The number of sources that complete `own` to enough available addresses.
+    pub fn needed<'a>(&self, own: impl Iterator<Item = Cow<'a, Host>>) -> usize {
+        let Some(Fallback { min_available, .. }) = self.fallback else { return self.sources.len() };
+        let mut addresses = BTreeSet::new();
+        let mut suffices = |host: &Host| {
+            is_available(host)
+                && (min_available == 1
+                    || (addresses.insert((host.ip().to_owned(), host.port()))
+                        && addresses.len() >= min_available))
+        };
+        if own.into_iter().any(|host| suffices(&host)) {
+            return 0;
+        }
+        let last = self.sources.iter().position(|it| it.hosts().iter().any(&mut suffices));
+        last.map_or(self.sources.len(), |at| at + 1)
+    }
+
+    /// Adds needed sources immediately, and removes served ones once `needed` is stable. Returns
+    /// whether the included sources have changed.
+    pub fn update(&mut self, now_ms: u64, needed: usize) -> bool {
+        let unchanged = self.recovery.take().filter(|(count, _)| *count == needed);
+        let since_ms = unchanged.map_or(now_ms, |(_, since_ms)| since_ms);
+        let stable_ms = self.fallback.map_or(0, |fallback| fallback.stable_ms);
+        if needed < self.served && now_ms < since_ms + stable_ms {
+            self.recovery = Some((needed, since_ms));
+        } else {
+            self.served = self.served.min(needed);
+        }
+        let included = needed.max(self.served);
+        std::mem::replace(&mut self.included, included) != included
+    }
+
+    /// The instances for clients, each with the index of its source; `None` for own ones. An
+    /// address that occurs in several is taken from the first in which it is available.
+    pub fn combine<'a>(&'a self, own: &'a [impl Borrow<Host>]) -> Vec<(Option<usize>, &'a Host)> {
+        let mut all: Vec<(_, &Host)> = own.iter().map(|host| (None, host.borrow())).collect();
+        for (at, source) in self.included().iter().enumerate() {
+            all.extend(source.hosts().iter().map(|host| (Some(at), host)));
+        }
+        if all.first().map(|first| first.0) != all.last().map(|last| last.0) {
+            let mut best = BTreeMap::new();
+            for &(source, host) in &all {
+                let rank = (!is_available(host), source);
+                let best = best.entry((host.port(), host.ip())).or_insert(rank);
+                *best = rank.min(*best);
+            }
+            all.retain(|(source, host)| best[&(host.port(), host.ip())].1 == *source);
+        }
+        all
+    }
+}
+
+/// A service's own instances and its sources, as its owner core sees them.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ServiceSources {
+    pub own: Vec<Host>,
+    pub selection: Selection,
+}

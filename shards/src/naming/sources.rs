@@ -1,0 +1,82 @@
+//! Immutable copies of the exported services, from which any core builds linked services.
+//!
+//! A copy has only its service's own instances, so data crosses at most one link.
+
+use crate::key::ServiceKey;
+use crate::naming::host::Host;
+use std::sync::Arc;
+
+/// A change copies the list of buckets and one bucket.
+const BUCKETS: usize = 128;
+
+/// The instances of an exported service, with administrators' overrides. Never empty.
+#[derive(Debug, PartialEq)]
+pub struct SourceCopy {
+    pub key: ServiceKey,
+    pub hosts: Box<[Host]>,
+    /// The tick time before which the copy of a large service is not replaced.
+    pub paced_until_ms: u64,
+}
+
+/// Sorted by key.
+type Bucket = Vec<Arc<SourceCopy>>;
+
+#[derive(Debug, Clone)]
+pub struct SourceCopies(Vec<Arc<Bucket>>);
+
+impl Default for SourceCopies {
+    fn default() -> Self {
+        Self(std::iter::repeat_n(Arc::default(), BUCKETS).collect())
+    }
+}
+
+fn position(bucket: &Bucket, key: &ServiceKey) -> Result<usize, usize> {
+    bucket.binary_search_by(|copy| copy.key.cmp(key))
+}
+
+impl SourceCopies {
+    pub fn get(&self, key: &ServiceKey) -> Option<&Arc<SourceCopy>> {
+        let bucket = &self.0[key.slot() as usize % BUCKETS];
+        position(bucket, key).ok().map(|at| &bucket[at])
+    }
+
+    pub fn set(&mut self, key: &ServiceKey, copy: Option<Arc<SourceCopy>>) {
+        let bucket = Arc::make_mut(&mut self.0[key.slot() as usize % BUCKETS]);
+        match (position(bucket, key), copy) {
+            (Ok(at), Some(copy)) => bucket[at] = copy,
+            (Ok(at), None) => _ = bucket.remove(at),
+            (Err(at), Some(copy)) => bucket.insert(at, copy),
+            (Err(_), None) => {}
+        }
+    }
+
+    /// The exported services of a namespace, in no particular order.
+    pub fn keys_in(&self, namespace: &str) -> Vec<&ServiceKey> {
+        let (prefix, mut keys) = (format!("{namespace}@@"), Vec::new());
+        for bucket in &self.0 {
+            let start = bucket.partition_point(|copy| *copy.key.text() < *prefix);
+            let rest = bucket[start..].iter().map(|copy| &copy.key);
+            keys.extend(rest.take_while(|key| key.text().starts_with(&prefix)));
+        }
+        keys
+    }
+
+    /// The services whose copies differ, each with whether it is on only one side.
+    pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<(&'a ServiceKey, bool)> {
+        let mut found = Vec::new();
+        for (left, right) in self.0.iter().zip(&other.0).filter(|(a, b)| !Arc::ptr_eq(a, b)) {
+            let (mut left, mut right) = (&left[..], &right[..]);
+            while let (Some(a), Some(b)) = (left.first(), right.first()) {
+                let mut order = std::cmp::Ordering::Equal;
+                if !Arc::ptr_eq(a, b) {
+                    order = a.key.cmp(&b.key);
+                    found.push((if order.is_le() { &a.key } else { &b.key }, order.is_ne()));
+                }
+                left = &left[usize::from(order.is_le())..];
+                right = &right[usize::from(order.is_ge())..];
+            }
+            found.extend(left.iter().chain(right).map(|copy| (&copy.key, true)));
+        }
+        found
+    }
+}

@@ -1,0 +1,95 @@
+//! Publishes copies of this core's exported services, and wakes the other cores to read them.
+
+use crate::config::sharing::Sharing;
+use crate::config::sharing::record::Kind;
+use crate::key::{Core, Home, ServiceKey};
+use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
+use crate::message::CoreReply;
+use crate::message::effect::Effect;
+use crate::naming::fuzzy::Name;
+use crate::naming::services::{Service, Services};
+use crate::naming::sources::SourceCopy;
+use crate::owner::environment::Environment;
+use crate::time::Now;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// The services that one turn copies.
+const COPIES_PER_TURN: usize = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct Exports {
+    /// The services whose copies are outdated, in order and as a set.
+    queue: VecDeque<ServiceKey>,
+    queued: BTreeSet<ServiceKey>,
+    /// The cores that have not been notified of the latest copies.
+    unnotified: Vec<Core>,
+}
+
+/// Whether a service must have a copy.
+pub(super) fn needs_copy(sharing: &Sharing, service: &Service) -> bool {
+    sharing.rules.epoch() > 0
+        && service.is_published()
+        && sharing.rules.is_exported(Kind::Service, service.key.parts())
+}
+
+impl Exports {
+    pub fn queue(&mut self, key: &ServiceKey) {
+        if self.queued.insert(key.clone()) {
+            self.queue.push_back(key.clone());
+        }
+    }
+
+    pub fn pending(&self) -> bool {
+        !self.queue.is_empty() || !self.unnotified.is_empty()
+    }
+
+    /// Replaces outdated copies. Returns true if that of a large service has to wait.
+    pub fn publish(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        sharing: &Sharing,
+        services: &mut Services,
+    ) -> bool {
+        let (mut copies, mut is_paced) = (Vec::new(), false);
+        for _ in 0..self.queue.len().min(COPIES_PER_TURN) {
+            let Some(key) = self.queue.pop_front() else { break };
+            if sharing.copies.get(&key).is_some_and(|copy| now.tick_ms < copy.paced_until_ms) {
+                self.queue.push_back(key);
+                is_paced = true;
+                continue;
+            }
+            self.queued.remove(&key);
+            let copy = services.find(&key).and_then(|id| services.get(id)).and_then(|service| {
+                service.has_copy = needs_copy(sharing, service);
+                service.has_copy.then(|| copy_of(now, service))
+            });
+            copies.push((key, copy));
+        }
+        if !copies.is_empty() {
+            env.tables.sharing().update(|sharing| {
+                copies.iter().for_each(|(key, copy)| sharing.copies.set(key, copy.clone()));
+            });
+            self.unnotified = (0..env.map.cores).map(Core).filter(|it| *it != env.core).collect();
+        }
+        is_paced
+    }
+
+    /// Returns true if a notification has to wait for credit.
+    pub fn notify(&mut self, credit: &mut [usize], out: &mut Vec<Effect>) -> bool {
+        self.unnotified.retain(|core| {
+            let Some(left) = credit[usize::from(core.0)].checked_sub(1) else { return true };
+            credit[usize::from(core.0)] = left;
+            out.push(Effect::CoreReply { to: Home(*core), core_reply: CoreReply::ServicesChanged });
+            false
+        });
+        !self.unnotified.is_empty()
+    }
+}
+
+fn copy_of(now: Now, service: &Service) -> Arc<SourceCopy> {
+    let hosts: Box<[_]> = service.hosts().map(|host| host.into_owned()).collect();
+    let pause_ms = ((hosts.len() / CHANGE_PACE_INSTANCES) as u64).min(CHANGE_PACE_MS_MAX);
+    Arc::new(SourceCopy { key: service.key.clone(), hosts, paced_until_ms: now.tick_ms + pause_ms })
+}

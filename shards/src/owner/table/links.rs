@@ -1,0 +1,244 @@
+//! Attaches sources to the linked services that clients use, and keeps them current.
+//!
+//! The copies of all sources are readable on this core. So a change of the own instances and the
+//! fallback that it causes are one step, and no client sees an empty list between them. A linked
+//! name that no client uses has no state.
+
+use super::ServiceTable;
+use super::exports::needs_copy;
+use crate::config::sharing::Sharing;
+use crate::key::ServiceKey;
+use crate::message::effect::Effect;
+use crate::naming::linked::{Selection, ServiceSources};
+use crate::naming::services::{LinkedPart, ServiceId};
+use crate::owner::environment::Environment;
+use crate::owner::list_readers::ListReaders;
+use crate::time::Now;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// How long a service without subscribers keeps its sources and its view after a query.
+const IDLE_MS: u64 = 60_000;
+
+/// The services that one turn visits after a change of the rules, and that a tick visits at least.
+const VISITS: usize = 4_096;
+
+/// Ticks within which every linked service is visited.
+const SWEEP_TICKS_MAX: usize = 8;
+
+#[derive(Debug, Default)]
+pub(super) struct Links {
+    /// The version of the sharing table that was last applied.
+    version: u64,
+    /// The linked services by source.
+    dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
+    /// Exactly the services that have a [`LinkedPart`].
+    sweep: VecDeque<ServiceId>,
+    /// The next slot to compare with changed rules, and the slots of the current pass.
+    rescan: std::ops::Range<u32>,
+    /// The rules have changed since the current pass began.
+    needs_rescan: bool,
+    /// A linked name may have appeared or vanished.
+    names_changed: bool,
+    /// The services that were falling back at their last visit.
+    pub fallbacks: usize,
+}
+
+impl Links {
+    pub fn len(&self) -> usize {
+        self.sweep.len()
+    }
+
+    pub fn pending(&self) -> bool {
+        self.names_changed || self.needs_rescan || !self.rescan.is_empty()
+    }
+}
+
+impl ServiceTable {
+    pub fn sharing(&self) -> &Arc<Sharing> {
+        &self.changes.sharing
+    }
+
+    /// Finds a service for a client's read, so that its view includes its sources.
+    pub fn find_for_client(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        key: &ServiceKey,
+    ) -> Option<ServiceId> {
+        let found = self.services.find(key);
+        if self.links.version == 0 {
+            return found;
+        }
+        let id = found.or_else(|| {
+            self.sharing().first_source(key)?;
+            Some(self.services.get_or_create(key, now.unix_ms).0)
+        })?;
+        self.attach_sources(now, id);
+        // Over budget, the next sweep frees the view.
+        if let Some(part) = &mut self.services.get(id)?.linked
+            && part.selection.is_active()
+            && env.tables.budget().can_add_watches(0, 1)
+        {
+            part.used_until_ms = now.tick_ms + IDLE_MS;
+        }
+        Some(id)
+    }
+
+    /// What a client's read would return now. Changes nothing.
+    pub fn sources_of(&self, now: Now, key: &ServiceKey) -> ServiceSources {
+        let service = self.service(key);
+        let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
+        let mut selection = self.sharing().selection(key).unwrap_or_default();
+        match service.and_then(|service| service.linked.as_ref()) {
+            Some(part) if part.selection.has_same_link(&selection) => {
+                selection = part.selection.clone();
+            }
+            _ => _ = selection.update(now.tick_ms, selection.needed(own.iter().map(Cow::Borrowed))),
+        }
+        ServiceSources { own, selection }
+    }
+
+    /// Gives a service the sources that the current rules select.
+    pub fn attach_sources(&mut self, now: Now, id: ServiceId) {
+        let Some(service) = self.services.get(id) else { return };
+        let sharing = &self.changes.sharing;
+        // Only equality matters, so the truncation is harmless.
+        let epoch = sharing.rules.epoch() as u32;
+        if std::mem::replace(&mut service.rules_epoch, epoch) == epoch {
+            return;
+        }
+        let selection = sharing.selection(&service.key);
+        if selection.is_some() && service.linked.is_none() {
+            service.linked = Some(Box::<LinkedPart>::default());
+            self.links.sweep.push_back(id);
+        }
+        self.set_selection(now, id, selection.unwrap_or_default());
+    }
+
+    fn set_selection(&mut self, now: Now, id: ServiceId, new: Selection) {
+        let Some(service) = self.services.get(id) else { return };
+        let part = service.linked.as_mut().filter(|part| !part.selection.has_same_link(&new));
+        let Some(part) = part else { return };
+        let old = std::mem::replace(&mut part.selection, new);
+        for source in &old.sources {
+            if let Some(ids) = self.links.dependents.get_mut(&source.key)
+                && ids.remove(&id)
+                && ids.is_empty()
+            {
+                self.links.dependents.remove(&source.key);
+            }
+        }
+        for source in &part.selection.sources {
+            self.links.dependents.entry(source.key.clone()).or_default().insert(id);
+        }
+        service.select_sources(now.tick_ms);
+        if old.is_active() || service.has_active_source() {
+            self.changes.revise(now, id, service);
+        }
+    }
+
+    /// Applies changed rules and copies. Costs one load if nothing has changed.
+    pub fn catch_up_sharing(&mut self, now: Now, env: &Environment) {
+        let version = env.tables.sharing().version();
+        if std::mem::replace(&mut self.links.version, version) == version {
+            return;
+        }
+        let new = env.tables.sharing().load_full();
+        let old = std::mem::replace(&mut self.changes.sharing, new.clone());
+        if old.rules.epoch() != new.rules.epoch() {
+            (self.links.needs_rescan, self.links.names_changed) = (true, true);
+        }
+        for (key, is_new_or_gone) in new.copies.differences(&old.copies) {
+            self.links.names_changed |= is_new_or_gone;
+            // Cached lists of a namespace also depend on the revisions of its sources.
+            self.changes.namespaces.advance(key.namespace());
+            let ids = self.links.dependents.get(key).into_iter().flatten().copied();
+            let copy = new.copies.get(key);
+            for id in ids.collect::<Vec<_>>() {
+                // No change is passed on under outdated rules.
+                self.attach_sources(now, id);
+                let Some(service) = self.services.get(id) else { continue };
+                let Some(LinkedPart { selection, .. }) = service.linked.as_deref_mut() else {
+                    continue;
+                };
+                let Some(at) = selection.sources.iter().position(|it| it.key == *key) else {
+                    continue;
+                };
+                selection.sources[at].copy = copy.cloned();
+                if at < selection.included().len() {
+                    service.select_sources(now.tick_ms);
+                    self.changes.revise(now, id, service);
+                }
+            }
+        }
+    }
+
+    /// Continues the work after changes of rules and exported services. Returns true if blocked.
+    pub(super) fn drain_sharing(
+        &mut self,
+        now: Now,
+        env: &Environment,
+        credit: &mut [usize],
+        list_readers: &mut ListReaders,
+        out: &mut Vec<Effect>,
+    ) -> bool {
+        self.rescan_some(now);
+        let changes = &mut self.changes;
+        let is_blocked = changes.exports.publish(now, env, &changes.sharing, &mut self.services)
+            | changes.exports.notify(credit, out);
+        self.catch_up_sharing(now, env);
+        if std::mem::take(&mut self.links.names_changed) {
+            list_readers.changed();
+        }
+        is_blocked
+    }
+
+    fn rescan_some(&mut self, now: Now) {
+        if self.links.rescan.is_empty() && std::mem::take(&mut self.links.needs_rescan) {
+            self.links.rescan = 0..self.services.slots();
+        }
+        for _ in 0..VISITS {
+            let Some(slot) = self.links.rescan.next() else { return };
+            let Some(service) = self.services.at(slot) else { continue };
+            if service.has_copy != needs_copy(&self.changes.sharing, service) {
+                self.changes.exports.queue(&service.key);
+            }
+            if service.is_watched() || service.linked.is_some() {
+                self.attach_sources(now, self.services.id_at(slot));
+            }
+        }
+    }
+
+    /// Ends fallbacks that are no longer needed, counts the others, and frees unused state.
+    pub(super) fn sweep_links(&mut self, now: Now) {
+        let count = self.links.len();
+        for _ in 0..count.min(VISITS.max(count.div_ceil(SWEEP_TICKS_MAX))) {
+            let Some(id) = self.links.sweep.pop_front() else { return };
+            let Some(service) = self.services.get(id) else { continue };
+            if service.linked.as_ref().is_some_and(|part| part.selection.is_recovering())
+                && service.select_sources(now.tick_ms)
+            {
+                self.changes.revise(now, id, service);
+            }
+            let is_watched = service.is_watched();
+            let Some(part) = &mut service.linked else { continue };
+            let is_used = (is_watched || now.tick_ms < part.used_until_ms)
+                && !part.selection.sources.is_empty();
+            self.links.fallbacks -= usize::from(part.is_counted);
+            part.is_counted =
+                is_used && part.selection.fallback.is_some() && part.selection.is_active();
+            self.links.fallbacks += usize::from(part.is_counted);
+            if is_used {
+                self.links.sweep.push_back(id);
+                continue;
+            }
+            self.set_selection(now, id, Selection::default());
+            if let Some(service) = self.services.get(id) {
+                (service.linked, service.rules_epoch) = (None, 0);
+            }
+            self.services.remove_idle(id);
+        }
+    }
+}
