@@ -7,6 +7,7 @@ pub mod digits;
 pub mod fuzzy;
 pub mod host;
 pub mod labels;
+pub mod linked;
 pub(crate) mod names;
 pub mod namespace_revisions;
 pub(crate) mod publishers;

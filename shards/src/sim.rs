@@ -21,6 +21,7 @@ pub mod random;
 pub mod reading;
 pub mod server;
 pub mod shadow;
+pub mod sharing;
 pub mod workload;
 pub mod world;
 

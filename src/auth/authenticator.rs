@@ -176,7 +176,7 @@ impl Authenticator {
             pending: HashMap::default(),
             counts: AuthCounters::default(),
         };
-        let ext_authz = policy.ext_authz.clone().map(ExtAuthz::new);
+        let ext_authz = policy.ext_authz.clone().map(|it| ExtAuthz::new(it, tables.clone()));
         let checks_clients = policy.clients || ext_authz.is_some();
         let (state, watchers) = (RefCell::new(state), Watchers::default());
         let (checks, baselines_full) = (PendingChecks::default(), Cell::new(0));
@@ -277,15 +277,13 @@ impl Authenticator {
         all: &Identities,
     ) -> Option<Vec<Option<AuthzCheck>>> {
         let mut resources = config_batch_listen::permissions(request);
-        if !resources.any(|(_, resource)| service.settings().applies_to(&resource)) {
+        if !resources.any(|(action, resource)| service.applies_to(action, &resource)) {
             return None;
         }
         let caller = principal(claims, all);
         let check = |action, resource: &Resource<'_>| {
             let is_granted = |claims: &Claims| all.decide(&claims.user, action, resource).is_ok();
-            let is_checked =
-                service.settings().applies_to(resource) && claims.is_none_or(is_granted);
-            is_checked.then(|| AuthzCheck::new(&caller, action, resource)).flatten()
+            service.check_for(&caller, action, resource).filter(|_| claims.is_none_or(is_granted))
         };
         let checks: Vec<_> = config_batch_listen::permissions(request)
             .map(|(action, resource)| check(action, &resource))
@@ -301,11 +299,11 @@ impl Authenticator {
         (from, protocol): (IpAddr, Protocol),
     ) -> Result<(), Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(()) };
-        if !service.settings().applies_to(resource) {
+        if !service.applies_to(action, resource) {
             return Ok(());
         }
         let caller = principal(claims, &self.identities().load());
-        match AuthzCheck::new(&caller, action, resource) {
+        match service.check_for(&caller, action, resource) {
             Some(check) => service.check(&check, from, protocol).await,
             None => Ok(()),
         }
@@ -321,14 +319,11 @@ impl Authenticator {
         (from, protocol): (IpAddr, Protocol),
     ) -> Result<Box<[bool]>, Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(Box::default()) };
-        if !resources.iter().any(|resource| service.settings().applies_to(resource)) {
+        if !resources.iter().any(|resource| service.applies_to(action, resource)) {
             return Ok(Box::default());
         }
         let caller = principal(claims, &self.identities().load());
-        let check = |resource: &Resource<'_>| {
-            let is_checked = service.settings().applies_to(resource);
-            is_checked.then(|| AuthzCheck::new(&caller, action, resource)).flatten()
-        };
+        let check = |resource: &Resource<'_>| service.check_for(&caller, action, resource);
         let checks: Vec<_> = resources.iter().map(check).collect();
         service.check_all(&checks, from, protocol).await
     }

@@ -2,6 +2,7 @@
 
 mod clusters;
 mod nodes;
+mod sharing;
 
 fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()

@@ -1,6 +1,8 @@
 //! Namespaces: `/v1/console/namespaces`, `/v2/console/namespace`, `/v3/…/core/namespace`
 //! (`http-api.md` 4.3, 5, 7.1, 8). The default namespace always exists and cannot be changed.
 
+pub(super) mod sharing;
+
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;

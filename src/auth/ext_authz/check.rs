@@ -38,7 +38,8 @@ pub struct AuthzCheck {
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
-}
+/// Further checks that must pass as well.
+pub(super) further: Vec<Self>, }
 
 impl AuthzCheck {
     /// `None` for a resource that is not in a namespace.
@@ -59,7 +60,7 @@ impl AuthzCheck {
             or_default(group, WILDCARD),
             or_default(name, WILDCARD),
         );
-        Some(Self { principal: principal.clone(), action, kind, namespace, group, name })
+        Some(Self { principal: principal.clone(), action, kind, namespace, group, name, further: Vec::new() })
     }
 
     /// A check for everything in a namespace.
@@ -71,13 +72,13 @@ impl AuthzCheck {
             kind: WILDCARD,
             namespace: namespace.into(),
             group,
-            name,
+            name, further: Vec::new(),
         }
     }
 
     /// The `ext_authz` request. Attributes without an HTTP equivalent are in `context_extensions`.
     pub(super) fn message(&self, from: IpAddr, protocol: Protocol) -> CheckRequest {
-        let Self { principal, action, kind, namespace, group, name } = self;
+        let Self { principal, action, kind, namespace, group, name, .. } = self;
         let (action, method) = match action {
             Action::Read => ("read", "GET"),
             Action::Write => ("write", "PUT"),

@@ -52,10 +52,10 @@ fn names_are_escaped_in_the_path() {
 
 #[test]
 fn unchecked_namespaces_are_denied() {
-    let unknown = NamespaceAccess { settings: Some(test_settings()), allowed: Box::default() };
+    let unknown = NamespaceAccess { settings: Some(test_settings()), ..NamespaceAccess::default() };
     assert!(!unknown.may_read_in("shop") && unknown.may_read_in("free"));
     let allowed = Box::new([[true, false], [false, false]]);
-    let some = NamespaceAccess { settings: Some(test_settings()), allowed };
+    let some = NamespaceAccess { settings: Some(test_settings()), tables: None, allowed };
     assert!(some.may_read_in("shop") && !some.may_read_in("public"));
     assert!(!some.allows(Action::Write, &item("shop", "s")));
     assert!(
@@ -67,7 +67,7 @@ fn unchecked_namespaces_are_denied() {
 #[test]
 fn fails_closed_and_limits_checks_in_flight() {
     let ended = nacre_runtime::executor::run(async {
-        let service = ExtAuthz::new(test_settings());
+        let service = ExtAuthz::new(test_settings(), Arc::default());
         let principal = Rc::default();
         let from = IpAddr::from([127, 0, 0, 1]);
         let check = AuthzCheck::new(&principal, Action::Read, &item("shop", "s")).unwrap();

@@ -1,0 +1,238 @@
+//! Exports and links as they are stored (`docs/formats.md`), with their limits.
+
+use crate::codec::fields::{Field, encoded, named};
+use crate::codec::{DecodeError, Reader};
+use crate::config::sharing::pattern;
+
+/// Exports, and links, of one namespace. Resolving a name compares it with each.
+pub const PER_NAMESPACE_MAX: usize = 64;
+/// Exports, and links, of the cluster. A change copies the index of all of them.
+pub const RECORDS_MAX: usize = 8_192;
+/// Consumers of one export. A change of an exported config visits each.
+pub const CONSUMERS_MAX: usize = 2_000;
+/// Consumers of all exports together.
+pub const ALL_CONSUMERS_MAX: usize = 65_536;
+pub const SOURCES_MAX: usize = 4;
+pub const DEFAULT_STABLE_SECONDS: u32 = 30;
+const STABLE_SECONDS_MAX: u32 = 3_600;
+const MIN_AVAILABLE_MAX: u32 = 1_000;
+const NAME_BYTES_MAX: usize = 64;
+const PATTERN_BYTES_MAX: usize = 512;
+const COMMENT_BYTES_MAX: usize = 1_024;
+
+named! {
+    pub enum Kind {
+        Service = (1, "service"),
+        Config = (2, "config"),
+    }
+}
+
+named! {
+    pub enum Mode {
+        Fallback = (1, "fallback"),
+        Merge = (2, "merge"),
+    }
+}
+
+named! {
+    pub enum Side {
+        Export = (1, "export"),
+        Link = (2, "link"),
+    }
+}
+
+encoded! {
+    /// The fields of both exports and links.
+    pub struct Header {
+        pub namespace: String,
+        pub name: String,
+        pub kind: Kind,
+        pub group: String,
+        /// Matches service names or data IDs.
+        pub pattern: String,
+        pub comment: String,
+        pub user: String,
+        pub modified_ms: u64,
+        /// Assigned when the command is applied.
+        pub revision: u64,
+    }
+}
+
+encoded! {
+    pub struct Export {
+        pub header: Header,
+        /// Sorted, without duplicates.
+        pub consumers: Vec<String>,
+    }
+}
+
+encoded! {
+    pub struct Source {
+        /// Reserved for a remote site; must be empty.
+        pub site: String,
+        pub namespace: String,
+        /// Empty for the requested group.
+        pub group: String,
+    }
+}
+
+encoded! {
+    pub struct Link {
+        pub header: Header,
+        pub sources: Vec<Source>,
+        pub mode: Mode,
+        pub min_available: u32,
+        pub stable_seconds: u32,
+        /// Whether the link may supply configs that an approval policy of its namespace covers.
+        pub bypasses_approval: bool,
+    }
+}
+
+encoded! {
+    pub enum Edit {
+        PutExport { export: Export } = 1,
+        PutLink { link: Link } = 2,
+        Delete { side: Side, namespace: String, name: String } = 3,
+    }
+}
+
+encoded! {
+    pub struct EditRequest {
+        /// The revision that the record must have; 0 if it must not exist.
+        pub if_revision: Option<u64>,
+        pub edit: Edit,
+    }
+}
+
+pub fn decode<T: Field>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let value = T::read(&mut reader)?;
+    reader.finish().map(|()| value)
+}
+
+fn require(holds: bool, error: impl Into<String>) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(error.into()) }
+}
+
+fn check_pattern(field: &str, text: &str, stars_max: usize) -> Result<(), String> {
+    // These characters suggest a regular expression or a list, which would silently match nothing.
+    let is_illegal = |it: char| it.is_control() || it.is_whitespace() || "?[]{}()|,^\\".contains(it);
+    require(
+        (1..=PATTERN_BYTES_MAX).contains(&text.len())
+            && !text.contains(is_illegal)
+            && !text.contains("@@")
+            && text.matches('*').count() <= stars_max,
+        format!(
+            "invalid {field}: expected 1 to {PATTERN_BYTES_MAX} bytes with at most {stars_max} *, \
+             and without spaces, @@ or any of ?[]{{}}()|,^\\"
+        ),
+    )
+}
+
+impl Edit {
+    /// The record's side, namespace and name.
+    pub fn target(&self) -> (Side, &str, &str) {
+        match self {
+            Self::PutExport { export: it } => (Side::Export, &it.header.namespace, &it.header.name),
+            Self::PutLink { link } => (Side::Link, &link.header.namespace, &link.header.name),
+            Self::Delete { side, namespace, name } => (*side, namespace, name),
+        }
+    }
+
+    /// Checks everything that does not depend on the replicated state.
+    pub fn validate(&self) -> Result<(), String> {
+        let (_, _, name) = self.target();
+        let is_legal = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
+        require(
+            is_legal && (1..=NAME_BYTES_MAX).contains(&name.len()),
+            format!("invalid name: expected 1 to {NAME_BYTES_MAX} letters, digits, -, _ and ."),
+        )?;
+        match self {
+            Self::PutExport { export } => export.validate(),
+            Self::PutLink { link } => link.validate(),
+            Self::Delete { .. } => Ok(()),
+        }
+    }
+}
+
+impl Header {
+    pub fn matches(&self, kind: Kind, group: &str, name: &str) -> bool {
+        self.kind == kind
+            && pattern::matches(&self.group, group)
+            && pattern::matches(&self.pattern, name)
+    }
+
+    pub fn has_patterns_of(&self, other: &Self) -> bool {
+        (self.kind, &self.group, &self.pattern) == (other.kind, &other.group, &other.pattern)
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        check_pattern("groupName", &self.group, 1)?;
+        check_pattern("pattern", &self.pattern, 1)?;
+        require(
+            self.comment.len() <= COMMENT_BYTES_MAX,
+            format!("invalid comment: expected at most {COMMENT_BYTES_MAX} bytes"),
+        )
+    }
+}
+
+impl Export {
+    pub fn allows(&self, consumer: &str) -> bool {
+        self.consumers.binary_search_by(|other| other.as_str().cmp(consumer)).is_ok()
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        self.header.validate()?;
+        require(
+            (1..=CONSUMERS_MAX).contains(&self.consumers.len())
+                && self.consumers.is_sorted_by(|a, b| a < b),
+            format!("invalid consumers: expected 1 to {CONSUMERS_MAX} distinct namespaces"),
+        )
+    }
+}
+
+impl Source {
+    pub fn group_for<'a>(&'a self, requested: &'a str) -> &'a str {
+        if self.group.is_empty() { requested } else { &self.group }
+    }
+}
+
+impl Link {
+    fn validate(&self) -> Result<(), String> {
+        let Header { namespace, group, kind, comment, .. } = &self.header;
+        self.header.validate()?;
+        require(
+            (1..=SOURCES_MAX).contains(&self.sources.len()),
+            format!("invalid sources: expected 1 to {SOURCES_MAX}"),
+        )?;
+        let mut seen = vec![(namespace, group.as_str())];
+        for source in &self.sources {
+            require(source.site.is_empty(), "invalid source: remote sites are not supported")?;
+            if !source.group.is_empty() {
+                check_pattern("groupName of a source", &source.group, 0)?;
+                let error = "a source can name a group only if the link's groupName has no *";
+                require(!group.contains('*'), error)?;
+            }
+            let id = (&source.namespace, source.group_for(group));
+            require(!seen.contains(&id), "a source is repeated, or is the linked group itself")?;
+            seen.push(id);
+        }
+        require(
+            (1..=MIN_AVAILABLE_MAX).contains(&self.min_available),
+            format!("invalid minAvailable: expected 1 to {MIN_AVAILABLE_MAX}"),
+        )?;
+        require(
+            self.stable_seconds <= STABLE_SECONDS_MAX,
+            format!("invalid stableSeconds: expected 0 to {STABLE_SECONDS_MAX}"),
+        )?;
+        let options = (self.mode, self.min_available, self.stable_seconds);
+        require(
+            *kind == Kind::Service || options == (Mode::Fallback, 1, DEFAULT_STABLE_SECONDS),
+            "mode, minAvailable and stableSeconds apply only to services",
+        )?;
+        require(
+            !self.bypasses_approval || (*kind == Kind::Config && !comment.trim().is_empty()),
+            "bypassApproval applies only to configs, and requires a comment",
+        )
+    }
+}

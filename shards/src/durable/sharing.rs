@@ -1,0 +1,117 @@
+//! The resource kind of exports and links.
+
+#[cfg(any(test, feature = "sim"))]
+pub mod examples;
+pub(super) mod guard;
+
+use crate::codec::fields::Field;
+use crate::codec::{DecodeError, Writer};
+use crate::config::sharing::record::{Edit, EditRequest, Header, Side, decode};
+use crate::config::sharing::rules::{ByNamespace, Rules};
+use crate::durable::answer::CommandReply;
+use crate::durable::command::{Command, opcode};
+use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
+use crate::durable::{Table, record, version};
+use bytes::Bytes;
+use std::sync::Arc;
+
+pub fn command(if_revision: Option<u64>, edit: Edit) -> Bytes {
+    let mut writer = Writer::default();
+    EditRequest { if_revision, edit }.write(&mut writer);
+    Command::Sharing { request: &writer.finish() }.encode()
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SharingState {
+    pub rules: Rules,
+    is_dirty: bool,
+}
+
+/// Replaces or removes one record.
+fn set<T: Clone>(all: &mut ByNamespace<T>, edit: &Edit, new: Option<&T>, header: fn(&T) -> &Header) {
+    let (_, namespace, name) = edit.target();
+    let list = all.entry(namespace.to_owned()).or_default();
+    list.retain(|other| header(other).name != name);
+    list.extend(new.cloned().map(Arc::new));
+    list.sort_by(|a, b| header(a).name.cmp(&header(b).name));
+    if list.is_empty() {
+        all.remove(namespace);
+    }
+}
+
+impl SharingState {
+    fn store(&mut self, edit: &Edit) {
+        let Rules { exports, links, .. } = &mut self.rules;
+        match edit {
+            Edit::PutExport { export } => set(exports, edit, Some(export), |it| &it.header),
+            Edit::PutLink { link } => set(links, edit, Some(link), |it| &it.header),
+            Edit::Delete { side: Side::Export, .. } => set(exports, edit, None, |it| &it.header),
+            Edit::Delete { side: Side::Link, .. } => set(links, edit, None, |it| &it.header),
+        }
+        self.is_dirty = true;
+    }
+}
+
+impl ResourceKind for SharingState {
+    const TABLES: &[Table] = &[Table::Sharing];
+    const OPCODES: &[u8] = &[opcode::SHARING];
+    const MIN_VERSION: u16 = version::SHARING;
+    const IN_DATABASE: bool = false;
+
+    /// The command has passed [`guard::Guard::check`].
+    fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
+        let Command::Sharing { request } = command else { return kind::unhandled() };
+        let Ok(EditRequest { mut edit, .. }) = decode(request) else { return kind::unhandled() };
+        cx.revision += 1;
+        match &mut edit {
+            Edit::PutExport { export } => export.header.revision = cx.revision,
+            Edit::PutLink { link } => link.header.revision = cx.revision,
+            Edit::Delete { .. } => {}
+        }
+        let ((side, namespace, name), mut key) = (edit.target(), Writer::default());
+        side.write(&mut key);
+        key.text(namespace);
+        key.text(name);
+        cx.records.push(if matches!(edit, Edit::Delete { .. }) {
+            record::delete(Table::Sharing, key.finish().into())
+        } else {
+            let mut value = record::value(request.len());
+            edit.write(&mut value);
+            record::put(Table::Sharing, key.finish().into(), value)
+        });
+        self.store(&edit);
+        cx.done()
+    }
+
+    fn load(&mut self, _: Table, _: &[u8], value: &[u8], _: &mut ApplyContext) -> Result<(), DecodeError> {
+        self.store(&decode(record::read_value(value)?.rest())?);
+        Ok(())
+    }
+
+    fn clear(&mut self) {
+        let old = std::mem::take(&mut self.rules);
+        self.is_dirty |= !old.exports.is_empty() || !old.links.is_empty();
+    }
+
+    /// With an external database, the namespaces that the records name are not served.
+    fn publish(&mut self, cx: &mut ApplyContext) {
+        if std::mem::take(&mut self.is_dirty) && cx.scope == StateScope::All {
+            let rules = Arc::new(self.rules.succeeding(&cx.tables.sharing().rules()));
+            cx.tables.sharing().update(|sharing| sharing.rules = rules.clone());
+        }
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn examples() -> Vec<Bytes> {
+        examples::edits().into_iter().map(|edit| command(None, edit)).collect()
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    fn dump(&self, tables: &crate::config::table::Tables) -> String {
+        let (rules, namespace) = (tables.sharing().rules(), crate::key::PUBLIC);
+        format!("{:?}", (rules.exports_of(namespace), rules.links_of(namespace)))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,151 @@
+//! The conditions on exports and links, which also involve namespaces and approval policies. They
+//! are evaluated when a command is applied, so concurrent commands cannot evade them.
+
+use crate::config::change::policy::Policy;
+use crate::config::change::table::ChangeTable;
+use crate::config::sharing::pattern::overlap;
+use crate::config::sharing::record::{ALL_CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link, PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode};
+use crate::config::sharing::rules::{Rules, is_reserved};
+use crate::durable::answer::CommandReply;
+use crate::durable::changes::request::ChangeOperation;
+use crate::durable::command::Command;
+use crate::durable::kind;
+use crate::durable::namespace::Namespaces;
+use crate::key::PUBLIC;
+use nacre_proto::code::Code;
+
+type Checked = Result<(), CommandReply>;
+
+fn reject(code: Code, text: String) -> Checked {
+    Err(CommandReply::rejected(code, text))
+}
+
+fn check_limit(count: usize, max: usize, what: &str) -> Checked {
+    if count > max { reject(Code::OverThreshold, format!("the limit is {max} {what}")) } else { Ok(()) }
+}
+
+/// A source's changes reach the linked names without the approvals of their namespace, so a link
+/// and a policy may overlap only if the link says so, whichever is written first.
+fn check_approval(link: &Link, policy: &Policy) -> Checked {
+    let Header { name, kind, group, pattern, .. } = &link.header;
+    let overlaps = overlap(group, &policy.group) && overlap(pattern, &policy.data_id);
+    if *kind != Kind::Config || link.bypasses_approval || !overlaps {
+        return Ok(());
+    }
+    let text = format!(
+        "link {name} overlaps approval policy {}, and changes in its sources would need no \
+         approval here: narrow a pattern, or set bypassApproval and a comment on the link",
+        policy.name
+    );
+    reject(Code::ApprovalRequired, text)
+}
+
+pub struct Guard<'a> {
+    pub rules: &'a Rules,
+    pub namespaces: &'a Namespaces,
+    pub changes: &'a ChangeTable,
+}
+
+impl Guard<'_> {
+    pub fn check(&self, command: &Command<'_>) -> Checked {
+        match command {
+            Command::Sharing { request } => {
+                self.check_edit(&decode(request).map_err(|_| kind::unhandled())?)
+            }
+            Command::Change(change) => match change.request().operation {
+                ChangeOperation::SetPolicy { policy } => {
+                    let links = self.rules.links_of(change.namespace());
+                    links.iter().try_for_each(|link| check_approval(link, &policy))
+                }
+                _ => Ok(()),
+            },
+            _ => Ok(()),
+        }
+    }
+
+    fn check_edit(&self, EditRequest { if_revision, edit }: &EditRequest) -> Checked {
+        edit.validate().or_else(|text| reject(Code::ParameterValidateError, text))?;
+        let (rules, (side, namespace, name)) = (self.rules, edit.target());
+        let (headers, total): (Vec<&Header>, usize) = match side {
+            Side::Export => (
+                rules.exports_of(namespace).iter().map(|it| &it.header).collect(),
+                rules.exports.values().map(Vec::len).sum(),
+            ),
+            Side::Link => (
+                rules.links_of(namespace).iter().map(|it| &it.header).collect(),
+                rules.links.values().map(Vec::len).sum(),
+            ),
+        };
+        let (side, old) = (side.name(), headers.iter().find(|header| header.name == name));
+        if old.is_none() && matches!(edit, Edit::Delete { .. }) {
+            let text = format!("{side} {name} does not exist in namespace {namespace}");
+            return reject(Code::ResourceNotFound, text);
+        }
+        let revision = old.map_or(0, |old| old.revision);
+        if let Some(expected) = if_revision.filter(|expected| *expected != revision) {
+            let text = match expected {
+                0 => format!("{side} {name} already exists"),
+                _ => format!("{side} {name} has changed since revision {expected}"),
+            };
+            return reject(Code::ResourceConflict, text);
+        }
+        if old.is_none() {
+            self.check_namespace(namespace)?;
+            check_limit(headers.len() + 1, PER_NAMESPACE_MAX, &format!("{side}s per namespace"))?;
+            check_limit(total + 1, RECORDS_MAX, &format!("{side}s"))?;
+        }
+        match edit {
+            Edit::PutExport { export } => self.check_export(export),
+            Edit::PutLink { link } => self.check_link(link),
+            Edit::Delete { .. } => Ok(()),
+        }
+    }
+
+    fn check_namespace(&self, id: &str) -> Checked {
+        if id == PUBLIC || self.namespaces.get(id).is_some() {
+            return Ok(());
+        }
+        let text = format!("namespace {id:.128} does not exist: expected the ID of a namespace");
+        reject(Code::NamespaceNotExist, text)
+    }
+
+    fn check_export(&self, export: &Export) -> Checked {
+        let Header { namespace, name, .. } = &export.header;
+        check_unreserved(&export.header)?;
+        let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
+        // A consumer that was deleted meanwhile must not prevent the removal of another.
+        let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));
+        added.try_for_each(|consumer| self.check_namespace(consumer))?;
+        let total: usize = self.rules.exports().map(|export| export.consumers.len()).sum();
+        let total = total + export.consumers.len() - old.map_or(0, |old| old.consumers.len());
+        check_limit(total, ALL_CONSUMERS_MAX, "consumers of all exports")
+    }
+
+    fn check_link(&self, link: &Link) -> Checked {
+        let Header { namespace, name, kind, group, pattern, .. } = &link.header;
+        check_unreserved(&link.header)?;
+        let mut others = self.rules.links_of(namespace).iter().map(|other| &other.header);
+        if let Some(same) = others.find(|it| it.name != *name && it.has_patterns_of(&link.header)) {
+            let text = format!("link {} has the same patterns: add the source to it", same.name);
+            return reject(Code::ResourceConflict, text);
+        }
+        for source in link.sources.iter().filter(|source| !self.rules.is_offered(link, source)) {
+            self.check_namespace(&source.namespace)?;
+            let (from, kind, group) = (&source.namespace, kind.name(), source.group_for(group));
+            let text = format!(
+                "namespace {from} exports no {kind} that matches {group}/{pattern} to namespace \
+                 {namespace}: create the export first"
+            );
+            reject(Code::ParameterValidateError, text)?;
+        }
+        self.changes.policies(namespace).iter().try_for_each(|policy| check_approval(link, policy))
+    }
+}
+
+fn check_unreserved(Header { kind, group, pattern, .. }: &Header) -> Checked {
+    if is_reserved(*kind, group, pattern) {
+        let text = format!("{group}/{pattern} is reserved for the AI registry and cannot be shared");
+        return reject(Code::ParameterValidateError, text);
+    }
+    Ok(())
+}

@@ -1,0 +1,170 @@
+use super::examples::{edits, export, header, link};
+use super::*;
+use crate::config::change::Actor;
+use crate::config::change::policy::Policy;
+use crate::config::sharing::record::*;
+use crate::durable::changes::request::{ChangeCommand, ChangeOperation, ChangeRequest};
+use crate::durable::command::NamespaceDraft;
+use crate::durable::state::ReplicatedState;
+use nacre_proto::code::Code;
+
+struct Store(ReplicatedState);
+
+impl Store {
+    /// Namespace `base` exports everything to `dev`.
+    fn new() -> Self {
+        let mut store = Self(ReplicatedState::new(Arc::default()));
+        ["base", "dev", "other"].into_iter().for_each(|id| store.create_namespace(id));
+        for kind in Kind::ALL {
+            store.edit(export(header(*kind, ["base", kind.name(), "*", "*"]), &["dev"])).unwrap();
+        }
+        store
+    }
+
+    fn create_namespace(&mut self, id: &str) {
+        let draft = NamespaceDraft { at_ms: 1, id, name: id, description: "" };
+        self.apply(&Command::CreateNamespace(draft).encode()).unwrap();
+    }
+
+    fn apply(&mut self, command: &[u8]) -> Result<u64, Code> {
+        match self.0.apply(1, command, &mut Vec::new()) {
+            CommandReply::Done { revision } => Ok(revision),
+            CommandReply::Rejected(rejection) => Err(rejection.code),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn edit(&mut self, edit: Edit) -> Result<u64, Code> {
+        self.apply(&command(None, edit))
+    }
+
+    fn link(&mut self, link: Link) -> Result<u64, Code> {
+        self.edit(Edit::PutLink { link })
+    }
+
+    fn set_policy(&mut self, data_id: &str) -> Result<u64, Code> {
+        let (approver_roles, bypass_roles, exempt_users) = Default::default();
+        let [name, group, data_id] = ["p", "*", data_id].map(str::to_owned);
+        let policy = Policy { name, group, data_id, approvals: 1, approver_roles, bypass_roles, exempt_users };
+        let request = ChangeRequest {
+            namespace: "dev".into(),
+            at_ms: 1,
+            actor: Actor::default(),
+            comment: String::new(),
+            operation: ChangeOperation::SetPolicy { policy },
+        };
+        self.apply(&Command::Change(ChangeCommand::new(&request, &[], &mut Vec::new())).encode())
+    }
+}
+
+fn config_link(name: &str, pattern: &str) -> Link {
+    link(header(Kind::Config, ["dev", name, "*", pattern]), &[["base", ""]])
+}
+
+#[test]
+fn encodings_match_the_fixture() {
+    let export: &[u8] = b"\x01\x06public\x01e\x01\x01A\x02s*\x03why\x03ann\x07";
+    let link: &[u8] = b"\x02\x06public\x01l\x01\x01B\x02s*\x03why\x03ann\x07";
+    let fixtures: [(_, &[u8], &[u8]); 2] = [
+        (export, b"\x01\x06public", b"\x01\x06public\x01e"),
+        (link, b"\x01\x00\x06public\x01A\x01\x01\x1e\x00", b"\x02\x06public\x01l"),
+    ];
+    let mut state = ReplicatedState::new(Arc::default());
+    for (revision, ((head, tail, key), edit)) in (1..).zip(fixtures.into_iter().zip(edits())) {
+        let request = [&[0], head, &[0], tail].concat();
+        let (encoded, mut records) = (command(None, edit), Vec::new());
+        assert_eq!(encoded, [&[1, 80, request.len() as u8], &request[..]].concat());
+        state.apply(1, &encoded, &mut records);
+        let value = [&[1], head, &[revision], tail].concat();
+        assert_eq!((&records[0].key[..], records[0].value.as_deref()), (key, Some(&value[..])));
+    }
+    let deletion = b"\x01\x50\x0f\x01\x09\x03\x01\x06public\x03old";
+    assert_eq!(command(Some(9), edits().remove(3)), deletion[..]);
+}
+
+#[test]
+fn invalid_links_are_rejected() {
+    let mut store = Store::new();
+    store.link(config_link("first", "a*")).unwrap();
+    let from = |sources: &[[&str; 2]]| link(config_link("l", "*").header, sources);
+    for (link, code) in [
+        (config_link("l", "a*b*"), Code::ParameterValidateError),
+        (config_link("l", "a,b"), Code::ParameterValidateError),
+        (config_link("l", ""), Code::ParameterValidateError),
+        (config_link("a/b", "*"), Code::ParameterValidateError),
+        (config_link("l", "a*"), Code::ResourceConflict),
+        (from(&[]), Code::ParameterValidateError),
+        (from(&[["base", ""]; 2]), Code::ParameterValidateError),
+        (from(&[["base", "G"]]), Code::ParameterValidateError),
+        (from(&[["other", ""]]), Code::ParameterValidateError),
+        (from(&[["typo", ""]]), Code::NamespaceNotExist),
+        (Link { mode: Mode::Merge, ..config_link("l", "*") }, Code::ParameterValidateError),
+    ] {
+        assert_eq!(store.link(link.clone()), Err(code), "{link:?}");
+    }
+}
+
+#[test]
+fn a_conditional_edit_requires_the_current_revision() {
+    let mut store = Store::new();
+    let put = |revision| command(Some(revision), Edit::PutLink { link: config_link("l", "*") });
+    let first = store.apply(&put(0)).unwrap();
+    assert_eq!(store.apply(&put(0)), Err(Code::ResourceConflict));
+    store.apply(&put(first)).unwrap();
+    assert_eq!(store.apply(&put(first)), Err(Code::ResourceConflict));
+}
+
+#[test]
+fn a_link_and_a_policy_overlap_only_with_a_bypass() {
+    let mut store = Store::new();
+    store.set_policy("db*").unwrap();
+    assert_eq!(store.link(config_link("l", "*.yaml")), Err(Code::ApprovalRequired));
+    store.link(config_link("l", "log*")).unwrap();
+    assert_eq!(store.set_policy("*"), Err(Code::ApprovalRequired));
+    let mut bypass = Link { bypasses_approval: true, ..config_link("l", "*") };
+    store.link(bypass.clone()).unwrap();
+    store.set_policy("*").unwrap();
+    bypass.header.comment.clear();
+    assert_eq!(store.link(bypass), Err(Code::ParameterValidateError));
+}
+
+#[test]
+fn names_of_the_ai_registry_never_cross() {
+    let mut store = Store::new();
+    for kind in Kind::ALL {
+        store.link(link(header(*kind, ["dev", kind.name(), "*", "*"]), &[["base", ""]])).unwrap();
+    }
+    for (kind, group, name, crosses) in [
+        (Kind::Service, "G", "s", true),
+        (Kind::Service, "mcp-endpoints", "s::1", false),
+        (Kind::Service, "agent-endpoints", "s::1", false),
+        (Kind::Config, "G", "c", true),
+        (Kind::Config, "nacre-ai-record", "c", false),
+        (Kind::Config, "mcp-server", "c-mcp-server.json", false),
+        (Kind::Config, "agent", "c", false),
+        (Kind::Config, "skill_enc.00", "c", false),
+    ] {
+        store.link(link(header(kind, ["dev", "renamed", "R", "*"]), &[["base", group]])).unwrap();
+        let rules = &store.0.kinds.sharing.rules;
+        for group in [group, "R"] {
+            assert_eq!(rules.sources(kind, ["dev", group, name]).count() == 1, crosses, "{name}");
+        }
+    }
+}
+
+#[test]
+fn records_and_consumers_are_limited() {
+    let ids: Vec<_> = (0..CONSUMERS_MAX).map(|at| format!("n{at:04}")).collect();
+    let ids: Vec<_> = ids.iter().map(String::as_str).collect();
+    let accepted = |per_namespace: usize, consumers: &[&str]| {
+        let mut store = Store(ReplicatedState::new(Arc::default()));
+        ids.iter().for_each(|id| store.create_namespace(id));
+        (0..=RECORDS_MAX).position(|at| {
+            let header = header(Kind::Config, [ids[at / per_namespace], &at.to_string(), "*", "*"]);
+            store.edit(export(header, consumers)) == Err(Code::OverThreshold)
+        })
+    };
+    assert_eq!(accepted(usize::MAX, &ids[..1]), Some(PER_NAMESPACE_MAX));
+    assert_eq!(accepted(1, &ids), Some(ALL_CONSUMERS_MAX / CONSUMERS_MAX));
+    assert_eq!(accepted(PER_NAMESPACE_MAX, &ids[..1]), Some(RECORDS_MAX));
+}

@@ -1,0 +1,84 @@
+//! What clients should see, restated from `docs/sharing.md` without the server's code.
+
+use crate::config::sharing::record::{Edit, Header, Kind, Link, Mode};
+use crate::config::sharing::rules::Parts;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub const NAMESPACES: [&str; 3] = ["a", "b", "c"];
+pub const GROUPS: [&str; 2] = ["G", "H"];
+
+/// Names are numbered. The port of an instance, divided by 10, is the name that it belongs to.
+pub const NAMES: usize = 12;
+
+pub fn parts(name: usize) -> Parts<'static> {
+    [NAMESPACES[name / 4], GROUPS[name / 2 % 2], ["x", "y"][name % 2]]
+}
+
+#[derive(Debug, Default)]
+pub struct Model {
+    records: Vec<Edit>,
+    /// The health of each registered port.
+    pub instances: BTreeMap<usize, bool>,
+    pub formal: BTreeMap<usize, String>,
+    /// The beta releases that select the clients.
+    pub beta: BTreeMap<usize, String>,
+}
+
+fn covers(header: &Header, kind: Kind, [namespace, group, name]: Parts<'_>) -> bool {
+    (header.kind, &*header.namespace) == (kind, namespace)
+        && ["*", group].contains(&&*header.group)
+        && ["*", name].contains(&&*header.pattern)
+}
+
+impl Model {
+    pub fn apply(&mut self, edit: Edit) {
+        self.records.retain(|other| other.target() != edit.target());
+        self.records.push(edit);
+    }
+
+    fn link(&self, kind: Kind, name: usize) -> Option<&Link> {
+        let links = self.records.iter().filter_map(|record| match record {
+            Edit::PutLink { link } if covers(&link.header, kind, parts(name)) => Some(link),
+            _ => None,
+        });
+        links.max_by_key(|link| (link.header.pattern != "*", link.header.group != "*"))
+    }
+
+    /// The name itself, then its sources.
+    pub fn layers(&self, kind: Kind, name: usize) -> Vec<usize> {
+        let ([consumer, group, item], mut layers) = (parts(name), vec![name]);
+        for source in self.link(kind, name).iter().flat_map(|link| &link.sources) {
+            let group = if source.group.is_empty() { group } else { &source.group };
+            let source = [&source.namespace, group, item];
+            let consents = |record: &Edit| {
+                let Edit::PutExport { export } = record else { return false };
+                covers(&export.header, kind, source) && export.consumers.contains(&consumer.into())
+            };
+            if self.records.iter().any(consents) {
+                layers.extend((0..NAMES).find(|other| parts(*other) == source));
+            }
+        }
+        layers
+    }
+
+    pub fn own_ports(&self, name: usize) -> BTreeSet<usize> {
+        self.instances.keys().copied().filter(|port| port / 10 == name).collect()
+    }
+
+    pub fn ports(&self, name: usize) -> BTreeSet<usize> {
+        let fallback = self.link(Kind::Service, name).filter(|link| link.mode == Mode::Fallback);
+        let mut ports = BTreeSet::new();
+        for layer in self.layers(Kind::Service, name) {
+            let healthy = ports.iter().filter(|port| self.instances[*port]).count();
+            if fallback.is_none_or(|link| healthy < link.min_available as usize) {
+                ports.extend(self.own_ports(layer));
+            }
+        }
+        ports
+    }
+
+    pub fn content(&self, name: usize) -> Option<&String> {
+        let layers = self.layers(Kind::Config, name);
+        layers.iter().find_map(|layer| self.beta.get(layer).or(self.formal.get(layer)))
+    }
+}

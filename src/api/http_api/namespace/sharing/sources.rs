@@ -1,0 +1,166 @@
+//! Shows operators the linked names of a namespace, and the sources of one service or config.
+
+use super::namespace;
+use crate::http_api::input::Input;
+use crate::http_api::{Api, CallError, memory, unexpected_result};
+use nacre_node::hooks::encryption;
+use nacre_node::jobs;
+use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::rules::{Parts, Rules};
+use nacre_shards::config::table::Tables;
+use nacre_shards::config::table::linked::config_name;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::call::{Call, Case, Name, Page};
+use nacre_shards::message::result::CallResult;
+use nacre_shards::naming::fuzzy::Name as _;
+use nacre_shards::naming::host::{GroupedName, Host};
+use nacre_shards::naming::linked::{ServiceSources, is_available};
+use nacre_shards::validate;
+use serde_json::{Value, json};
+
+const PAGE_SIZE_MAX: i64 = 500;
+const INSTANCES_MAX: usize = 1_000;
+
+type JsonResult = Result<Value, CallError>;
+
+fn source_json([namespace, group, _]: Parts<'_>) -> Value {
+    json!({ "namespaceId": namespace, "groupName": group })
+}
+
+fn has_config(tables: &Tables, name: Parts<'_>) -> bool {
+    tables.get(config_name(name)).is_some_and(|entry| entry.formal.is_some())
+}
+
+async fn service_sources(api: &Api, name: Parts<'_>) -> Result<Box<ServiceSources>, CallError> {
+    let [namespace, group, service] = name.map(str::to_owned);
+    match api.call_shard(Call::Sources { name: Name { namespace, group, service } }).await? {
+        CallResult::Sources(sources) => Ok(sources),
+        other => Err(unexpected_result(&other)),
+    }
+}
+
+/// The linked names of a namespace, sorted, each with the first source that has it.
+fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3]; 2]> {
+    let sharing = tables.sharing().load_full();
+    let owned = |names: [Parts<'_>; 2]| names.map(|name| name.map(str::to_owned));
+    let mut names: Vec<_> = match kind {
+        Kind::Service => {
+            let keys = sharing.linked_services(namespace, &|_| true).into_iter();
+            keys.filter_map(|key| Some(owned([key.parts(), sharing.first_source(&key)?.parts()]))).collect()
+        }
+        Kind::Config => {
+            let keys = tables.linked_configs(&sharing.rules, namespace).into_iter();
+            keys.filter_map(|key| {
+                let source = sharing.rules.sources(kind, key.parts()).find(|it| has_config(tables, *it))?;
+                Some(owned([key.parts(), source]))
+            }).collect()
+        }
+    };
+    names.sort();
+    names
+}
+
+pub async fn linked(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
+    validate::read::check_ready(&api.tables)?;
+    let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
+    let (start, items) = Page { page_no, page_size }.range();
+    let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
+    let granted = input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
+    let (namespace, search) = (namespace(input).to_owned(), input.text("search"));
+    let find = move || {
+        let mut names = linked_names(&tables, kind, &namespace);
+        let kind = if kind == Kind::Service { ResourceKind::Naming } else { ResourceKind::Config };
+        names.retain(|[[namespace, group, name], [source, ..]]| {
+            let resource = Resource::Item { namespace, group, kind, name };
+            [group, name].iter().any(|part| Case::Insensitive.contains(part, &search))
+                && [namespace, source].iter().all(|it| access.may_read_in(it))
+                && granted.as_ref().is_none_or(|it| it.decide(Action::Read, &resource).is_ok())
+        });
+        (names.len(), names.into_iter().skip(start).take(items).collect::<Vec<_>>())
+    };
+    let (count, page) = jobs::run("search", find).await?;
+    let (rules, mut rows) = (api.tables.sharing().rules(), Vec::new());
+    for names in &page {
+        let [name, source] = names.each_ref().map(|name| name.each_ref().map(String::as_str));
+        let active = match kind {
+            Kind::Service => service_sources(api, name).await?.selection.is_active(),
+            Kind::Config => !has_config(&api.tables, name),
+        };
+        rows.push(json!({
+            "groupName": name[1], "name": name[2], "source": source_json(source), "active": active,
+            "link": rules.link(kind, name).map(|link| &link.header.name),
+        }));
+    }
+    Ok(json!({ "totalCount": count, "pageItems": rows }))
+}
+
+pub async fn service(api: &Api, input: &Input<'_>) -> JsonResult {
+    let key = validate::call::key_of(&input.name()?, api.info.config.param_check)?;
+    let (found, rules) = (service_sources(api, key.parts()).await?, api.tables.sharing().rules());
+    let hosts = found.selection.included().iter().flat_map(|source| source.hosts());
+    let bytes: usize = found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_bytes).sum();
+    let _room = memory::reserve(4 * bytes)?;
+    Ok(jobs::run("search", move || service_json(&rules, &key, &found)).await?)
+}
+
+fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Value {
+    let ServiceSources { own, selection } = found;
+    let available = |hosts: &[Host]| hosts.iter().filter(|host| is_available(host)).count();
+    let (link, included) = (rules.link(Kind::Service, key.parts()), selection.included().len());
+    let sources = selection.sources.iter().enumerate().map(|(at, source)| {
+        json!({
+            "namespaceId": source.key.namespace(), "groupName": source.key.group(),
+            "active": at < included && source.copy.is_some(),
+            "instanceCount": source.hosts().len(), "availableCount": available(source.hosts()),
+        })
+    });
+    let without_own = &selection.sources[..selection.needed(std::iter::empty())];
+    let activated = without_own.iter().skip(included).find(|source| source.copy.is_some());
+    let (hosts, grouped) = (selection.combine(own), GroupedName::new(key));
+    let instances = hosts.iter().take(INSTANCES_MAX).map(|(source, host)| {
+        let mut text = Vec::new();
+        host.write(&grouped, &mut text);
+        let mut json: Value = serde_json::from_slice(&text).unwrap_or_default();
+        json["source"] = source.map(|at| source_json(selection.sources[at].key.parts())).into();
+        json
+    });
+    json!({
+        "link": link.map(|link| &link.header.name),
+        "mode": link.map(|link| link.mode.name()),
+        "minAvailable": link.map(|link| link.min_available),
+        "sources": sources.collect::<Value>(),
+        "activatedByDeletion": activated.map(|source| source_json(source.key.parts())),
+        "dependentCount": rules.dependents(Kind::Service, key.parts()).len(),
+        "availableCount": available(own),
+        "instanceCount": hosts.len(),
+        "instances": instances.collect::<Value>(),
+    })
+}
+
+pub fn config(api: &Api, input: &Input<'_>) -> JsonResult {
+    let parts = [input.required("dataId")?, input.required("groupName")?, namespace(input)];
+    let name = validate::config::http_name(parts.map(Some), &api.info.config)?;
+    validate::read::check_ready(&api.tables)?;
+    let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());
+    let formal = |name: Parts<'_>| api.tables.get(config_name(name))?.formal.clone();
+    let sources: Vec<_> = rules.sources(Kind::Config, parts).map(|it| (it, formal(it))).collect();
+    let first = sources.iter().find_map(|(source, variant)| Some((*source, variant.as_ref()?)));
+    let active = first.filter(|_| !has_config(&api.tables, parts));
+    let _room = memory::reserve(active.map_or(0, |(_, variant)| 3 * variant.escaped.len()))?;
+    let rows = sources.iter().map(|(source, variant)| {
+        json!({
+            "namespaceId": source[0], "groupName": source[1],
+            "active": active.is_some_and(|(active, _)| active == *source),
+            "md5": variant.as_ref().map(|variant| variant.md5.to_hex()),
+        })
+    });
+    Ok(json!({
+        "link": rules.link(Kind::Config, parts).map(|link| &link.header.name),
+        "sources": rows.collect::<Value>(),
+        "activatedByDeletion": first.filter(|_| active.is_none()).map(|it| source_json(it.0)),
+        "dependentCount": rules.dependents(Kind::Config, parts).len(),
+        "content": active.map(|(_, variant)| encryption::plaintext(name.data_id, variant)),
+        "type": active.map(|(_, variant)| variant.details().config_type),
+    }))
+}

@@ -1,0 +1,24 @@
+//! The resources of other namespaces that a read may return through links.
+
+use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::rules::Rules;
+use nacre_shards::key::PUBLIC;
+
+/// All sources count, also inactive ones: the caller may activate one after the check. A read of
+/// many names counts as a read of each source's whole namespace.
+pub fn of_read<'a>(rules: &'a Rules, action: Action, read: &Resource<'a>) -> Vec<Resource<'a>> {
+    let Resource::Item { namespace, group, kind, name } = *read else { return Vec::new() };
+    let shared = match (action, kind) {
+        (Action::Read, ResourceKind::Config) => Kind::Config,
+        (Action::Read, ResourceKind::Naming) => Kind::Service,
+        _ => return Vec::new(),
+    };
+    let namespace = Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC);
+    let resource = |[namespace, group, name]: [&'a str; 3]| Resource::Item { namespace, group, kind, name };
+    let is_exact = |part: &str| !part.is_empty() && part == part.trim() && !part.contains('*') && !part.contains("@@");
+    if is_exact(group) && is_exact(name) {
+        return rules.sources(shared, [namespace, group, name]).map(resource).collect();
+    }
+    rules.source_namespaces(shared, namespace).into_iter().map(|id| resource([id, "", ""])).collect()
+}
