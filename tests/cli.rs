@@ -8,6 +8,7 @@ mod messages;
 mod namespaces;
 mod reruns;
 mod services;
+mod sharing;
 mod sources;
 mod startup;
 mod support;

@@ -73,6 +73,7 @@ mod quotas;
 mod restart;
 mod scheduled_backups;
 mod sdk_models;
+mod sharing;
 mod shortages;
 mod starting;
 mod support;

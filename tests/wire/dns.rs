@@ -545,3 +545,18 @@ fn a_failing_upstream_server_is_skipped() {
     let node = Node::start(&["-Dnacos.naming.dns.forward-enabled=true", &servers]);
     assert_eq!(node.resolve("a.example", A).code, NXDOMAIN);
 }
+
+#[test]
+fn linked_services_are_resolved_while_they_are_exported() {
+    let node = Node::start(&[]);
+    for service in ["lent", "kept"] {
+        node.register(service, "ip=127.0.0.7&namespaceId=base");
+    }
+    crate::wire::sharing::share(&node.server, "", ["base", "public"], "lent");
+    let hosts = |name: &str| node.resolve(&format!("{name}.default-group.public.nacos"), A).hosts();
+    until("the source's address", || hosts("lent") == [7]);
+    assert!(hosts("kept").is_empty());
+    let export = "/nacos/v3/admin/core/sharing/export?namespaceId=base&name=service";
+    send_ok(&node.server, "DELETE", export);
+    until("no address", || hosts("lent").is_empty());
+}

@@ -219,3 +219,23 @@ fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
         assert_eq!(http::send(&auth.server, "GET", &target).status, status, "{user}");
     }
 }
+
+#[test]
+fn policy_of_a_source_applies_to_linked_reads() {
+    let port = free_port();
+    let (_policy, _) = start_policy(port);
+    let auth = start_server(port, &[]);
+    let (dev, boss) = (auth.user("dev", "team:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
+    let client = client_as(&auth.server, Profile::module("config"));
+    publish_all(&client, &boss);
+    crate::wire::sharing::share(&auth.server, &auth.admin, ["shop", "team"], "*");
+    for (name, status) in [("open", 200), ("closed", 403)] {
+        let query = json!({"dataId": name, "group": "G", "tenant": "team"});
+        let response = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
+        assert_eq!(response["content"] == "x", status == 200, "{response}");
+        for path in ["cs/configs?group=G&tenant=team&dataId", "ns/instance/list?namespaceId=team&groupName=G&serviceName"] {
+            let target = format!("/nacos/v1/{path}={name}");
+            assert_eq!(auth.send("GET", &target, "", &dev).status, status, "{target}");
+        }
+    }
+}

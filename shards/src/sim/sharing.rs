@@ -307,7 +307,7 @@ impl World {
     fn start_polls(&mut self) -> Vec<(u32, Option<String>)> {
         let start = |name| {
             let content = self.model.content(name).cloned();
-            let md5 = content.as_ref().map(|it| Md5::digest(it.as_bytes()).to_hex());
+            let md5 = content.as_ref().map(|it| Md5::digest(it).to_hex());
             let key = ConfigKey::from_valid(config_name(parts(name)));
             let items = vec![PollItem { key, md5: md5.unwrap_or_default().into(), with_tenant: true }];
             let poll = Poll { items, client_ip: CLIENT_IP.into(), tag: None, hold_ms: Some(30_000) };

@@ -1,0 +1,83 @@
+//! The command line of `nacre sharing`.
+
+use clap::{Args, Subcommand};
+use nacre_shards::key::DEFAULT_GROUP;
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum SharingCommand {
+    /// List the exports and links of a namespace, and the exports that it may link to
+    List,
+    /// Allow other namespaces to use services or configs. Replaces the export of this name
+    Export {
+        #[command(flatten)]
+        record: Record,
+        /// IDs of the namespaces that may link to them, separated by commas
+        #[arg(long, value_name = "ID", value_delimiter = ',', required = true)]
+        to: Vec<String>,
+        /// Proceed even if links may lose their source
+        #[arg(long)]
+        force: bool,
+    },
+    /// Delete an export
+    Unexport {
+        /// Name of the export
+        name: String,
+        /// Proceed even if links use it
+        #[arg(long)]
+        force: bool,
+    },
+    /// Use services or configs of other namespaces. Replaces the link of this name
+    Link(Link),
+    /// Delete a link
+    Unlink {
+        /// Name of the link
+        name: String,
+    },
+    /// Show the sources of one service or config, and which of them clients receive
+    Sources(Selector),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Selector {
+    /// Service name; in an export or link it may contain one *
+    #[arg(long, value_name = "NAME", required_unless_present = "config")]
+    pub service: Option<String>,
+    /// Data ID; in an export or link it may contain one *
+    #[arg(long, value_name = "DATA_ID", conflicts_with = "service")]
+    pub config: Option<String>,
+    /// Group; in an export or link it may contain one *
+    #[arg(long, short, default_value = DEFAULT_GROUP)]
+    pub group: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Record {
+    /// Name of the export or link
+    pub name: String,
+    #[command(flatten)]
+    pub selector: Selector,
+    /// Comment
+    #[arg(long, short = 'm', value_name = "TEXT")]
+    pub comment: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct Link {
+    #[command(flatten)]
+    pub record: Record,
+    /// Up to four sources in order, separated by commas
+    #[arg(long, value_name = "ID[/GROUP]", value_delimiter = ',', required = true)]
+    pub from: Vec<String>,
+    /// Always include all sources, instead of falling back
+    #[arg(long, conflicts_with_all = ["config", "min_available", "stable_seconds"])]
+    pub merge: bool,
+    /// Add sources until this many instances are available [default: 1]
+    #[arg(long, value_name = "COUNT", conflicts_with = "config")]
+    pub min_available: Option<u32>,
+    /// Remove a source when it has not been needed for this long [default: 30]
+    #[arg(long, value_name = "SECONDS", conflicts_with = "config")]
+    pub stable_seconds: Option<u32>,
+    /// Supply configs even if an approval policy of this namespace covers them
+    #[arg(long, requires = "comment", conflicts_with = "service")]
+    pub bypass_approval: bool,
+}

@@ -1,0 +1,33 @@
+//! `nacre sharing`.
+
+use super::support::{assert_contains, start};
+
+#[test]
+fn linked_configs_reach_clients_but_are_not_pulled() {
+    let (mut server, cli) = start();
+    cli.ok("namespace create dev");
+    cli.put("log.txt", "common");
+    let (dev, link) = (cli.with("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
+    dev.fails(2, link, "create the export first");
+    cli.fails(2, "sharing export e --config * --to typo", "namespace typo does not exist");
+    cli.ok("sharing export e --config log* --to dev");
+    dev.ok(link);
+    server.kill();
+    server.start_again();
+
+    assert_contains(&dev.ok("config watch log.txt --count 1"), "common");
+    assert_eq!(dev.json("sharing sources --config log.txt")["sources"][0]["active"], true);
+    dev.exits(1, "config get log.txt");
+    dev.put("own.txt", "own");
+    dev.ok("config pull out");
+    assert!(dev.path("out/DEFAULT_GROUP/own.txt").exists());
+    assert!(!dev.path("out/DEFAULT_GROUP/log.txt").exists());
+
+    cli.ok("sharing export e --config * --to dev,public");
+    cli.fails(2, "sharing export e --config * --to public", "dev/l");
+    cli.fails(2, "sharing unexport e", "dev/l");
+    cli.ok("sharing unexport e --force");
+    assert_contains(&dev.ok("sharing list"), "from public (not exported)");
+    dev.ok("sharing unlink l");
+    dev.fails(1, "sharing unlink l", "does not exist");
+}
