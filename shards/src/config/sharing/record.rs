@@ -184,9 +184,9 @@ impl Export {
     fn validate(&self) -> Result<(), String> {
         self.header.validate()?;
         require(
-            (1..=CONSUMERS_MAX).contains(&self.consumers.len())
+            !self.consumers.is_empty()
                 && self.consumers.is_sorted_by(|a, b| a < b),
-            format!("invalid consumers: expected 1 to {CONSUMERS_MAX} distinct namespaces"),
+            "invalid consumers: expected one or more distinct namespaces",
         )
     }
 }

@@ -4,7 +4,7 @@
 use crate::config::change::policy::Policy;
 use crate::config::change::table::ChangeTable;
 use crate::config::sharing::pattern::overlap;
-use crate::config::sharing::record::{ALL_CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link, PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode};
+use crate::config::sharing::record::{ALL_CONSUMERS_MAX, CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link, PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode};
 use crate::config::sharing::rules::{Rules, is_reserved};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
@@ -111,7 +111,7 @@ impl Guard<'_> {
 
     fn check_export(&self, export: &Export) -> Checked {
         let Header { namespace, name, .. } = &export.header;
-        check_unreserved(&export.header)?;
+        check_unreserved(&export.header)?; check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
         let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
         // A consumer that was deleted meanwhile must not prevent the removal of another.
         let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));

@@ -154,7 +154,7 @@ fn names_of_the_ai_registry_never_cross() {
 
 #[test]
 fn records_and_consumers_are_limited() {
-    let ids: Vec<_> = (0..CONSUMERS_MAX).map(|at| format!("n{at:04}")).collect();
+    let ids: Vec<_> = (0..=CONSUMERS_MAX).map(|at| format!("n{at:04}")).collect();
     let ids: Vec<_> = ids.iter().map(String::as_str).collect();
     let accepted = |per_namespace: usize, consumers: &[&str]| {
         let mut store = Store(ReplicatedState::new(Arc::default()));
@@ -165,6 +165,6 @@ fn records_and_consumers_are_limited() {
         })
     };
     assert_eq!(accepted(usize::MAX, &ids[..1]), Some(PER_NAMESPACE_MAX));
-    assert_eq!(accepted(1, &ids), Some(ALL_CONSUMERS_MAX / CONSUMERS_MAX));
+    assert_eq!(accepted(1, &ids), Some(0)); assert_eq!(accepted(1, &ids[1..]), Some(ALL_CONSUMERS_MAX / CONSUMERS_MAX));
     assert_eq!(accepted(PER_NAMESPACE_MAX, &ids[..1]), Some(RECORDS_MAX));
 }
