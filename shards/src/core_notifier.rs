@@ -31,7 +31,7 @@ pub struct CoreNotifier {
     /// False if `changes`, `notices` and `services_changed` have nothing to send.
     has_changes: bool,
     /// The sum of the epochs of identities and sharing rules at the last notification.
-epoch: u64,
+    epoch: u64,
 }
 
 impl CoreNotifier {

@@ -128,8 +128,9 @@ pub struct ServiceCounts {
     /// Persistent instances.
     pub persistent: usize,
     /// Linked services that clients use, and those of them that are falling back to a source.
-pub linked: usize, pub fallbacks: usize,
-/// Names in this core's directory.
+    pub linked: usize,
+    pub fallbacks: usize,
+    /// Names in this core's directory.
     pub names: usize,
     /// Fuzzy patterns in this core's directory.
     pub patterns: usize,

@@ -25,6 +25,7 @@ pub mod ownership;
 pub mod query;
 mod record;
 pub mod services;
+pub mod sharing;
 pub mod state;
 pub mod stored;
 mod switches;
@@ -64,11 +65,13 @@ pub enum Table {
     /// Config changes and approval policies.
     Change = 14,
     ApiToken = 15,
+    /// Exports and links.
+    Sharing = 16,
 }
 
 impl Table {
     /// All tables, in the order of their numbers.
-    pub const ALL: [Table; 15] = [
+    pub const ALL: [Table; 16] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -84,6 +87,7 @@ impl Table {
         Table::Baseline,
         Table::Change,
         Table::ApiToken,
+        Table::Sharing,
     ];
 
     /// The only table that is not loaded into memory; queries read it from disk.

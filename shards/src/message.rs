@@ -230,7 +230,7 @@ pub enum CoreReply {
     /// The Raft core applied commands, and the tables already show them. Not a response.
     ConfigsChanged { changes: Arc<[ConfigChange]> },
     /// Services owned by this core ([`crate::naming::shared`]), or exported ones, changed in the
-/// tables. Not a response. Several can be merged into one.
+    /// tables. Not a response. Several can be merged into one.
     ServicesChanged,
     /// The result of a waiting lock call, or a Nacos waiter's "lock available". Not a response.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },

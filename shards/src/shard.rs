@@ -53,7 +53,8 @@ pub struct Shard {
     home: HomeState,
     owner: OwnerState,
     /// Sends the messages of the Raft core: config changes and responses to proposals.
-    notifier: CoreNotifier, links: LinkNotifier,
+    notifier: CoreNotifier,
+    links: LinkNotifier,
     local_requests: VecDeque<CoreRequest>,
     /// The time of the last drain, if its changes found a queue full.
     blocked_at: Option<u64>,
@@ -78,7 +79,8 @@ impl Shard {
             home: HomeState::new(core, map, settings, hasher),
             owner,
             notifier: CoreNotifier::new(usize::from(map.cores)),
-            links: LinkNotifier::default(), local_requests: VecDeque::new(),
+            links: LinkNotifier::default(),
+            local_requests: VecDeque::new(),
             blocked_at: None,
             next_owner_tick_ms: 0,
             stalled_ms: 0,
@@ -128,7 +130,7 @@ impl Shard {
             }
             Message::Applied { changes, removals, slots } => {
                 let tables = &self.home.cx.env.config_tables;
-let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
+                let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
                 self.notifier.queue_configs(&changes, epoch);
                 self.notifier.queue_services(self.home.cx.env.map, self.core, &slots);
                 self.owner.catch_up(now);
@@ -154,12 +156,12 @@ let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch(
                 self.blocked_at = None;
             }
             Message::CoreReply { from, core_reply: CoreReply::ConfigsChanged { changes } } => {
-self.owner.catch_up(now);
-let changes = self.links.observe(&self.home.cx.env.config_tables, changes);
-let reply = CoreReply::ConfigsChanged { changes };
-self.turn(now, effects, |home, _, turn| home.on_core_reply(from, reply, turn));
-}
-Message::StateRead { to, waiter, result } => {
+                self.owner.catch_up(now);
+                let changes = self.links.observe(&self.home.cx.env.config_tables, changes);
+                let reply = CoreReply::ConfigsChanged { changes };
+                self.turn(now, effects, |home, _, turn| home.on_core_reply(from, reply, turn));
+            }
+            Message::StateRead { to, waiter, result } => {
                 self.notifier.queue_reply(to, CoreReply::ApiReply { waiter, result });
                 self.blocked_at = None;
             }
@@ -205,11 +207,11 @@ Message::StateRead { to, waiter, result } => {
             self.drain_owner(now, limits.changes, effects);
         }
         if self.links.has_work() {
-let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
-self.links.notify_some(&mut self.home, &turn);
-}
-let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
+            let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
+            let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
+            self.links.notify_some(&mut self.home, &turn);
+        }
+        let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
     }
 
@@ -255,7 +257,9 @@ let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
 
     /// Returns true if [`Shard::drain`] has work now, without further input.
     pub fn has_work(&self) -> bool {
-        self.home.has_work() || self.links.has_work() || (self.has_owner_output() && self.blocked_at.is_none())
+        self.home.has_work()
+            || self.links.has_work()
+            || (self.has_owner_output() && self.blocked_at.is_none())
     }
 
     /// Returns true if more than `count` pushes and notifications are waiting to be sent.
@@ -319,14 +323,17 @@ let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.credit.requests[local] = usize::MAX;
         let mut is_blocked = self.notifier.drain(&mut self.credit.replies, &mut self.sent);
         for effect in &mut self.sent {
-if let Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } = effect && to.0 == self.core {
-*changes = self.links.observe(&self.home.cx.env.config_tables, changes.clone());
-}
-}
-is_blocked |=
+            if let Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } =
+                effect
+                && to.0 == self.core
+            {
+                *changes = self.links.observe(&self.home.cx.env.config_tables, changes.clone());
+            }
+        }
+        is_blocked |=
             self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
         self.owner.update_linked_names();
-self.blocked_at = is_blocked.then_some(now.tick_ms);
+        self.blocked_at = is_blocked.then_some(now.tick_ms);
         self.flush_sent(now, effects);
         self.local_requests.shrink_to(RETAINED_CAPACITY);
     }

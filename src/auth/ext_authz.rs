@@ -74,7 +74,8 @@ pub struct ExtAuthz(Rc<Inner>);
 
 struct Inner {
     settings: Arc<ExtAuthzSettings>,
-    tables: Arc<Tables>, client: Client,
+    tables: Arc<Tables>,
+    client: Client,
     cache: RefCell<DecisionCache>,
     in_flight: Cell<usize>,
     counts: Cell<ExtAuthzCounters>,
@@ -95,29 +96,36 @@ impl ExtAuthz {
         Self(Rc::new(Inner {
             client: Client::new(settings.address.clone()),
             settings,
-            tables, cache: RefCell::default(),
+            tables,
+            cache: RefCell::default(),
             in_flight: Cell::default(),
             counts: Cell::default(),
         }))
     }
 
     /// Whether the service controls a resource, or a source that it links to.
-pub fn applies_to(&self, action: Action, resource: &Resource<'_>) -> bool {
-let sharing = self.0.tables.sharing().load();
-let sources = sources::of_read(&sharing.rules, action, resource);
-sources.iter().chain([resource]).any(|resource| self.0.settings.applies_to(resource))
-}
+    pub fn applies_to(&self, action: Action, resource: &Resource<'_>) -> bool {
+        let sharing = self.0.tables.sharing().load();
+        let sources = sources::of_read(&sharing.rules, action, resource);
+        sources.iter().chain([resource]).any(|resource| self.0.settings.applies_to(resource))
+    }
 
-/// The check of a resource and its sources; `None` if the service controls none of them.
-pub fn check_for(&self, caller: &Rc<Principal>, action: Action, resource: &Resource<'_>) -> Option<AuthzCheck> {
-let sharing = self.0.tables.sharing().load();
-let sources = sources::of_read(&sharing.rules, action, resource);
-let controlled = [resource].into_iter().chain(&sources).filter(|it| self.0.settings.applies_to(it));
-let mut checks = controlled.filter_map(|it| AuthzCheck::new(caller, action, it));
-let mut first = checks.next()?;
-first.further = checks.collect();
-Some(first)
-}
+    /// The check of a resource and its sources; `None` if the service controls none of them.
+    pub fn check_for(
+        &self,
+        caller: &Rc<Principal>,
+        action: Action,
+        resource: &Resource<'_>,
+    ) -> Option<AuthzCheck> {
+        let sharing = self.0.tables.sharing().load();
+        let sources = sources::of_read(&sharing.rules, action, resource);
+        let controlled =
+            [resource].into_iter().chain(&sources).filter(|it| self.0.settings.applies_to(it));
+        let mut checks = controlled.filter_map(|it| AuthzCheck::new(caller, action, it));
+        let mut first = checks.next()?;
+        first.further = checks.collect();
+        Some(first)
+    }
 
     pub fn counts(&self) -> ExtAuthzCounters {
         self.0.counts.get()
@@ -183,12 +191,19 @@ Some(first)
         Ok(Permit(in_flight, checks))
     }
 
-    async fn decide(&self, authz: &AuthzCheck, from: IpAddr, protocol: Protocol) -> Result<(), Denial> {
-for check in [authz].into_iter().chain(&authz.further) { self.decide_one(check, from, protocol).await?; }
-Ok(())
-}
+    async fn decide(
+        &self,
+        authz: &AuthzCheck,
+        from: IpAddr,
+        protocol: Protocol,
+    ) -> Result<(), Denial> {
+        for check in [authz].into_iter().chain(&authz.further) {
+            self.decide_one(check, from, protocol).await?;
+        }
+        Ok(())
+    }
 
-async fn decide_one(
+    async fn decide_one(
         &self,
         authz: &AuthzCheck,
         from: IpAddr,
@@ -226,7 +241,8 @@ async fn decide_one(
 #[derive(Debug, Clone, Default)]
 pub struct NamespaceAccess {
     /// `None` if no policy service is configured.
-    settings: Option<Arc<ExtAuthzSettings>>, tables: Option<Arc<Tables>>,
+    settings: Option<Arc<ExtAuthzSettings>>,
+    tables: Option<Arc<Tables>>,
     /// `[read, write]` decisions per configured namespace. Empty if the service was not queried.
     allowed: Box<[[bool; 2]]>,
 }
@@ -236,7 +252,8 @@ impl NamespaceAccess {
     pub fn unknown(service: Option<&ExtAuthz>) -> Self {
         Self {
             settings: service.map(|service| service.0.settings.clone()),
-            tables: service.map(|service| service.0.tables.clone()), allowed: Box::default(),
+            tables: service.map(|service| service.0.tables.clone()),
+            allowed: Box::default(),
         }
     }
 
@@ -264,23 +281,30 @@ impl NamespaceAccess {
                 allowed[action_index(*action)] = decisions;
             }
         }
-        Ok(Self { settings: Some(rules), tables: Some(service.0.tables.clone()), allowed: allowed.into() })
+        Ok(Self {
+            settings: Some(rules),
+            tables: Some(service.0.tables.clone()),
+            allowed: allowed.into(),
+        })
     }
 
     /// Whether the service allows the action, or does not control the resource. Streams and
-/// catalogs of services follow links, so they also need access to the sources.
+    /// catalogs of services follow links, so they also need access to the sources.
     pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
         let allows = |resource: &Resource<'_>| match resource {
             Resource::Item { namespace, .. } => self.allows_in(action, namespace),
             Resource::Named(_) => true,
         };
-match (&self.tables, resource) {
-(Some(tables), Resource::Item { kind: ResourceKind::Naming, .. }) => {
-let sharing = tables.sharing().load();
-sources::of_read(&sharing.rules, action, resource).iter().chain([resource]).all(allows)
-}
-_ => allows(resource),
-}
+        match (&self.tables, resource) {
+            (Some(tables), Resource::Item { kind: ResourceKind::Naming, .. }) => {
+                let sharing = tables.sharing().load();
+                sources::of_read(&sharing.rules, action, resource)
+                    .iter()
+                    .chain([resource])
+                    .all(allows)
+            }
+            _ => allows(resource),
+        }
     }
 
     /// Whether the service allows reading in a namespace, or does not control it.

@@ -272,8 +272,9 @@ impl Exporter {
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = Name { namespace, group, service };
         let (clusters, needs) = (String::new(), MustExist::OwnOrEmpty);
-let call = Call::List { name, clusters, healthy_only: true, needs, poller: None };
-let view = match self.shards.call(call)? { CallResult::Instances { view, .. } => view,
+        let call = Call::List { name, clusters, healthy_only: true, needs, poller: None };
+        let view = match self.shards.call(call)? {
+            CallResult::Instances { view, .. } => view,
             other => {
                 return Err(ExportError::Failed(format!("cannot read its instances: {other:?}")));
             }

@@ -1,5 +1,7 @@
 //! The command lines of the remote commands.
 
+pub mod sharing;
+
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
 use nacre_shards::config::md5::Md5;
@@ -45,6 +47,13 @@ pub enum Remote {
         #[command(subcommand)]
         command: NamespaceCommand,
     },
+    /// Share services and configs between namespaces
+    Sharing {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: sharing::SharingCommand,
+    },
     /// Log in to a server and print an access token for NACRE_TOKEN
     Login {
         /// Print JSON
@@ -60,6 +69,7 @@ impl Remote {
         match self {
             Self::Config { options, .. }
             | Self::Service { options, .. }
+            | Self::Sharing { options, .. }
             | Self::Instance { options, .. } => &options.connection,
             Self::Namespace { connection, .. } | Self::Login { connection, .. } => connection,
         }

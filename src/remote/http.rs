@@ -236,8 +236,23 @@ impl HttpClient {
         query: &[Pair<'_>],
         body: &str,
     ) -> Result<Value, HttpError> {
+        self.send_json(ureq::Agent::post, path, query, body)
+    }
+
+    /// Like [`Self::post_json`], with PUT.
+    pub fn put_json(&self, path: &str, query: &[Pair<'_>], body: &str) -> Result<Value, HttpError> {
+        self.send_json(ureq::Agent::put, path, query, body)
+    }
+
+    fn send_json(
+        &self,
+        start: fn(&ureq::Agent, String) -> ureq::RequestBuilder<ureq::typestate::WithBody>,
+        path: &str,
+        query: &[Pair<'_>],
+        body: &str,
+    ) -> Result<Value, HttpError> {
         let text = self.with_token(&|token| {
-            let mut request = self.agent.post(format!("{}{path}", self.base));
+            let mut request = start(&self.agent, format!("{}{path}", self.base));
             if let Some(token) = token {
                 request = request.header("Authorization", format!("Bearer {token}"));
             }

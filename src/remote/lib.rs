@@ -17,6 +17,7 @@ mod output;
 pub mod parallel;
 pub mod resolver;
 mod service;
+mod sharing;
 mod status;
 mod sync;
 pub mod variable;
@@ -57,6 +58,9 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
                 ServiceCommand::Get(name) => service::get(session, name),
                 ServiceCommand::Watch { name, count } => watch::service(session, name, *count),
             })?;
+        }
+        Remote::Sharing { options, command } => {
+            in_namespace(options, false, context, |session| sharing::run(session, command))?;
         }
         Remote::Instance { options, command } => {
             in_namespace(options, false, context, |session| {

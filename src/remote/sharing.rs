@@ -26,7 +26,9 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
             }
             write(session, "export", name, None)
         }
-        SharingCommand::Link(link) => write(session, "link", &link.record.name, Some(link_json(link))),
+        SharingCommand::Link(link) => {
+            write(session, "link", &link.record.name, Some(link_json(link)))
+        }
         SharingCommand::Unlink { name } => write(session, "link", name, None),
         SharingCommand::Sources(selector) => sources(session, selector),
     }
@@ -71,19 +73,25 @@ fn qualified_name(record: &Value) -> String {
 fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Error> {
     let all = records(session)?;
     let Some(old) = items(&all["exports"]).find(|it| it["name"] == name) else { return Ok(()) };
-    let covers = ["kind", "groupName", "pattern"].iter().all(|it| new[it] == old[it] || new[it] == "*");
-    let is_kept = |link: &Value| covers && items(&new["consumers"]).any(|it| *it == link["namespaceId"]);
-    let affected: Vec<_> = items(&old["dependents"]).filter(|it| !is_kept(it)).map(qualified_name).collect();
+    let covers =
+        ["kind", "groupName", "pattern"].iter().all(|it| new[it] == old[it] || new[it] == "*");
+    let is_kept =
+        |link: &Value| covers && items(&new["consumers"]).any(|it| *it == link["namespaceId"]);
+    let affected: Vec<_> =
+        items(&old["dependents"]).filter(|it| !is_kept(it)).map(qualified_name).collect();
     if affected.is_empty() {
         return Ok(());
     }
     let links = affected.join(", ");
-    Err(Error::Input(format!("these links use export {name} and may lose their source: {links}; use --force")))
+    Err(Error::Input(format!(
+        "these links use export {name} and may lose their source: {links}; use --force"
+    )))
 }
 
 /// Saves a record, or deletes it if there is no body.
 fn write(session: &Session, side: &str, name: &str, body: Option<Value>) -> Result<(), Error> {
-    let (path, pairs) = (format!("{PATH}/{side}"), [("namespaceId", &*session.namespace), ("name", name)]);
+    let (path, pairs) =
+        (format!("{PATH}/{side}"), [("namespaceId", &*session.namespace), ("name", name)]);
     let verb = if body.is_some() { "save" } else { "delete" };
     let result = session.client.call(|http| match &body {
         Some(body) => http.put_json(&path, &pairs, &body.to_string()),
@@ -102,7 +110,8 @@ fn source_text(source: &Value) -> String {
 
 fn list(session: &Session) -> Result<(), Error> {
     let all = records(session)?;
-    let join = |list, text: fn(&Value) -> String| items(list).map(text).collect::<Vec<_>>().join(",");
+    let join =
+        |list, text: fn(&Value) -> String| items(list).map(text).collect::<Vec<_>>().join(",");
     let mut rows = Vec::new();
     for side in ["export", "link", "offer"] {
         for record in items(&all[format!("{side}s")]) {
@@ -111,7 +120,8 @@ fn list(session: &Session) -> Result<(), Error> {
                 "link" => format!("from {}", join(&record["sources"], source_text)),
                 _ => format!("from {}", cell(&record["namespaceId"])),
             };
-            let [name, kind, group, pattern, mode] = ["name", "kind", "groupName", "pattern", "mode"].map(|it| cell(&record[it]));
+            let [name, kind, group, pattern, mode] =
+                ["name", "kind", "groupName", "pattern", "mode"].map(|it| cell(&record[it]));
             let dependents = join(&record["dependents"], qualified_name);
             rows.push([side.to_owned(), name, kind, group, pattern, mode, namespaces, dependents]);
         }
@@ -122,13 +132,19 @@ fn list(session: &Session) -> Result<(), Error> {
 
 fn sources(session: &Session, selector: &Selector) -> Result<(), Error> {
     let (path, name, [title, field]) = match (&selector.service, &selector.config) {
-        (Some(name), _) => ("ns/service", ("serviceName", &**name), ["AVAILABLE", "availableCount"]),
-        (None, name) => ("cs/config", ("dataId", name.as_deref().unwrap_or_default()), ["MD5", "md5"]),
+        (Some(name), _) => {
+            ("ns/service", ("serviceName", &**name), ["AVAILABLE", "availableCount"])
+        }
+        (None, name) => {
+            ("cs/config", ("dataId", name.as_deref().unwrap_or_default()), ["MD5", "md5"])
+        }
     };
     let pairs = [("namespaceId", &*session.namespace), ("groupName", &selector.group), name];
     let found: Value = session.client.get(&format!("/v3/console/{path}/sources"), &pairs)?;
     session.output.print(&found, || {
-        let row = |it: &Value| [source_text(it), cell(&found["link"]), cell(&it["active"]), cell(&it[field])];
+        let row = |it: &Value| {
+            [source_text(it), cell(&found["link"]), cell(&it["active"]), cell(&it[field])]
+        };
         table(["SOURCE", "LINK", "ACTIVE", title], items(&found["sources"]).map(row))
     })
 }

@@ -8,7 +8,6 @@ use super::signal::ChangeSignal;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, now, sleep, spawn};
 use nacre_shards::config::table::Tables;
-use std::sync::Arc;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
@@ -17,11 +16,13 @@ use nacre_shards::message::result::CallResult;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 /// One core's cache of the service names.
 pub struct ServiceCatalog {
     shard_client: ShardClient,
-    tables: Arc<Tables>, cores: u16,
+    tables: Arc<Tables>,
+    cores: u16,
     list: RefCell<ServiceList>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
     task: RefCell<Option<Task<()>>>,
@@ -126,11 +127,11 @@ impl ServiceCatalog {
             }
         }
         let sharing = self.tables.sharing().load_full();
-for namespace in sharing.rules.linking_namespaces() {
-names.extend(sharing.linked_services(namespace, &|_| true));
-futures_lite::future::yield_now().await;
-}
-Some(names)
+        for namespace in sharing.rules.linking_namespaces() {
+            names.extend(sharing.linked_services(namespace, &|_| true));
+            futures_lite::future::yield_now().await;
+        }
+        Some(names)
     }
 
     /// Notifies the streams if `is_new`. Returns whether any stream is left.

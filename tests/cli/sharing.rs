@@ -7,7 +7,8 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     let (mut server, cli) = start();
     cli.ok("namespace create dev");
     cli.put("log.txt", "common");
-    let (dev, link) = (cli.with("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
+    let (dev, link) =
+        (cli.with("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
     dev.fails(2, link, "create the export first");
     cli.fails(2, "sharing export e --config * --to typo", "namespace typo does not exist");
     cli.ok("sharing export e --config log* --to dev");

@@ -233,7 +233,10 @@ fn policy_of_a_source_applies_to_linked_reads() {
         let query = json!({"dataId": name, "group": "G", "tenant": "team"});
         let response = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
         assert_eq!(response["content"] == "x", status == 200, "{response}");
-        for path in ["cs/configs?group=G&tenant=team&dataId", "ns/instance/list?namespaceId=team&groupName=G&serviceName"] {
+        for path in [
+            "cs/configs?group=G&tenant=team&dataId",
+            "ns/instance/list?namespaceId=team&groupName=G&serviceName",
+        ] {
             let target = format!("/nacos/v1/{path}={name}");
             assert_eq!(auth.send("GET", &target, "", &dev).status, status, "{target}");
         }

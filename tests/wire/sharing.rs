@@ -113,7 +113,8 @@ impl Tenants {
     /// The reads whose response to the user of `dev` contains the marker of `name`.
     fn reads_that_return(&self, name: &str) -> BTreeSet<String> {
         let rows = rows_with_ai().into_iter().filter(|row| methods(row.verb).contains(&"GET"));
-        let consul = CLIENT_READS.iter().filter(|it| it.starts_with("/v1")).map(|it| it.to_string());
+        let consul =
+            CLIENT_READS.iter().filter(|it| it.starts_with("/v1")).map(|it| it.to_string());
         let variants = ["show=all", "search=blur", "export=true", "exportV2=true"];
         let variants = variants.map(|variant| format!("/nacos/v1/cs/configs?{variant}"));
         let (marker, mut found) = (format!("{name}-marker"), BTreeSet::new());
@@ -121,12 +122,18 @@ impl Tenants {
             let start = path.replace("NAME", name) + if path.contains('?') { "&" } else { "?" };
             for target in [query(name), query("")].map(|query| format!("{start}{query}")) {
                 let request = http::request(&self.auth.server, "GET", &target);
-                let response = request.header("Authorization", &format!("Bearer {}", self.token)).send();
+                let response =
+                    request.header("Authorization", &format!("Bearer {}", self.token)).send();
                 found.extend(response.text_lossy().contains(&marker).then(|| path.clone()));
             }
         }
         for kind in CLIENT_READS.iter().filter(|kind| kind.ends_with("Request")) {
-            let response = grpc(&self.consumer, kind, &grpc_body("dev", name), &[("accessToken", &self.token)]);
+            let response = grpc(
+                &self.consumer,
+                kind,
+                &grpc_body("dev", name),
+                &[("accessToken", &self.token)],
+            );
             found.extend(response.to_string().contains(&marker).then(|| kind.to_string()));
         }
         found
@@ -143,7 +150,8 @@ fn only_client_reads_follow_links_and_only_to_exported_names() {
         let target = format!("/nacos/v3/admin/core/sharing/export?namespaceId=base&name={kind}");
         tenants.auth.admin_ok("DELETE", &target, "");
     }
-    let emptied = tenants.consumer.wait_service(WAIT, |it| it.name == "lent" && it.hosts.is_empty());
+    let emptied =
+        tenants.consumer.wait_service(WAIT, |it| it.name == "lent" && it.hosts.is_empty());
     emptied.expect("a push without the source");
     assert_eq!(tenants.reads_that_return("lent"), BTreeSet::new());
 }
@@ -152,13 +160,16 @@ fn only_client_reads_follow_links_and_only_to_exported_names() {
 fn no_write_reaches_a_source() {
     let Tenants { auth, provider, token, .. } = &Tenants::start();
     let source = || {
-        let read = |kind| grpc(provider, kind, &grpc_body("base", "lent"), &[("accessToken", &auth.admin)]);
+        let read = |kind| {
+            grpc(provider, kind, &grpc_body("base", "lent"), &[("accessToken", &auth.admin)])
+        };
         ["ConfigQueryRequest", "ServiceQueryRequest"].map(read)
     };
     let before = source();
     for row in nacre_api::http_api::rows().iter().filter(|row| !row.path.contains("/auth")) {
         for method in methods(row.verb).iter().filter(|method| **method != "GET") {
-            let target = format!("{}?{}&content=x&weight=3", row.path_with("/nacos"), query("lent"));
+            let target =
+                format!("{}?{}&content=x&weight=3", row.path_with("/nacos"), query("lent"));
             let response = auth.send(method, &target, "", token);
             assert!(!response.text_lossy().contains("-marker"), "{method} {target}");
             assert_eq!(source(), before, "{method} {target}");
@@ -174,7 +185,8 @@ fn operators_see_the_source_of_each_instance() {
     let base = ServiceName { namespace: "base".into(), ..service("s") };
     own.register(&service("s"), &instance("127.0.0.1", 1, &[])).unwrap();
     caller.register(&base, &instance("127.0.0.1", 2, &[])).unwrap();
-    let get = |target: &str| http::send_ok(&server, "GET", &format!("/nacos/v3/admin/{target}")).data();
+    let get =
+        |target: &str| http::send_ok(&server, "GET", &format!("/nacos/v3/admin/{target}")).data();
     let sources = || get("ns/service/sources?serviceName=s");
     let source = json!({"namespaceId": "base", "groupName": "DEFAULT_GROUP"});
     until("a standby source", || sources()["activatedByDeletion"] == source);
@@ -187,16 +199,21 @@ fn operators_see_the_source_of_each_instance() {
     assert_eq!(sources()["instances"][0]["source"], source);
     // An address that is registered in both namespaces is listed once.
     caller.register(&service("s"), &instance("127.0.0.1", 2, &[("own", "yes")])).unwrap();
-    assert_eq!((&sources()["instanceCount"], &sources()["instances"][0]["source"]), (&json!(1), &Value::Null));
+    assert_eq!(
+        (&sources()["instanceCount"], &sources()["instances"][0]["source"]),
+        (&json!(1), &Value::Null)
+    );
 }
 
 #[test]
 fn xds_lists_linked_services() {
-    const ADS: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
+    const ADS: &str =
+        "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
     let server = Server::start();
     let provider = client(&server);
     provider.register(&service("s"), &instance("127.0.0.1", 80, &[])).unwrap();
-    let mut stream = GrpcStream::<DiscoveryResponse>::open(server.grpc_address(), ADS, &[], WAIT).unwrap();
+    let mut stream =
+        GrpcStream::<DiscoveryResponse>::open(server.grpc_address(), ADS, &[], WAIT).unwrap();
     let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster".to_owned();
     let mut request = DiscoveryRequest { type_url, ..DiscoveryRequest::default() };
     let mut until_clusters = |count: usize| loop {
@@ -219,10 +236,15 @@ fn a_rollout_in_the_source_includes_linked_listeners() {
     let server = Server::start();
     share(&server, "", ["public", "dev"], "*");
     http::send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=c&group=DEFAULT_GROUP&content=old");
-    let (listener, mut context) = (client_as(&server, Profile::module("config")), grpc_body("dev", "c"));
+    let (listener, mut context) =
+        (client_as(&server, Profile::module("config")), grpc_body("dev", "c"));
     let read = || grpc(&listener, "ConfigQueryRequest", &grpc_body("dev", "c"), &[]);
     context["md5"] = read()["md5"].take();
-    call(&listener, "ConfigBatchListenRequest", &json!({"listen": true, "configListenContexts": [context]}));
+    call(
+        &listener,
+        "ConfigBatchListenRequest",
+        &json!({"listen": true, "configListenContexts": [context]}),
+    );
     let item = json!({
         "action": "publish", "groupName": "DEFAULT_GROUP", "dataId": "c", "content": "new",
         "baseMd5": context["md5"],
@@ -231,7 +253,13 @@ fn a_rollout_in_the_source_includes_linked_listeners() {
     let draft = json!({"items": [item], "plan": {"stages": stages}});
     let id = send(&server, "", "POST", "cs/change", &draft).data()["id"].to_string();
     for (action, content) in [("publish", "new"), ("rollback", "old")] {
-        send(&server, "", "POST", &format!("cs/change/action?id={id}&action={action}"), &Value::Null);
+        send(
+            &server,
+            "",
+            "POST",
+            &format!("cs/change/action?id={id}&action={action}"),
+            &Value::Null,
+        );
         listener.wait_push(WAIT, content, |_| read()["content"] == content).unwrap();
     }
 }

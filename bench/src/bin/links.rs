@@ -39,19 +39,24 @@ fn link(http: SocketAddr, namespaces: &[String]) -> Result<()> {
     let export = format!(r#"{{{patterns},"consumers":{namespaces:?}}}"#);
     send(http, "PUT", "sharing/export?name=e", &export)?;
     let link = format!(r#"{{{patterns},"sources":[{{"namespaceId":"public"}}]}}"#);
-    namespaces.iter().try_for_each(|id| send(http, "PUT", &format!("sharing/link?name=l&namespaceId={id}"), &link))
+    namespaces.iter().try_for_each(|id| {
+        send(http, "PUT", &format!("sharing/link?name=l&namespaceId={id}"), &link)
+    })
 }
 
 /// Changes a service, and returns the milliseconds until the last subscriber has received it.
 fn change(provider: &Client, subscribers: &[Client], name: &str, number: usize) -> Result<f64> {
     let marker = format!("{name}-{number:04}");
-    let hosts: Vec<_> = (1..=INSTANCES).map(|port| instance("127.0.0.1", port, &[("v", &marker)])).collect();
+    let hosts: Vec<_> =
+        (1..=INSTANCES).map(|port| instance("127.0.0.1", port, &[("v", &marker)])).collect();
     let start = now();
     provider.batch_register(&ServiceName::public(name), &hosts)?;
     std::thread::sleep(PAUSE);
     let mut last = start;
     for subscriber in subscribers {
-        let push = subscriber.wait_push(TIMEOUT, "the change", |push| String::from_utf8_lossy(&push.body).contains(&marker))?;
+        let push = subscriber.wait_push(TIMEOUT, "the change", |push| {
+            String::from_utf8_lossy(&push.body).contains(&marker)
+        })?;
         last = last.max(push.at);
     }
     Ok((last - start).as_secs_f64() * 1_000.0)
@@ -59,7 +64,8 @@ fn change(provider: &Client, subscribers: &[Client], name: &str, number: usize) 
 
 fn main() -> Result<()> {
     let http: SocketAddr = std::env::args().nth(1).ok_or("usage: links HTTP_ADDRESS")?.parse()?;
-    let connect = || Client::connect(SocketAddr::new(http.ip(), http.port() + 1_000), Profile::default());
+    let connect =
+        || Client::connect(SocketAddr::new(http.ip(), http.port() + 1_000), Profile::default());
     let namespaces: Vec<_> = (0..SUBSCRIBERS).map(|at| format!("team-{at}")).collect();
     link(http, &namespaces)?;
     let mut subscribers = Vec::new();

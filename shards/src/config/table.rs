@@ -6,6 +6,8 @@
 //!
 //! Internal configs have their own slots and name index, so ordinary lookups never find them.
 
+pub mod linked;
+
 use crate::auth;
 use crate::budget::Budget;
 use crate::config::capacity::Capacities;
@@ -14,6 +16,7 @@ use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
 use crate::config::function_mode::{FunctionMode, Modules};
 use crate::config::names::Names;
+use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::shared::ServiceTables;
@@ -79,6 +82,7 @@ pub struct Tables {
     identities: auth::SharedIdentities,
     switches: switches::SharedSwitches,
     services: ServiceTables,
+    sharing: SharingTable,
     namespace_revisions: Arc<NamespaceRevisions>,
     modules: Modules,
 }
@@ -106,6 +110,7 @@ impl Tables {
             identities: auth::SharedIdentities::default(),
             switches: switches::SharedSwitches::default(),
             services: ServiceTables::default(),
+            sharing: SharingTable::default(),
             namespace_revisions: Arc::default(),
             modules: Modules::default(),
         }
@@ -175,7 +180,8 @@ impl Tables {
         self.slots[slot as usize].load()
     }
 
-    /// The current state of one config. An internal config is never found.
+    /// A namespace's own config; clients read with [`Tables::for_client`]. An internal config is
+    /// never found.
     pub fn get(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         let hash = name.hash();
         let slot = self.slot(slot_of_hash(hash));
@@ -222,6 +228,11 @@ impl Tables {
     /// Services and persistent instances, replicated by the same log.
     pub fn services(&self) -> &ServiceTables {
         &self.services
+    }
+
+    /// Exports, links and the copies of exported services.
+    pub fn sharing(&self) -> &SharingTable {
+        &self.sharing
     }
 
     /// Marks the tables as complete: the checkpoint was loaded and the log after it replayed.

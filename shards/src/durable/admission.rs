@@ -6,6 +6,7 @@ use crate::budget::usage::Amount;
 use crate::codec::Reader;
 use crate::config::change::ChangeAction;
 use crate::config::change::gate::Step;
+use crate::config::sharing::record::{self as sharing, Edit, EditRequest};
 use crate::config::table::Tables;
 use crate::durable::answer::{CommandReply, CommitError};
 use crate::durable::baseline;
@@ -191,6 +192,10 @@ fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
         Command::Batch(batch) => batch_impact(tables, batch),
         Command::Naming(change) => naming_impact(tables, change),
         Command::Change(change) => change_impact(tables, change),
+        Command::Sharing { request } => match sharing::decode(request) {
+            Ok(EditRequest { edit: Edit::Delete { .. }, .. }) => Impact::Essential,
+            _ => Impact::Global,
+        },
         Command::Lock(change) if change.may_add_claim() => Impact::Global,
         Command::CreateNamespace(_)
         | Command::UpdateNamespace(_)

@@ -9,6 +9,7 @@ use crate::config::details::Details;
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
+use crate::config::sharing::record::{self, EditRequest};
 use crate::durable::batch::Batch;
 use crate::durable::changes::request::ChangeCommand;
 use crate::durable::identity::change::IdentityChange;
@@ -43,6 +44,7 @@ pub(super) mod opcode {
     pub const CHANGE: u8 = 64;
     pub const CREATE_TOKEN: u8 = 65;
     pub const REVOKE_TOKEN: u8 = 66;
+    pub const SHARING: u8 = 80;
 }
 
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
@@ -85,6 +87,10 @@ pub enum Command<'a> {
     /// Changes nothing. Each member takes a digest of its state after the entry that contains it.
     CheckState,
     Lock(LockChange<'a>),
+    /// `request` is an encoded [`EditRequest`] of an export or link.
+    Sharing {
+        request: &'a [u8],
+    },
     /// Modifies a config change or an approval policy.
     Change(ChangeCommand<'a>),
     /// `token` is an encoded [`crate::auth::api_token::ApiToken`].
@@ -175,6 +181,7 @@ impl<'a> Command<'a> {
             Command::CheckState => opcode::CHECK_STATE,
             Command::Lock(_) => opcode::LOCK,
             Command::Change(_) => opcode::CHANGE,
+            Command::Sharing { .. } => opcode::SHARING,
             Command::CreateToken { .. } => opcode::CREATE_TOKEN,
             Command::RevokeToken { .. } => opcode::REVOKE_TOKEN,
         }
@@ -228,6 +235,7 @@ impl<'a> Command<'a> {
                 writer.bytes(token);
             }
             Command::RevokeToken { name } => writer.text(name),
+            Command::Sharing { request } => writer.bytes(request),
         }
         writer.finish().into()
     }
@@ -284,6 +292,10 @@ impl<'a> Command<'a> {
                 Command::CreateToken { name: reader.text()?, token: reader.bytes()? }
             }
             opcode::REVOKE_TOKEN => Command::RevokeToken { name: reader.text()? },
+            opcode::SHARING => {
+                let request = reader.bytes()?;
+                record::decode::<EditRequest>(request).map(|_| Command::Sharing { request })?
+            }
             _ => return Err("unknown command type"),
         };
         reader.finish()?;

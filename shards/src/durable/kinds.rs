@@ -6,7 +6,7 @@ use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::{
-    api_tokens, configs, identity, locks, namespace, services, switches, version,
+    api_tokens, configs, identity, locks, namespace, services, sharing, switches, version,
 };
 
 /// Describes one kind to the tests that cover all of them.
@@ -108,6 +108,7 @@ kinds! {
     version: version::ClusterVersion,
     locks: locks::Locks,
     api_tokens: api_tokens::TokenState,
+    sharing: sharing::SharingState,
 }
 
 #[cfg(test)]

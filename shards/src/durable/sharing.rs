@@ -28,7 +28,12 @@ pub(super) struct SharingState {
 }
 
 /// Replaces or removes one record.
-fn set<T: Clone>(all: &mut ByNamespace<T>, edit: &Edit, new: Option<&T>, header: fn(&T) -> &Header) {
+fn set<T: Clone>(
+    all: &mut ByNamespace<T>,
+    edit: &Edit,
+    new: Option<&T>,
+    header: fn(&T) -> &Header,
+) {
     let (_, namespace, name) = edit.target();
     let list = all.entry(namespace.to_owned()).or_default();
     list.retain(|other| header(other).name != name);
@@ -83,7 +88,13 @@ impl ResourceKind for SharingState {
         cx.done()
     }
 
-    fn load(&mut self, _: Table, _: &[u8], value: &[u8], _: &mut ApplyContext) -> Result<(), DecodeError> {
+    fn load(
+        &mut self,
+        _: Table,
+        _: &[u8],
+        value: &[u8],
+        _: &mut ApplyContext,
+    ) -> Result<(), DecodeError> {
         self.store(&decode(record::read_value(value)?.rest())?);
         Ok(())
     }

@@ -21,6 +21,7 @@ use crate::durable::kind::ApplyContext;
 use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
+use crate::durable::sharing::guard::Guard;
 use crate::durable::{Record, RecordError, Table, record};
 use nacre_proto::code::Code;
 use std::sync::Arc;
@@ -59,7 +60,13 @@ impl ReplicatedState {
         let before = self.cx.revision;
         self.cx.cluster_version = self.cluster_version();
         let reply = match Command::decode(command) {
-            Ok(command) => self.kinds.apply(&command, &mut self.cx),
+            Ok(command) => {
+                let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
+                let guard =
+                    Guard { rules: &sharing.rules, namespaces, changes: &configs.changes.table };
+                let rejection = guard.check(&command).err();
+                rejection.unwrap_or_else(|| self.kinds.apply(&command, &mut self.cx))
+            }
             Err(reason) => CommandReply::rejected(Code::ServerError, reason),
         };
         records.append(&mut self.cx.records);

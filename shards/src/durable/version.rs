@@ -31,6 +31,9 @@ pub const NO_HISTORY: u16 = 4;
 /// The first cluster version with config changes, approval policies and API tokens.
 pub const CHANGES: u16 = 5;
 
+/// The first cluster version with exports and links.
+pub const SHARING: u16 = 5;
+
 const KEY: &[u8] = b"version";
 
 /// The reason this binary cannot apply a committed command.

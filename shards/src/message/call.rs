@@ -47,9 +47,9 @@ pub struct Poller {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MustExist {
     /// A client's read: it includes active sources, and an unknown service is listed as empty.
-Nothing,
-/// No requirement, and only the service's own instances.
-OwnOrEmpty,
+    Nothing,
+    /// No requirement, and only the service's own instances.
+    OwnOrEmpty,
     /// The service, and one of the clusters if it has instances.
     Service,
     /// The cluster, with instances or explicit settings.
@@ -158,8 +158,10 @@ pub enum Call {
         poller: Option<Poller>,
     },
     /// A service's own instances and its sources.
-Sources { name: Name, },
-/// Wait for the clients' view of the service with a revision higher than `after`.
+    Sources {
+        name: Name,
+    },
+    /// Wait for the clients' view of the service with a revision higher than `after`.
     Watch {
         name: Name,
         after: u64,

@@ -69,8 +69,10 @@ pub enum CheckedCall {
         needs: MustExist,
         poller: Option<Poller>,
     },
-    Sources { service: ServiceKey, },
-Names {
+    Sources {
+        service: ServiceKey,
+    },
+    Names {
         namespace: Box<str>,
         group: Box<str>,
         page_no: i64,
@@ -128,7 +130,8 @@ impl CheckedCall {
             | CheckedCall::Heartbeat { service, .. }
             | CheckedCall::List { service, .. }
             | CheckedCall::Create { service, .. }
-            | CheckedCall::Delete { service } | CheckedCall::Sources { service }
+            | CheckedCall::Delete { service }
+            | CheckedCall::Sources { service }
             | CheckedCall::Service { service, .. } => Some(service),
         }
     }

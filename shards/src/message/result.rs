@@ -33,8 +33,8 @@ pub enum CallResult {
     /// The result of `Call::Service`.
     Service(Box<ServiceDetail>),
     /// The result of `Call::Sources`.
-Sources(Box<ServiceSources>),
-/// The result of `Call::Watch`.
+    Sources(Box<ServiceSources>),
+    /// The result of `Call::Watch`.
     View(Arc<View>),
     /// The number of matching services, and one page of them.
     Services {

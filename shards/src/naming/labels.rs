@@ -27,7 +27,7 @@ fn label(name: &str) -> impl Iterator<Item = u8> {
 }
 
 pub fn has_same_label(one: &str, other: &str) -> bool {
-label(one).eq(label(other))
+    label(one).eq(label(other))
 }
 
 /// Hash key of a namespace, group and service. Names with equal labels hash equally.

@@ -71,13 +71,13 @@ impl ReplicatedPart {
 /// The sources of a linked service that clients use (`owner/table/links.rs`).
 #[derive(Debug, Default)]
 pub struct LinkedPart {
-pub selection: Selection,
-/// The tick time until which it is kept without subscribers.
-pub used_until_ms: u64,
-/// True while the metrics count it as an active fallback.
-pub is_counted: bool,
-/// The cached view without sources.
-own_view: Option<Arc<View>>,
+    pub selection: Selection,
+    /// The tick time until which it is kept without subscribers.
+    pub used_until_ms: u64,
+    /// True while the metrics count it as an active fallback.
+    pub is_counted: bool,
+    /// The cached view without sources.
+    own_view: Option<Arc<View>>,
 }
 
 /// One service: its publications, and the home cores to notify of changes.
@@ -114,12 +114,12 @@ pub struct Service {
     pub replicated: Option<Box<ReplicatedPart>>,
     /// The subscriptions of polling clients; `None` for nearly all services, and never empty.
     pub pollers: Option<Box<PollerIndexes>>,
-/// `None` for nearly all services.
-pub linked: Option<Box<LinkedPart>>,
-/// The epoch of the exports and links that `linked` reflects.
-pub rules_epoch: u32,
-/// True while the sharing table has a copy of the instances.
-pub has_copy: bool,
+    /// `None` for nearly all services.
+    pub linked: Option<Box<LinkedPart>>,
+    /// The epoch of the exports and links that `linked` reflects.
+    pub rules_epoch: u32,
+    /// True while the sharing table has a copy of the instances.
+    pub has_copy: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,7 +156,10 @@ impl Service {
             persistent: false,
             pollers_queued: false,
             replicated: None,
-            pollers: None, linked: None, rules_epoch: 0, has_copy: false,
+            pollers: None,
+            linked: None,
+            rules_epoch: 0,
+            has_copy: false,
         }
     }
 
@@ -215,46 +218,46 @@ impl Service {
     }
 
     /// Whether a home core or a polling client subscribes to the service.
-pub fn is_watched(&self) -> bool {
-!self.subscribed_cores.is_empty() || self.pollers.is_some()
-}
+    pub fn is_watched(&self) -> bool {
+        !self.subscribed_cores.is_empty() || self.pollers.is_some()
+    }
 
-pub fn has_active_source(&self) -> bool {
-self.linked.as_ref().is_some_and(|part| part.selection.is_active())
-}
+    pub fn has_active_source(&self) -> bool {
+        self.linked.as_ref().is_some_and(|part| part.selection.is_active())
+    }
 
-/// Selects the sources that the instances require. Returns whether they have changed.
-pub fn select_sources(&mut self, now_ms: u64) -> bool {
-let Some(part) = &self.linked else { return false };
-let needed = part.selection.needed(self.hosts());
-self.linked.as_mut().is_some_and(|part| part.selection.update(now_ms, needed))
-}
+    /// Selects the sources that the instances require. Returns whether they have changed.
+    pub fn select_sources(&mut self, now_ms: u64) -> bool {
+        let Some(part) = &self.linked else { return false };
+        let needed = part.selection.needed(self.hosts());
+        self.linked.as_mut().is_some_and(|part| part.selection.update(now_ms, needed))
+    }
 
-/// The view for clients, which includes active sources; built on first use after a change.
+    /// The view for clients, which includes active sources; built on first use after a change.
     pub fn view(&mut self, context: ViewContext<'_>) -> Arc<View> {
         if let Some(view) = &self.view {
             return view.clone();
         }
         if let Some(part) = &mut self.linked {
-part.selection.mark_served();
-}
-let selection = self.linked.as_ref().map(|part| &part.selection);
-let view = self.build_view(context, selection);
-self.view.insert(view).clone()
-}
+            part.selection.mark_served();
+        }
+        let selection = self.linked.as_ref().map(|part| &part.selection);
+        let view = self.build_view(context, selection);
+        self.view.insert(view).clone()
+    }
 
-/// The view for operators and tools, which never includes sources.
-pub fn own_view(&mut self, context: ViewContext<'_>) -> Arc<View> {
-let Some(mut part) = self.linked.take_if(|part| part.selection.is_active()) else {
-return self.view(context);
-};
-let view = part.own_view.get_or_insert_with(|| self.build_view(context, None)).clone();
-self.linked = Some(part);
-view
-}
+    /// The view for operators and tools, which never includes sources.
+    pub fn own_view(&mut self, context: ViewContext<'_>) -> Arc<View> {
+        let Some(mut part) = self.linked.take_if(|part| part.selection.is_active()) else {
+            return self.view(context);
+        };
+        let view = part.own_view.get_or_insert_with(|| self.build_view(context, None)).clone();
+        self.linked = Some(part);
+        view
+    }
 
-fn build_view(&self, context: ViewContext<'_>, sources: Option<&Selection>) -> Arc<View> {
-let entry = self.entry();
+    fn build_view(&self, context: ViewContext<'_>, sources: Option<&Selection>) -> Arc<View> {
+        let entry = self.entry();
         let explicit = entry.and_then(|entry| entry.explicit.as_deref());
         let frame = Frame {
             service: &self.key,
@@ -266,11 +269,11 @@ let entry = self.entry();
             hasher: context.hasher,
         };
         if let Some(selection) = sources {
-let own: Vec<_> = self.hosts().collect();
-let hosts = selection.combine(&own).into_iter().map(|(_, host)| host);
-return Arc::new(View::build(&frame, hosts));
-}
-let view = match entry {
+            let own: Vec<_> = self.hosts().collect();
+            let hosts = selection.combine(&own).into_iter().map(|(_, host)| host);
+            return Arc::new(View::build(&frame, hosts));
+        }
+        let view = match entry {
             None => View::build(&frame, self.publishers.hosts()),
             Some(entry) if entry.overrides.is_empty() => {
                 let stored = entry.instances.iter().map(|stored| &stored.host);
@@ -305,8 +308,8 @@ let view = match entry {
     /// Call when the list has changed: sets a new revision and drops the caches.
     pub fn mark_changed(&mut self, unix_ms: u64) {
         let own_view = self.linked.as_mut().and_then(|part| part.own_view.take());
-let has_view = self.view.is_some() || own_view.is_some();
-// Reuse a revision that no view has, so that a burst of changes does not outrun the clock.
+        let has_view = self.view.is_some() || own_view.is_some();
+        // Reuse a revision that no view has, so that a burst of changes does not outrun the clock.
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
         self.view = None;
         self.bodies = None;
@@ -391,12 +394,12 @@ impl Services {
         let has_key = |slot| self.at(slot).is_some_and(|service| service.key == *key);
         let slot = self.by_key.find(key, has_key)?;
         Some(self.id_at(slot))
-}
+    }
 
-/// The id of the service in an occupied slot.
-pub fn id_at(&self, slot: u32) -> ServiceId {
-ServiceId { slot, generation: self.slots[slot as usize].generation }
-}
+    /// The id of the service in an occupied slot.
+    pub fn id_at(&self, slot: u32) -> ServiceId {
+        ServiceId { slot, generation: self.slots[slot as usize].generation }
+    }
 
     /// The service of an id, unless it was removed since.
     pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {

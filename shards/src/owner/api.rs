@@ -21,11 +21,10 @@ use nacre_proto::code::Code;
 type Outcome = Result<CallResult, CallError>;
 
 impl OwnerState {
-/// Updates the fuzzy watches after a change of exported services, exports or links.
-pub(crate) fn update_linked_names(&mut self) {
-self.directory.set_sharing(self.services.sharing());
-}
-
+    /// Updates the fuzzy watches after a change of exported services, exports or links.
+    pub(crate) fn update_linked_names(&mut self) {
+        self.directory.set_sharing(self.services.sharing());
+    }
 
     pub(super) fn execute(&mut self, now: Now, call: CheckedCall) -> CallResult {
         self.execute_via(now, call, Route::DIRECT)
@@ -76,8 +75,11 @@ self.directory.set_sharing(self.services.sharing());
             }
             CheckedCall::Names { namespace, group, page_no, page_size, hidden } => {
                 let page = Page { page_no, page_size };
-api_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden) }
-CheckedCall::Sources { service } => { Ok(CallResult::Sources(Box::new(cx.services.sources_of(now, &service)))) }
+                api_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden)
+            }
+            CheckedCall::Sources { service } => {
+                Ok(CallResult::Sources(Box::new(cx.services.sources_of(now, &service))))
+            }
             CheckedCall::Search { namespace, name, case, page_no, page_size } => {
                 let page = Page { page_no, page_size };
                 let (count, services) =
@@ -124,15 +126,18 @@ fn api_list(
 ) -> Outcome {
     let mut has_cluster_settings = false;
     let is_client = must_exist == MustExist::Nothing;
-let found = match is_client { true => cx.services.find_for_client(cx.now, cx.env, key), false => cx.services.find(key), };
-let view = match found {
+    let found = match is_client {
+        true => cx.services.find_for_client(cx.now, cx.env, key),
+        false => cx.services.find(key),
+    };
+    let view = match found {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
             has_cluster_settings = must_exist == MustExist::Cluster
                 && service.entry().is_some_and(|entry| entry.cluster(name).is_some());
             let context = cx.env.view_context();
-if is_client { service.view(context) } else { service.own_view(context) }
+            if is_client { service.view(context) } else { service.own_view(context) }
         }
         None => {
             let revision = cx.services.absent_revision(cx.now.unix_ms);
@@ -161,34 +166,42 @@ if is_client { service.view(context) } else { service.own_view(context) }
 }
 
 /// Finds services by their DNS labels. Own services take precedence over linked ones.
-fn api_labels(directory: &Directory, sharing: &Sharing, namespace: &str, name: &Name) -> CallResult {
-let mut services = directory.find_by_labels(namespace, &name.group, &name.service);
-if services.is_empty() {
-let selects = |label: &str, text: &str| label.is_empty() || has_same_label(label, text);
-let linked = sharing.linked_services(namespace, &|it| selects(&name.service, it));
-let linked = linked.into_iter().filter(|key| selects(&name.group, key.group()));
-services.extend(linked.take(MATCHES_MAX));
-}
-CallResult::Services { count: services.len(), services }
+fn api_labels(
+    directory: &Directory,
+    sharing: &Sharing,
+    namespace: &str,
+    name: &Name,
+) -> CallResult {
+    let mut services = directory.find_by_labels(namespace, &name.group, &name.service);
+    if services.is_empty() {
+        let selects = |label: &str, text: &str| label.is_empty() || has_same_label(label, text);
+        let linked = sharing.linked_services(namespace, &|it| selects(&name.service, it));
+        let linked = linked.into_iter().filter(|key| selects(&name.group, key.group()));
+        services.extend(linked.take(MATCHES_MAX));
+    }
+    CallResult::Services { count: services.len(), services }
 }
 
 fn api_names(
-    directory: &Directory, sharing: &Sharing,
+    directory: &Directory,
+    sharing: &Sharing,
     namespace: &str,
     group: &str,
     page: Page,
     hidden: Option<HiddenItems>,
 ) -> Outcome {
     let mut linked = sharing.linked_services(namespace, &|_| true);
-linked.retain(|key| key.group() == group);
-let hidden = hidden.filter(|it| it.may_hide_in(group));
-if hidden.is_none() && linked.is_empty() {
+    linked.retain(|key| key.group() == group);
+    let hidden = hidden.filter(|it| it.may_hide_in(group));
+    if hidden.is_none() && linked.is_empty() {
         let (count, names) = directory.page(namespace, group, page);
-        return names_page(count, names); }
+        return names_page(count, names);
+    }
     let (_, all) = directory.page(namespace, group, Page { page_no: 1, page_size: i64::MAX });
     let mut visible: Vec<_> = all.chain(&linked).collect();
-visible.retain(|name| hidden.as_ref().is_none_or(|hidden| !hidden.has_service(name)));
-visible.sort(); visible.dedup();
+    visible.retain(|name| hidden.as_ref().is_none_or(|hidden| !hidden.has_service(name)));
+    visible.sort();
+    visible.dedup();
     let (start, items) = page.range();
     names_page(visible.len(), visible.into_iter().skip(start).take(items))
 }

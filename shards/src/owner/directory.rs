@@ -8,7 +8,6 @@
 mod linked;
 
 use crate::config::sharing::Sharing;
-use std::sync::Arc;
 use crate::key::{ConnKey, Core, Home, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
 use crate::message::CoreReply;
@@ -25,6 +24,7 @@ use crate::time::Now;
 use ahash::RandomState;
 use memchr::memmem::Finder;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
 
 /// How long a pattern without watchers is kept for clients that reconnect, ms; as in Nacos.
 const PATTERN_IDLE_MS: u64 = 30_000;
@@ -44,7 +44,8 @@ pub struct Directory {
     changes: HashMap<ServiceKey, PendingChange, RandomState>,
     /// Per home core, the names in `changes` that must be sent to it. Each at most once.
     queues: Vec<VecDeque<ServiceKey>>,
-    sharing: Arc<Sharing>, patterns_max: usize,
+    sharing: Arc<Sharing>,
+    patterns_max: usize,
     matches_max: usize,
 }
 
@@ -61,8 +62,8 @@ struct PatternState {
     pattern: Pattern,
     /// The matching names, sorted so that notifications have a deterministic order.
     matched: BTreeSet<ServiceKey>,
-/// The matching names that exist in a source.
-linked: BTreeSet<ServiceKey>,
+    /// The matching names that exist in a source.
+    linked: BTreeSet<ServiceKey>,
     watchers: HashSet<ConnKey, RandomState>,
     /// Number of watchers per home core.
     homes: Vec<usize>,
@@ -79,7 +80,8 @@ impl Directory {
             patterns: Vec::new(),
             changes: HashMap::with_hasher(hasher),
             queues: vec![VecDeque::new(); cores],
-            sharing: Arc::default(), patterns_max: rules.fuzzy_patterns_max,
+            sharing: Arc::default(),
+            patterns_max: rules.fuzzy_patterns_max,
             matches_max: rules.fuzzy_matches_max,
         }
     }
@@ -165,7 +167,8 @@ impl Directory {
         let mut has_changed = false;
         for at in 0..self.patterns.len() {
             if self.patterns[at].pattern.matches(&service) {
-                has_changed |= self.apply(at, &service, change) && !self.patterns[at].linked.contains(&service);
+                has_changed |= self.apply(at, &service, change)
+                    && !self.patterns[at].linked.contains(&service);
                 matching.push(at);
             }
         }
@@ -312,7 +315,8 @@ impl Directory {
         if watched.watchers.insert(waiter.conn) {
             watched.homes[usize::from(from.0)] += 1;
         }
-        let full = watched.matched.len().max(watched.linked.len()) >= self.matches_max; let body = if full {
+        let full = watched.matched.len().max(watched.linked.len()) >= self.matches_max;
+        let body = if full {
             response::naming::fuzzy_match_limit()
         } else {
             response::naming::fuzzy_watch_ok()
@@ -340,7 +344,8 @@ impl Directory {
         let mut matched = BTreeSet::new();
         self.fill_matches(&pattern, &mut matched, None);
         self.patterns.push(PatternState {
-            text: text.into(), linked: self.linked_matches(&pattern),
+            text: text.into(),
+            linked: self.linked_matches(&pattern),
             pattern,
             matched,
             watchers: HashSet::with_hasher(self.changes.hasher().clone()),

@@ -104,7 +104,7 @@ impl ReplicatedView {
     /// the slots of a whole node, plus the changes.
     pub fn catch_up(&mut self, cx: &mut Context<'_>, heartbeats: &mut Heartbeats) {
         cx.services.catch_up_sharing(cx.now, cx.env);
-let version = cx.env.tables.services().version();
+        let version = cx.env.tables.services().version();
         if version == self.applied_version {
             return;
         }

@@ -70,7 +70,8 @@ pub fn subscribe(
     age_ms: Option<u32>,
 ) -> Arc<View> {
     debug_assert_eq!(cx.env.map.owner(key).0, cx.env.core, "another core's service");
-    let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms); cx.services.attach_sources(cx.now, id);
+    let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms);
+    cx.services.attach_sources(cx.now, id);
     if let Some(age_ms) = age_ms.filter(|_| cx.env.reachability.peers_may_differ) {
         cx.services.refresh_revision(cx.now, id, age_ms);
     }

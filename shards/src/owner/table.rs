@@ -8,8 +8,8 @@ mod exports;
 mod links;
 
 use crate::budget::quota::account;
-use crate::config::sharing::Sharing;
 use crate::budget::usage::Ledger;
+use crate::config::sharing::Sharing;
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::item::Items;
@@ -41,7 +41,8 @@ use std::sync::Arc;
 pub struct ServiceTable {
     services: Services,
     changes: ChangeQueues,
-    listing: Listing, links: links::Links,
+    listing: Listing,
+    links: links::Links,
     publications: usize,
     instances: usize,
     persistent_instances: usize,
@@ -76,23 +77,25 @@ struct ChangeQueues {
     /// Exclusive lower bound for new revisions.
     floor: u64,
     namespaces: Arc<NamespaceRevisions>,
-/// The rules and the copies of exported services, as last applied.
-sharing: Arc<Sharing>, exports: exports::Exports,
+    /// The rules and the copies of exported services, as last applied.
+    sharing: Arc<Sharing>,
+    exports: exports::Exports,
 }
 
 impl ChangeQueues {
     /// Propagates a change of a service's own instances or settings.
-fn record(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-service.changed_ms = now.tick_ms;
-service.select_sources(now.tick_ms);
-if service.has_copy || exports::needs_copy(&self.sharing, service) {
-self.exports.queue(&service.key);
-}
-self.revise(now, id, service);
-}
+    fn record(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        service.changed_ms = now.tick_ms;
+        service.select_sources(now.tick_ms);
+        if service.has_copy || exports::needs_copy(&self.sharing, service) {
+            self.exports.queue(&service.key);
+        }
+        self.revise(now, id, service);
+    }
 
-/// Bumps a service's revision and queues it for interested home cores and polling clients.
-    fn revise(&mut self, now: Now, id: ServiceId, service: &mut Service) { service.mark_changed( now.unix_ms.max(self.floor + 1));
+    /// Bumps a service's revision and queues it for interested home cores and polling clients.
+    fn revise(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.advance(service.key.namespace());
         for home in service.subscribed_cores.iter() {
@@ -117,10 +120,13 @@ impl ServiceTable {
                 polled: VecDeque::new(),
                 revision: 0,
                 floor: 0,
-                namespaces: Arc::default(), sharing: Arc::default(), exports: exports::Exports::default(),
+                namespaces: Arc::default(),
+                sharing: Arc::default(),
+                exports: exports::Exports::default(),
             },
             listing: Listing::new(env.map, &env.rules),
-            links: links::Links::default(), publications: 0,
+            links: links::Links::default(),
+            publications: 0,
             instances: 0,
             persistent_instances: 0,
             ledger: Ledger::default(),
@@ -228,7 +234,6 @@ impl ServiceTable {
         // The floor stands in for the clock of a peer that is ahead.
         let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
-            
             // The publishers are the same, so the cleanup of an empty service is not postponed.
             self.changes.revise(now, id, service);
         }
@@ -495,7 +500,8 @@ impl ServiceTable {
         list_readers: &mut ListReaders,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let mut blocked = self.has_sharing_work() && self.drain_sharing(now, env, replies, list_readers, out);
+        let mut blocked =
+            self.has_sharing_work() && self.drain_sharing(now, env, replies, list_readers, out);
         for core in 0..self.changes.dirty.len() {
             blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
             if self.listing.drain(core, &mut self.services, &mut requests[core], out) {
@@ -549,12 +555,17 @@ impl ServiceTable {
     pub fn pending(&self, env: &Environment) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()
-            || self.events.is_due() || self.has_sharing_work() }
+            || self.events.is_due()
+            || self.has_sharing_work()
+    }
 
-fn has_sharing_work(&self) -> bool { self.links.pending() || self.changes.exports.pending() }
+    fn has_sharing_work(&self) -> bool {
+        self.links.pending() || self.changes.exports.pending()
+    }
 
     pub fn tick(&mut self, now: Now) {
-        self.ledger.flush(); self.sweep_links(now);
+        self.ledger.flush();
+        self.sweep_links(now);
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }
@@ -577,7 +588,9 @@ fn has_sharing_work(&self) -> bool { self.links.pending() || self.changes.export
             publications: self.publications,
             instances: self.instances,
             persistent: self.persistent_instances,
-            linked: self.links.len(), fallbacks: self.links.fallbacks, events: self.events.event_count(),
+            linked: self.links.len(),
+            fallbacks: self.links.fallbacks,
+            events: self.events.event_count(),
             readers_rejected: self.events.readers_rejected,
             readers_behind: self.events.readers_behind,
             ..ServiceCounts::default()

@@ -154,7 +154,9 @@ impl World {
         self.clients.insert(conn, Client { name, ..Client::default() });
         let listen = json!({ "listen": true, "configListenContexts": [fields(name)] });
         self.node.request(conn, Request::ConfigBatchListen, &listen);
-        for kind in [Request::SubscribeService, Request::NamingFuzzyWatch, Request::ConfigFuzzyWatch] {
+        for kind in
+            [Request::SubscribeService, Request::NamingFuzzyWatch, Request::ConfigFuzzyWatch]
+        {
             self.node.request(conn, kind, &fields(name));
         }
         conn
@@ -175,7 +177,8 @@ impl World {
                 self.edit(edit);
             }
             4..=6 => {
-                let health = self.node.random.pick(&[None, None, Some(true), Some(true), Some(false)]);
+                let health =
+                    self.node.random.pick(&[None, None, Some(true), Some(true), Some(false)]);
                 self.set_instance(at, health);
             }
             7 if at >= NAMES => {
@@ -202,7 +205,8 @@ impl World {
         match random.below(8) {
             0 => Edit::Delete { side: random.pick(Side::ALL), namespace: namespace.into(), name },
             1 | 2 => {
-                let consumers: Vec<_> = NAMESPACES.into_iter().filter(|_| random.percent(80)).collect();
+                let consumers: Vec<_> =
+                    NAMESPACES.into_iter().filter(|_| random.percent(80)).collect();
                 examples::export(header, &consumers)
             }
             _ => {
@@ -231,7 +235,8 @@ impl World {
     fn set_instance(&mut self, at: usize, health: Option<bool>) {
         let (mut body, port) = (fields(at % NAMES), at % NAMES * 10 + 1 + at / NAMES);
         body["type"] = health.map_or("deregisterInstance", |_| "registerInstance").into();
-        body["instance"] = json!({ "ip": "192.0.2.1", "port": port, "healthy": health == Some(true) });
+        body["instance"] =
+            json!({ "ip": "192.0.2.1", "port": port, "healthy": health == Some(true) });
         self.node.request(self.conns[at], Request::Instance, &body);
         self.model.instances.remove(&port);
         self.model.instances.extend(health.map(|healthy| (port, healthy)));
@@ -298,7 +303,11 @@ impl World {
         }
         let notified = (body.kind == "ConfigChangeNotifyRequest").then_some(&json);
         if let Some(changed) = notified.or(json["changedConfigs"].get(0)) {
-            assert_eq!(["tenant", "group", "dataId"].map(|it| &changed[it]), [namespace, group, item], "S4");
+            assert_eq!(
+                ["tenant", "group", "dataId"].map(|it| &changed[it]),
+                [namespace, group, item],
+                "S4"
+            );
             self.node.request(conn, Request::ConfigQuery, &fields(name));
         }
     }
@@ -309,8 +318,10 @@ impl World {
             let content = self.model.content(name).cloned();
             let md5 = content.as_ref().map(|it| Md5::digest(it).to_hex());
             let key = ConfigKey::from_valid(config_name(parts(name)));
-            let items = vec![PollItem { key, md5: md5.unwrap_or_default().into(), with_tenant: true }];
-            let poll = Poll { items, client_ip: CLIENT_IP.into(), tag: None, hold_ms: Some(30_000) };
+            let items =
+                vec![PollItem { key, md5: md5.unwrap_or_default().into(), with_tenant: true }];
+            let poll =
+                Poll { items, client_ip: CLIENT_IP.into(), tag: None, hold_ms: Some(30_000) };
             let ticket = self.node.call(Call::Config(message::config::Call::Poll(Box::new(poll))));
             assert_eq!(self.node.results.get(&ticket), None, "a current poll must be held");
             (ticket, content)
@@ -333,11 +344,14 @@ impl World {
     fn list(&mut self, name: usize, needs: MustExist) -> BTreeSet<usize> {
         let [namespace, group, service] = parts(name).map(str::to_owned);
         let (name, clusters) = (Name { namespace, group, service }, String::new());
-        let ticket = self.node.call(Call::List { name, clusters, healthy_only: false, needs, poller: None });
+        let ticket =
+            self.node.call(Call::List { name, clusters, healthy_only: false, needs, poller: None });
         while !self.node.results.contains_key(&ticket) {
             self.advance(1);
         }
-        let CallResult::Instances { view, filter } = &self.node.results[&ticket] else { panic!("no list") };
+        let CallResult::Instances { view, filter } = &self.node.results[&ticket] else {
+            panic!("no list")
+        };
         ports(&serde_json::from_slice(&view.body(filter)).expect("JSON"))
     }
 

@@ -122,7 +122,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             Ok(CheckedCall::Search { namespace, name, case, page_no, page_size })
         }
         Call::Sources { name } => Ok(CheckedCall::Sources { service: name.required_key()? }),
-Call::FindByLabels { name } => {
+        Call::FindByLabels { name } => {
             let namespace = name.namespace.as_str().into();
             Ok(CheckedCall::FindByLabels { namespace, name })
         }

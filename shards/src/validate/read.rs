@@ -61,10 +61,13 @@ pub fn find(
     let requested = params.tag.filter(|_| is_present(params.tag));
     let label = params.auto_tag.filter(|_| is_present(params.auto_tag));
     validate::config::check_read_tag(requested)?;
-    let Some(entry) = entry(tables, rules, params.parts)? else {
+    let name = validate::config::http_name(params.parts, rules)?;
+    check_ready(tables)?;
+    let labels = Labels::new(params.client_ip, requested.or(label));
+    let Some(entry) = tables.for_client(name, labels) else {
         return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::NotFound });
     };
-    let labels = Labels::new(params.client_ip, requested.or(label));
+
     let gray = entry.grays_for_query(requested).iter().position(|gray| gray.rule().matches(labels));
     Ok(match gray {
         Some(at) => ReadResult::Gray(entry, at),
@@ -74,7 +77,7 @@ pub fn find(
     })
 }
 
-/// Reads one config with all its variants.
+/// Reads a namespace's own config with all its variants.
 pub fn entry(
     tables: &Tables,
     rules: &ConfigSettings,

@@ -22,6 +22,7 @@ pub static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         api_tokens::OPERATIONS,
         console_api::OPERATIONS,
         namespace::OPERATIONS,
+        namespace::sharing::OPERATIONS,
         cluster::OPERATIONS,
         ops::OPERATIONS,
         loader::OPERATIONS,

@@ -96,7 +96,7 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult 
 /// Describes the config, from the shared tables.
 fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     handler.group()?;
-    let entry = handler.context.replica.tables.get(name);
+    let entry = handler.context.replica.tables.for_most_clients(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     Ok(json!({
         "kind": "config",

@@ -38,8 +38,9 @@ pub struct AuthzCheck {
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
-/// Further checks that must pass as well.
-pub(super) further: Vec<Self>, }
+    /// Further checks that must pass as well.
+    pub(super) further: Vec<Self>,
+}
 
 impl AuthzCheck {
     /// `None` for a resource that is not in a namespace.
@@ -60,7 +61,15 @@ impl AuthzCheck {
             or_default(group, WILDCARD),
             or_default(name, WILDCARD),
         );
-        Some(Self { principal: principal.clone(), action, kind, namespace, group, name, further: Vec::new() })
+        Some(Self {
+            principal: principal.clone(),
+            action,
+            kind,
+            namespace,
+            group,
+            name,
+            further: Vec::new(),
+        })
     }
 
     /// A check for everything in a namespace.
@@ -72,7 +81,8 @@ impl AuthzCheck {
             kind: WILDCARD,
             namespace: namespace.into(),
             group,
-            name, further: Vec::new(),
+            name,
+            further: Vec::new(),
         }
     }
 

@@ -15,10 +15,17 @@ pub fn of_read<'a>(rules: &'a Rules, action: Action, read: &Resource<'a>) -> Vec
         _ => return Vec::new(),
     };
     let namespace = Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC);
-    let resource = |[namespace, group, name]: [&'a str; 3]| Resource::Item { namespace, group, kind, name };
-    let is_exact = |part: &str| !part.is_empty() && part == part.trim() && !part.contains('*') && !part.contains("@@");
+    let resource =
+        |[namespace, group, name]: [&'a str; 3]| Resource::Item { namespace, group, kind, name };
+    let is_exact = |part: &str| {
+        !part.is_empty() && part == part.trim() && !part.contains('*') && !part.contains("@@")
+    };
     if is_exact(group) && is_exact(name) {
         return rules.sources(shared, [namespace, group, name]).map(resource).collect();
     }
-    rules.source_namespaces(shared, namespace).into_iter().map(|id| resource([id, "", ""])).collect()
+    rules
+        .source_namespaces(shared, namespace)
+        .into_iter()
+        .map(|id| resource([id, "", ""]))
+        .collect()
 }

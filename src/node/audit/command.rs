@@ -6,6 +6,7 @@ use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
 use nacre_shards::config::change::{self, ChangeAction, ChangeEvent};
+use nacre_shards::config::sharing::record::{self as sharing, Edit, EditRequest, Header, Side};
 use nacre_shards::durable::api_tokens;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
 use nacre_shards::durable::command::{Command, Scope};
@@ -101,6 +102,7 @@ fn describe(command: Command<'_>) -> Option<Description> {
             )
         }
         Command::RevokeToken { name } => ("token.revoke", format!("token/{name}"), String::new()),
+        Command::Sharing { request } => describe_sharing(sharing::decode(request).ok()?),
         Command::Identity(change) => describe_identity(change)?,
         Command::Naming(change) => describe_naming(change)?,
         // Skip the server's credential baselines, which are derived from password hashes.
@@ -161,6 +163,34 @@ fn describe_change(request: ChangeRequest) -> Option<Description> {
     let object =
         id.map_or_else(|| format!("namespace/{namespace}"), |id| change_object(&namespace, id));
     Some((operation, object, format!("comment={comment}")))
+}
+
+fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> Description {
+    let (side, namespace, name) = edit.target();
+    let detail = |Header { kind, group, pattern, comment, .. }: &Header, rest: String| {
+        format!("kind={} pattern={group}/{pattern} {rest} comment={comment}", kind.name())
+    };
+    let (operation, detail) = match &edit {
+        Edit::PutExport { export } => (
+            "export.set",
+            detail(&export.header, format!("consumers={}", export.consumers.join(","))),
+        ),
+        Edit::PutLink { link } => {
+            let sources = link.sources.iter().map(|it| format!("{}/{}", it.namespace, it.group));
+            let rest = format!(
+                "bypass_approval={} sources={} mode={} min_available={} stable_seconds={}",
+                link.bypasses_approval,
+                sources.collect::<Vec<_>>().join(","),
+                link.mode.name(),
+                link.min_available,
+                link.stable_seconds
+            );
+            ("link.set", detail(&link.header, rest))
+        }
+        Edit::Delete { side: Side::Export, .. } => ("export.delete", String::new()),
+        Edit::Delete { side: Side::Link, .. } => ("link.delete", String::new()),
+    };
+    (operation, format!("{}/{namespace}/{name}", side.name()), detail)
 }
 
 fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {

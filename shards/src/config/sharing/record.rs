@@ -116,7 +116,8 @@ fn require(holds: bool, error: impl Into<String>) -> Result<(), String> {
 
 fn check_pattern(field: &str, text: &str, stars_max: usize) -> Result<(), String> {
     // These characters suggest a regular expression or a list, which would silently match nothing.
-    let is_illegal = |it: char| it.is_control() || it.is_whitespace() || "?[]{}()|,^\\".contains(it);
+    let is_illegal =
+        |it: char| it.is_control() || it.is_whitespace() || "?[]{}()|,^\\".contains(it);
     require(
         (1..=PATTERN_BYTES_MAX).contains(&text.len())
             && !text.contains(is_illegal)
@@ -184,8 +185,7 @@ impl Export {
     fn validate(&self) -> Result<(), String> {
         self.header.validate()?;
         require(
-            !self.consumers.is_empty()
-                && self.consumers.is_sorted_by(|a, b| a < b),
+            !self.consumers.is_empty() && self.consumers.is_sorted_by(|a, b| a < b),
             "invalid consumers: expected one or more distinct namespaces",
         )
     }

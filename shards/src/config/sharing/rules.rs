@@ -66,7 +66,9 @@ impl Rules {
         let links = self.links_of(namespace).iter().map(|link| &**link);
         links
             .filter(|link| link.header.matches(kind, group, name))
-            .min_by_key(|it| Reverse([&it.header.pattern, &it.header.group].map(|it| specificity(it))))
+            .min_by_key(|it| {
+                Reverse([&it.header.pattern, &it.header.group].map(|it| specificity(it)))
+            })
             .filter(|_| !is_reserved(kind, group, name))
     }
 
@@ -102,7 +104,8 @@ impl Rules {
     ) -> Vec<Parts<'a>> {
         let mut found = Vec::new();
         for link in self.links_of(consumer) {
-            let group = if link.header.group.contains('*') { source[1] } else { &link.header.group };
+            let group =
+                if link.header.group.contains('*') { source[1] } else { &link.header.group };
             let name = [consumer, group, source[2]];
             if link.header.matches(kind, group, source[2])
                 && !found.contains(&name)
@@ -136,7 +139,10 @@ impl Rules {
     }
 
     /// The links that use an export.
-    pub fn dependent_links<'a>(&'a self, export: &'a Export) -> impl Iterator<Item = &'a Arc<Link>> {
+    pub fn dependent_links<'a>(
+        &'a self,
+        export: &'a Export,
+    ) -> impl Iterator<Item = &'a Arc<Link>> {
         let links = export.consumers.iter().flat_map(|consumer| self.links_of(consumer));
         links.filter(|link| link.sources.iter().any(|source| supplies(export, link, source)))
     }

@@ -38,7 +38,11 @@ impl Served {
 impl Tables {
     /// The named config if it has content for a client, or else the first source that has.
     /// `has_gray` is called for configs without formal content.
-    pub fn resolve(&self, name: ConfigName<'_>, has_gray: impl Fn(&Entry) -> bool) -> Option<Served> {
+    pub fn resolve(
+        &self,
+        name: ConfigName<'_>,
+        has_gray: impl Fn(&Entry) -> bool,
+    ) -> Option<Served> {
         let find = |name: ConfigName<'_>, is_own| {
             let hash = name.hash();
             let slot = self.slot(slot_of_hash(hash));
@@ -47,7 +51,8 @@ impl Tables {
             has_content.then_some(Served { slot, at, is_own })
         };
         find(name, true).or_else(|| {
-            let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
+            let (sharing, parts) =
+                (self.sharing.load(), [name.namespace, name.group, name.data_id]);
             sharing.rules.sources(Kind::Config, parts).find_map(|it| find(config_name(it), false))
         })
     }

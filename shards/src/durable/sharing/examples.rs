@@ -1,6 +1,8 @@
 //! Exports and links for tests.
 
-use crate::config::sharing::record::{DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, Mode, Side, Source};
+use crate::config::sharing::record::{
+    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, Mode, Side, Source,
+};
 use crate::key::PUBLIC;
 
 pub fn header(kind: Kind, texts: [&str; 4]) -> Header {

@@ -4,7 +4,10 @@
 use crate::config::change::policy::Policy;
 use crate::config::change::table::ChangeTable;
 use crate::config::sharing::pattern::overlap;
-use crate::config::sharing::record::{ALL_CONSUMERS_MAX, CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link, PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode};
+use crate::config::sharing::record::{
+    ALL_CONSUMERS_MAX, CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link,
+    PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode,
+};
 use crate::config::sharing::rules::{Rules, is_reserved};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
@@ -21,7 +24,11 @@ fn reject(code: Code, text: String) -> Checked {
 }
 
 fn check_limit(count: usize, max: usize, what: &str) -> Checked {
-    if count > max { reject(Code::OverThreshold, format!("the limit is {max} {what}")) } else { Ok(()) }
+    if count > max {
+        reject(Code::OverThreshold, format!("the limit is {max} {what}"))
+    } else {
+        Ok(())
+    }
 }
 
 /// A source's changes reach the linked names without the approvals of their namespace, so a link
@@ -111,7 +118,8 @@ impl Guard<'_> {
 
     fn check_export(&self, export: &Export) -> Checked {
         let Header { namespace, name, .. } = &export.header;
-        check_unreserved(&export.header)?; check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
+        check_unreserved(&export.header)?;
+        check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
         let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
         // A consumer that was deleted meanwhile must not prevent the removal of another.
         let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));
@@ -144,7 +152,8 @@ impl Guard<'_> {
 
 fn check_unreserved(Header { kind, group, pattern, .. }: &Header) -> Checked {
     if is_reserved(*kind, group, pattern) {
-        let text = format!("{group}/{pattern} is reserved for the AI registry and cannot be shared");
+        let text =
+            format!("{group}/{pattern} is reserved for the AI registry and cannot be shared");
         return reject(Code::ParameterValidateError, text);
     }
     Ok(())

@@ -45,7 +45,15 @@ impl Store {
     fn set_policy(&mut self, data_id: &str) -> Result<u64, Code> {
         let (approver_roles, bypass_roles, exempt_users) = Default::default();
         let [name, group, data_id] = ["p", "*", data_id].map(str::to_owned);
-        let policy = Policy { name, group, data_id, approvals: 1, approver_roles, bypass_roles, exempt_users };
+        let policy = Policy {
+            name,
+            group,
+            data_id,
+            approvals: 1,
+            approver_roles,
+            bypass_roles,
+            exempt_users,
+        };
         let request = ChangeRequest {
             namespace: "dev".into(),
             at_ms: 1,
@@ -165,6 +173,7 @@ fn records_and_consumers_are_limited() {
         })
     };
     assert_eq!(accepted(usize::MAX, &ids[..1]), Some(PER_NAMESPACE_MAX));
-    assert_eq!(accepted(1, &ids), Some(0)); assert_eq!(accepted(1, &ids[1..]), Some(ALL_CONSUMERS_MAX / CONSUMERS_MAX));
+    assert_eq!(accepted(1, &ids), Some(0));
+    assert_eq!(accepted(1, &ids[1..]), Some(ALL_CONSUMERS_MAX / CONSUMERS_MAX));
     assert_eq!(accepted(PER_NAMESPACE_MAX, &ids[..1]), Some(RECORDS_MAX));
 }

@@ -24,9 +24,15 @@ enum Job {
     /// Adopts the current rules. Queued at most once.
     Rules,
     /// Visits the listened and polled configs from this index, after a change of the rules.
-    Listeners { previous_epoch: u64, next: u32 },
+    Listeners {
+        previous_epoch: u64,
+        next: u32,
+    },
     /// Reports the names that a change of the rules has added to a namespace, or removed from it.
-    Watches { previous: Arc<Rules>, namespace: String },
+    Watches {
+        previous: Arc<Rules>,
+        namespace: String,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +52,11 @@ impl LinkNotifier {
 
     /// Queues the changes of exported configs and of the rules. Returns the changes as their own
     /// namespaces see them: a deleted config still exists if a source has it.
-    pub fn observe(&mut self, tables: &Tables, changes: Arc<[ConfigChange]>) -> Arc<[ConfigChange]> {
+    pub fn observe(
+        &mut self,
+        tables: &Tables,
+        changes: Arc<[ConfigChange]>,
+    ) -> Arc<[ConfigChange]> {
         if tables.sharing().version() == 0 {
             return changes;
         }
@@ -72,7 +82,11 @@ impl LinkNotifier {
             presence: if is_replaced(it) { Some(NameChange::Added) } else { it.presence },
             ..it.clone()
         };
-        if changes.iter().any(is_replaced) { changes.iter().map(visible).collect() } else { changes }
+        if changes.iter().any(is_replaced) {
+            changes.iter().map(visible).collect()
+        } else {
+            changes
+        }
     }
 
     pub fn notify_some(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
@@ -87,7 +101,9 @@ impl LinkNotifier {
                     self.adopt_rules(home);
                     continue;
                 }
-                Job::Listeners { previous_epoch, next } => self.relinked(home, previous_epoch, next),
+                Job::Listeners { previous_epoch, next } => {
+                    self.relinked(home, previous_epoch, next)
+                }
                 Job::Watches { previous, namespace } => {
                     let [old, new] =
                         [&previous, &self.rules].map(|it| tables.linked_configs(it, &namespace));

@@ -12,7 +12,6 @@ pub mod respond;
 
 use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
-use std::sync::Arc;
 use crate::config::gray::Labels;
 use crate::config::md5::{Md5, md5_string};
 use crate::config::table::Tables;
@@ -26,7 +25,7 @@ use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
 use receipts::{PollEvent, Receipts};
 use std::collections::VecDeque;
-
+use std::sync::Arc;
 
 #[derive(Debug)]
 struct HeldPoll {
@@ -235,11 +234,15 @@ impl Polls {
     }
 
     /// One beyond the highest index of a polled config.
-pub(crate) fn config_slots(&self) -> u32 { self.configs.end() }
+    pub(crate) fn config_slots(&self) -> u32 {
+        self.configs.end()
+    }
 
-pub(crate) fn config_at(&self, index: u32) -> Option<&ConfigKey> { self.configs.get(index).map(|config| &config.key) }
+    pub(crate) fn config_at(&self, index: u32) -> Option<&ConfigKey> {
+        self.configs.get(index).map(|config| &config.key)
+    }
 
-/// Number of polls that wait for a config.
+    /// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }

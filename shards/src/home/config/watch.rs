@@ -41,8 +41,8 @@ pub struct Scan {
     /// request. Its list of known names is then ignored.
     is_resync: bool,
     next_slot: u32,
-/// The epoch of the exports and links that the scan has used so far.
-rules_epoch: u64,
+    /// The epoch of the exports and links that the scan has used so far.
+    rules_epoch: u64,
     /// The matching configs. The scan stops once they exceed the limit.
     matches: BTreeSet<ConfigKey>,
 }
@@ -50,20 +50,22 @@ rules_epoch: u64,
 impl Scan {
     fn step(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let (rules, namespace) = (tables.sharing().rules(), self.pattern.namespace());
-if rules.configs_relinked(namespace, std::mem::replace(&mut self.rules_epoch, rules.epoch())) {
-self.next_slot = 0;
-}
-let sources = rules.source_namespaces(Kind::Config, namespace);
-let end = (self.next_slot + SCAN_SLOTS_PER_TURN).min(SLOTS);
+        if rules
+            .configs_relinked(namespace, std::mem::replace(&mut self.rules_epoch, rules.epoch()))
+        {
+            self.next_slot = 0;
+        }
+        let sources = rules.source_namespaces(Kind::Config, namespace);
+        let end = (self.next_slot + SCAN_SLOTS_PER_TURN).min(SLOTS);
         while self.next_slot < end {
             let slot = tables.slot(self.next_slot);
             let formal = slot.entries().iter().filter(|entry| entry.formal.is_some());
             for entry in formal.clone().filter(|it| sources.contains(it.key.name().namespace)) {
-let names = rules.dependents_in(Kind::Config, entry.key.parts(), namespace);
-let keys = names.into_iter().map(|name| ConfigKey::from_valid(config_name(name)));
-self.matches.extend(keys.filter(|key| self.pattern.matches(key)));
-}
-for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
+                let names = rules.dependents_in(Kind::Config, entry.key.parts(), namespace);
+                let keys = names.into_iter().map(|name| ConfigKey::from_valid(config_name(name)));
+                self.matches.extend(keys.filter(|key| self.pattern.matches(key)));
+            }
+            for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
                 self.matches.insert(entry.key.clone());
             }
             self.next_slot += 1;

@@ -65,7 +65,7 @@ impl Subscriptions<Configs> {
             return;
         }
         let config = cx.env.config_tables.resolve(self.topic_of(index).key.name(), |_| true);
-let entry = config.as_ref().map(|config| config.entry());
+        let entry = config.as_ref().map(|config| config.entry());
         let listener = &mut self.records[index];
         // As for any change, the client's own request decides which gray variant it gets.
         let formal = entry.filter(|entry| entry.grays.is_empty());

@@ -46,9 +46,9 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
             let config = home.cx.env.config_tables.resolve(name, |entry| {
-entry.gray_for(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
-});
-let entry = config.as_ref().map(Served::entry);
+                entry.gray_for(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
+            });
+            let entry = config.as_ref().map(Served::entry);
             let served = entry.and_then(|entry| match entry.grays.is_empty() {
                 true => entry.formal.as_ref(),
                 false => entry.variant_for(home.cx.conns.client_labels(waiter, tag).labels()),

@@ -3,10 +3,11 @@
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config;
 use crate::auth::resource::{Action, Resource};
+use crate::config::entry::Entry;
 use crate::config::gray::Labels;
+use crate::config::table::linked::Served;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
-use crate::key::ConfigKey;
 use crate::{response, validate};
 use nacre_proto::config::ConfigQueryRequest;
 
@@ -24,37 +25,27 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let op = validate::config::query(self, &home.cx.env.settings.config)?;
         home.cx.env.counters.configs.queries += 1;
         let listens = home.listeners.notifications().has_listeners(&home.cx, waiter.conn);
-        let slot = home.cx.env.config_tables.slot(op.name.slot());
-        let Some(entry) = slot.get(op.name) else {
-            drop(slot);
-            if listens {
-                home.listeners.notifications_mut().record_read(
-                    waiter.conn,
-                    &ConfigKey::from_valid(op.name),
-                    None,
-                );
-            }
-            return Ok(Some(response::config::not_found(op.tag)));
-        };
-        let gray = if entry.grays.is_empty() {
-            None
-        } else {
+        let find_gray = |entry: &Entry| {
             let client = home.cx.conns.client_labels(waiter, op.tag);
             // A query for a tag ignores the labels of the connection.
             let labels = client.labels();
             let connection = labels.connection.filter(|_| op.tag.is_none());
             let (labels, grays) = (Labels { connection, ..labels }, entry.grays_for_query(op.tag));
-            grays.iter().find(|gray| gray.rule().matches(labels)).map(|gray| &gray.variant)
+            grays.iter().position(|gray| gray.rule().matches(labels))
         };
+        let config = home.cx.env.config_tables.resolve(op.name, |it| find_gray(it).is_some());
+        let entry = config.as_ref().map(Served::entry);
+        let gray = entry
+            .filter(|entry| !entry.grays.is_empty())
+            .and_then(|entry| Some(&entry.grays[find_gray(entry)?].variant));
         // A query for a tag never returns the formal config.
-        let formal = entry.formal.as_ref().filter(|_| op.tag.is_none());
+        let formal = entry.and_then(|entry| entry.formal.as_ref()).filter(|_| op.tag.is_none());
         let (body, md5) = match gray.or(formal) {
             Some(variant) => (response::config::found(variant), Some(variant.md5)),
             None => (response::config::not_found(op.tag), None),
         };
         if listens {
-            let key = entry.key.clone();
-            drop(slot);
+            let key = Served::key(config.as_ref(), op.name);
             home.listeners.notifications_mut().record_read(waiter.conn, &key, md5);
         }
         Ok(Some(body))

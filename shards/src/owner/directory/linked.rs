@@ -39,7 +39,9 @@ impl Directory {
             for key in keys {
                 let exists = new.first_source(&key).is_some();
                 let has_changed = match exists {
-                    true => state.linked.len() < self.matches_max && state.linked.insert(key.clone()),
+                    true => {
+                        state.linked.len() < self.matches_max && state.linked.insert(key.clone())
+                    }
                     false => state.linked.remove(&key),
                 };
                 if has_changed && !state.matched.contains(&key) {

@@ -45,8 +45,10 @@ impl Node {
         let map = CoreMap { cores: random.between(1, 4) as u16 };
         let changes_max = random.pick(&[2, 64]);
         let queues = Some(QueueLimits { changes_max, ..QueueLimits::for_cores(4) });
-        let (tables, settings) = (Arc::new(Tables::default()), Settings { queues, ..Settings::default() });
-        let shard = |core| Shard::new(Core(core), map, settings.clone(), seed).with_tables(tables.clone());
+        let (tables, settings) =
+            (Arc::new(Tables::default()), Settings { queues, ..Settings::default() });
+        let shard =
+            |core| Shard::new(Core(core), map, settings.clone(), seed).with_tables(tables.clone());
         let mut node = Self {
             random,
             now_ms: 1,
@@ -75,7 +77,8 @@ impl Node {
     pub fn connect(&mut self) -> ConnKey {
         self.last_id += 1;
         let conn = ConnKey { home: Home(self.any_core()), slot: self.last_id, generation: 1 };
-        let setup = Input::Setup { conn, abilities: false, client_version: "Nacos-Java-Client:v3.1.1" };
+        let setup =
+            Input::Setup { conn, abilities: false, client_version: "Nacos-Java-Client:v3.1.1" };
         self.handle(conn.home.0, Input::Connected { conn, id_ms: conn.slot.into() }.message());
         self.handle(conn.home.0, setup.message());
         conn
@@ -120,10 +123,14 @@ impl Node {
                 continue;
             }
             let (core, now) = (Core(at as u16), self.now());
-            while at + 1 == self.shards.len() && let Some(message) = self.applied.pop_front() {
+            while at + 1 == self.shards.len()
+                && let Some(message) = self.applied.pop_front()
+            {
                 self.handle(core, message);
             }
-            while let Some((from, message)) = self.net.take(addr(core), now.tick_ms, &mut self.random) {
+            while let Some((from, message)) =
+                self.net.take(addr(core), now.tick_ms, &mut self.random)
+            {
                 self.handle(core, message.message(from.core));
             }
             let capacity = |to| self.net.change_capacity(addr(core), addr(Core(to as u16)));
@@ -140,9 +147,15 @@ impl Node {
     fn execute(&mut self, core: Core, effects: Effects) {
         for effect in effects.list {
             match effect {
-                Effect::CoreRequest { to, core_request } => self.send(core, to.0, CoreMessage::CoreRequest(core_request)),
-                Effect::CoreReply { to, core_reply } => self.send(core, to.0, CoreMessage::CoreReply(core_reply)),
-                Effect::Reply { conn, body, .. } | Effect::Push { conn, body } => self.received.push_back((conn, body)),
+                Effect::CoreRequest { to, core_request } => {
+                    self.send(core, to.0, CoreMessage::CoreRequest(core_request))
+                }
+                Effect::CoreReply { to, core_reply } => {
+                    self.send(core, to.0, CoreMessage::CoreReply(core_reply))
+                }
+                Effect::Reply { conn, body, .. } | Effect::Push { conn, body } => {
+                    self.received.push_back((conn, body))
+                }
                 Effect::ApiReply { ticket, result } => _ = self.results.insert(ticket, result),
                 Effect::Propose { from: to, waiter, purpose, command } => {
                     let outcome = Ok(self.commit(&command));

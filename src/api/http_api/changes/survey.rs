@@ -12,10 +12,15 @@ use nacre_shards::message::config::ListenerFilter;
 use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An address, the number of its listeners, and the number of those with the new content.
 type AddressRow = (String, u32, u32);
+
+/// A config's own name, and the linked names that are served from it.
+fn readers(api: &Api, key: ConfigKey) -> impl Iterator<Item = ConfigKey> + use<> {
+    api.tables.readers_of(&api.tables.sharing().rules(), key.name()).into_iter().chain([key])
+}
 
 /// This node's listeners of a change's staged configs, as a list of [`AddressRow`]s.
 pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Value, CallError> {
@@ -24,19 +29,21 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
     let (change, mut addresses) = (&stored.change, BTreeMap::<_, ListenerCounts>::new());
     for item in change.items.iter().filter(|item| item.is_staged()) {
         let key = ConfigKey::new(change.name(item))?;
-        let entry = api.tables.get(key.name());
-        let releases = entry.as_deref().map_or(&[][..], |entry| entry.releases());
-        let mut count = |ip, md5: String| {
-            let md5 = Md5::parse(&md5);
-            // A gray release outranks the rollout, so its clients never receive the change.
-            let has_release = releases.iter().any(|gray| Some(gray.variant.md5) == md5);
-            if !has_release || [item.base, item.md5].contains(&md5) {
-                let counts = addresses.entry(ip).or_default();
-                counts.total += 1;
-                counts.updated += u32::from(md5 == item.md5);
-            }
-        };
-        visit_listeners(api, &ListenerFilter::Config(key), &mut count).await?;
+        for key in readers(api, key) {
+            let entries = api.tables.candidates(key.name());
+            let releases: Vec<_> = entries.iter().flat_map(|entry| entry.releases()).collect();
+            let mut count = |ip, md5: String| {
+                let md5 = Md5::parse(&md5);
+                // A gray release outranks the rollout, so its clients never receive the change.
+                let has_release = releases.iter().any(|gray| Some(gray.variant.md5) == md5);
+                if !has_release || [item.base, item.md5].contains(&md5) {
+                    let counts = addresses.entry(ip).or_default();
+                    counts.total += 1;
+                    counts.updated += u32::from(md5 == item.md5);
+                }
+            };
+            visit_listeners(api, &ListenerFilter::Config(key), &mut count).await?;
+        }
     }
     let mut rows = Vec::new();
     for_each(addresses, |(ip, counts)| rows.push(json!([ip, counts.total, counts.updated]))).await;
@@ -63,13 +70,20 @@ pub async fn listeners(api: &Api, change: &Change) -> Observation {
     observed
 }
 
-/// The healthy and enabled instances of the plan's services, by address.
+/// The healthy and enabled instances of the plan's services, by address, in every namespace that
+/// reads the change's configs.
 pub async fn healthy_instances(
     api: &Api,
     change: &Change,
 ) -> Result<BTreeMap<String, u32>, CallError> {
     api.info.readiness.check_lists()?;
-    let filter = TargetFilter { namespace: Some(change.namespace.clone()), service: None };
+    let mut namespaces = BTreeSet::from([change.namespace.clone()]);
+    for item in change.items.iter().filter(|item| item.is_staged()) {
+        let keys = readers(api, ConfigKey::new(change.name(item))?);
+        for_each(keys, |key| _ = namespaces.insert(key.name().namespace.to_owned())).await;
+    }
+    let namespace = (namespaces.len() == 1).then(|| change.namespace.clone());
+    let filter = TargetFilter { namespace, service: None };
     let mut healthy = BTreeMap::new();
     for core in api.core_query.cores() {
         let mut cursor = Some((0, 0));
@@ -79,7 +93,11 @@ pub async fn healthy_instances(
                 return Err(unexpected_reply());
             };
             let watched = rows.iter().filter(|(key, _)| {
-                change.plan.as_ref().is_some_and(|plan| plan.watches(key.group(), key.service()))
+                namespaces.contains(key.namespace())
+                    && change
+                        .plan
+                        .as_ref()
+                        .is_some_and(|plan| plan.watches(key.group(), key.service()))
             });
             let hosts = watched.flat_map(|(_, hosts)| hosts);
             for host in hosts.filter(|host| host.healthy() && host.enabled()) {

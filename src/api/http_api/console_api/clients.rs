@@ -299,7 +299,7 @@ async fn listened_configs(
             return Err(unexpected_reply());
         };
         let to_json = |(key, client_md5): &(ConfigKey, Option<_>)| {
-            let entry = api.tables.get(key.name());
+            let entry = api.tables.for_most_clients(key.name());
             let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
             let name = key.name();
             json!({

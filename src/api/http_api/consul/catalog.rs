@@ -77,8 +77,13 @@ impl Query<'_> {
         let from = (*source, Protocol::Http);
         let reach =
             api.authenticator.namespace_access(claims.as_deref(), from, &[Action::Read]).await;
-        let services = Resource::Item { namespace: self.namespace, group: "", kind: ResourceKind::Naming, name: "" };
-match reach.map_err(denial_rejection)?.allows(Action::Read, &services) {
+        let services = Resource::Item {
+            namespace: self.namespace,
+            group: "",
+            kind: ResourceKind::Naming,
+            name: "",
+        };
+        match reach.map_err(denial_rejection)?.allows(Action::Read, &services) {
             true => Ok(()),
             false => Err(denial_rejection(Denial::PolicyDenied)),
         }
@@ -87,11 +92,11 @@ match reach.map_err(denial_rejection)?.allows(Action::Read, &services) {
     fn revisions(&self) -> Revisions {
         let tables = &self.request.api.tables;
         let rules = tables.sharing().rules();
-let sources = rules.source_namespaces(Kind::Service, self.namespace);
-let namespaces = sources.into_iter().chain([self.namespace]);
-let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
-// The epoch is more significant, so the revision also rises when a source is removed.
-((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
+        let sources = rules.source_namespaces(Kind::Service, self.namespace);
+        let namespaces = sources.into_iter().chain([self.namespace]);
+        let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
+        // The epoch is more significant, so the revision also rises when a source is removed.
+        ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
     async fn read(&self, freshness: Freshness) -> Result<(Revisions, CachedDocument), CallError> {
@@ -116,14 +121,16 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
         return Ok(Document::default());
     }
     let linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
-for service in &linked {
-let call = Call::Sources { name: instance::name(service) };
-let CallResult::Sources(found) = api.call_shard(call).await? else { return Err(unexpected_reply()); };
-let hosts = found.selection.combine(&found.own).into_iter().map(|(_, host)| host.clone());
-listing.add(service.clone(), &hosts.collect::<Vec<_>>()).await?;
-listing.rows.check_size()?;
-}
-let target_filter = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
+    for service in &linked {
+        let call = Call::Sources { name: instance::name(service) };
+        let CallResult::Sources(found) = api.call_shard(call).await? else {
+            return Err(unexpected_reply());
+        };
+        let hosts = found.selection.combine(&found.own).into_iter().map(|(_, host)| host.clone());
+        listing.add(service.clone(), &hosts.collect::<Vec<_>>()).await?;
+        listing.rows.check_size()?;
+    }
+    let target_filter = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
     for core in api.core_query.cores() {
         let mut next = Some((0, 0));
         while let Some(from) = next {

@@ -14,17 +14,61 @@ const RECORD: &str = "namespaceId name! revision:i";
 const LIST: &str = "namespaceId search";
 
 pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
-handler!(records::list).on(RESOURCE).reads_configs().takes(&["namespaceId"]).route(Get, "/v3/admin/core/sharing", READ_ADMIN).route(Get, "/v3/console/core/sharing", READ_CONSOLE),
-handler!(records::put_export).on(RESOURCE).exceeds_target().takes(&[RECORD]).route(Put, "/v3/admin/core/sharing/export", WRITE_ADMIN).route(Put, "/v3/console/core/sharing/export", WRITE_CONSOLE),
-handler!(|api, input| records::delete(api, input, Side::Export).await).on(RESOURCE).exceeds_target().takes(&[RECORD]).route(Delete, "/v3/admin/core/sharing/export", WRITE_ADMIN).route(Delete, "/v3/console/core/sharing/export", WRITE_CONSOLE),
-handler!(records::put_link).on(RESOURCE).exceeds_target().takes(&[RECORD]).route(Put, "/v3/admin/core/sharing/link", WRITE_ADMIN).route(Put, "/v3/console/core/sharing/link", WRITE_CONSOLE),
-handler!(|api, input| records::delete(api, input, Side::Link).await).on(RESOURCE).exceeds_target().takes(&[RECORD]).route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN).route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
-naming!(|api, input| sources::linked(api, input, Kind::Service).await).target(Target::ServicesOfNamespace).exceeds_target().search().takes(&[LIST, PAGES]).route(Get, "/v3/admin/ns/service/linked", READ_ADMIN).route(Get, "/v3/console/ns/service/linked", READ_CONSOLE),
-config!(|api, input| sources::linked(api, input, Kind::Config).await).exceeds_target().reads_configs().search().takes(&[LIST, PAGES]).route(Get, "/v3/admin/cs/config/linked", READ_ADMIN).route(Get, "/v3/console/cs/config/linked", READ_CONSOLE),
-naming!(sources::service).takes(&[SERVICE]).route(Get, "/v3/admin/ns/service/sources", READ_ADMIN).route(Get, "/v3/console/ns/service/sources", READ_CONSOLE),
-config!(|api, input| sources::config(api, input)).reads_configs().takes(&["dataId! groupName! namespaceId"]).route(Get, "/v3/admin/cs/config/sources", READ_ADMIN).route(Get, "/v3/console/cs/config/sources", READ_CONSOLE),
+    handler!(records::list)
+        .on(RESOURCE)
+        .reads_configs()
+        .takes(&["namespaceId"])
+        .route(Get, "/v3/admin/core/sharing", READ_ADMIN)
+        .route(Get, "/v3/console/core/sharing", READ_CONSOLE),
+    handler!(records::put_export)
+        .on(RESOURCE)
+        .exceeds_target()
+        .takes(&[RECORD])
+        .route(Put, "/v3/admin/core/sharing/export", WRITE_ADMIN)
+        .route(Put, "/v3/console/core/sharing/export", WRITE_CONSOLE),
+    handler!(|api, input| records::delete(api, input, Side::Export).await)
+        .on(RESOURCE)
+        .exceeds_target()
+        .takes(&[RECORD])
+        .route(Delete, "/v3/admin/core/sharing/export", WRITE_ADMIN)
+        .route(Delete, "/v3/console/core/sharing/export", WRITE_CONSOLE),
+    handler!(records::put_link)
+        .on(RESOURCE)
+        .exceeds_target()
+        .takes(&[RECORD])
+        .route(Put, "/v3/admin/core/sharing/link", WRITE_ADMIN)
+        .route(Put, "/v3/console/core/sharing/link", WRITE_CONSOLE),
+    handler!(|api, input| records::delete(api, input, Side::Link).await)
+        .on(RESOURCE)
+        .exceeds_target()
+        .takes(&[RECORD])
+        .route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN)
+        .route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
+    naming!(|api, input| sources::linked(api, input, Kind::Service).await)
+        .target(Target::ServicesOfNamespace)
+        .exceeds_target()
+        .search()
+        .takes(&[LIST, PAGES])
+        .route(Get, "/v3/admin/ns/service/linked", READ_ADMIN)
+        .route(Get, "/v3/console/ns/service/linked", READ_CONSOLE),
+    config!(|api, input| sources::linked(api, input, Kind::Config).await)
+        .exceeds_target()
+        .reads_configs()
+        .search()
+        .takes(&[LIST, PAGES])
+        .route(Get, "/v3/admin/cs/config/linked", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/linked", READ_CONSOLE),
+    naming!(sources::service)
+        .takes(&[SERVICE])
+        .route(Get, "/v3/admin/ns/service/sources", READ_ADMIN)
+        .route(Get, "/v3/console/ns/service/sources", READ_CONSOLE),
+    config!(|api, input| sources::config(api, input))
+        .reads_configs()
+        .takes(&["dataId! groupName! namespaceId"])
+        .route(Get, "/v3/admin/cs/config/sources", READ_ADMIN)
+        .route(Get, "/v3/console/cs/config/sources", READ_CONSOLE),
 ];
 
 fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
-input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
+    input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }

@@ -33,8 +33,8 @@ impl ConfigListeners {
         let labels = Labels::new(&poll.client_ip, tag);
         let differs = |item: &&PollItem| {
             let tables = &cx.env.config_tables;
-let config = tables.resolve(item.key.name(), |it| it.gray_for(labels).is_some());
-let served = config.as_ref().and_then(|config| config.entry().variant_for(labels));
+            let config = tables.resolve(item.key.name(), |it| it.gray_for(labels).is_some());
+            let served = config.as_ref().and_then(|config| config.entry().variant_for(labels));
             !served.map_or(item.md5.is_empty(), |served| served.md5.eq_hex(&item.md5))
         };
         let (mut changed, mut unverified) = (Vec::new(), Vec::new());

@@ -116,7 +116,7 @@ impl ConfigListeners {
             }
             self.listeners.mark_verified(index);
             let client = cx.conns.client_labels(waiter, tag.as_deref());
-let entry = cx.env.config_tables.for_client(key.name(), client.labels());
+            let entry = cx.env.config_tables.for_client(key.name(), client.labels());
             let served = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
             served.map(|served| served.md5) != self.listeners.records()[index].client.md5
         });

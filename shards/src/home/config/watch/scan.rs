@@ -108,7 +108,8 @@ impl Scans {
             watch,
             pattern,
             is_resync,
-            next_slot: 0, rules_epoch: 0,
+            next_slot: 0,
+            rules_epoch: 0,
             matches: found,
         });
         Ok(None)

@@ -6,7 +6,9 @@ use crate::http_api::{Api, CallError, identity, unexpected_result};
 use nacre_node::jobs;
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
-use nacre_shards::config::sharing::record::{DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, Mode, Side, Source};
+use nacre_shards::config::sharing::record::{
+    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, Mode, Side, Source,
+};
 use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::sharing;
@@ -102,14 +104,25 @@ pub async fn delete(api: &Api, input: &Input<'_>, side: Side) -> JsonResult {
 
 async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     if api.info.database.is_some() {
-        return Err(CallError::invalid("exports and links require the embedded store, not an external database"));
+        return Err(CallError::invalid(
+            "exports and links require the embedded store, not an external database",
+        ));
     }
-    let all = Resource::Item { namespace: namespace(input), group: "", kind: ResourceKind::Config, name: "" };
-// A link changes what its namespace serves. An export grants nothing that the policy service
-// denies, because each read is also checked against its sources.
-if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) { return Err(identity::denial_rejection(Denial::PolicyDenied)); } edit.validate().map_err(CallError::invalid)?;
+    let all = Resource::Item {
+        namespace: namespace(input),
+        group: "",
+        kind: ResourceKind::Config,
+        name: "",
+    };
+    // A link changes what its namespace serves. An export grants nothing that the policy service
+    // denies, because each read is also checked against its sources.
+    if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
+        return Err(identity::denial_rejection(Denial::PolicyDenied));
+    }
+    edit.validate().map_err(CallError::invalid)?;
     let revision = input.get("revision").map(str::parse).transpose();
-    let revision = revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
+    let revision =
+        revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
     match api.call_shard(Call::Propose(sharing::command(revision, edit))).await? {
         CallResult::Proposed(Ok(CommandReply::Done { .. })) => Ok(true.into()),
         CallResult::Proposed(Ok(CommandReply::Rejected(rejection))) => {
@@ -131,8 +144,10 @@ pub async fn list(api: &Api, input: &Input<'_>) -> JsonResult {
     check_ready(&api.tables)?;
     let (rules, namespace) = (api.tables.sharing().rules(), namespace(input).to_owned());
     let render = move || {
-        let exports: Value = rules.exports_of(&namespace).iter().map(|it| export_json(&rules, it)).collect();
-        let links: Value = rules.links_of(&namespace).iter().map(|it| link_json(&rules, it)).collect();
+        let exports: Value =
+            rules.exports_of(&namespace).iter().map(|it| export_json(&rules, it)).collect();
+        let links: Value =
+            rules.links_of(&namespace).iter().map(|it| link_json(&rules, it)).collect();
         let mut offers: Vec<_> = rules.exports().filter(|it| it.allows(&namespace)).collect();
         offers.sort_by_key(|it| (&it.header.namespace, &it.header.name));
         let offers: Value = offers.iter().map(|it| header_json(&it.header)).collect();

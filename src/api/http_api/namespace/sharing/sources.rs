@@ -47,14 +47,17 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3
     let mut names: Vec<_> = match kind {
         Kind::Service => {
             let keys = sharing.linked_services(namespace, &|_| true).into_iter();
-            keys.filter_map(|key| Some(owned([key.parts(), sharing.first_source(&key)?.parts()]))).collect()
+            keys.filter_map(|key| Some(owned([key.parts(), sharing.first_source(&key)?.parts()])))
+                .collect()
         }
         Kind::Config => {
             let keys = tables.linked_configs(&sharing.rules, namespace).into_iter();
             keys.filter_map(|key| {
-                let source = sharing.rules.sources(kind, key.parts()).find(|it| has_config(tables, *it))?;
+                let source =
+                    sharing.rules.sources(kind, key.parts()).find(|it| has_config(tables, *it))?;
                 Some(owned([key.parts(), source]))
-            }).collect()
+            })
+            .collect()
         }
     };
     names.sort();
@@ -66,7 +69,8 @@ pub async fn linked(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let (start, items) = Page { page_no, page_size }.range();
     let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
-    let granted = input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
+    let granted =
+        input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
     let (namespace, search) = (namespace(input).to_owned(), input.text("search"));
     let find = move || {
         let mut names = linked_names(&tables, kind, &namespace);
@@ -99,7 +103,8 @@ pub async fn service(api: &Api, input: &Input<'_>) -> JsonResult {
     let key = validate::call::key_of(&input.name()?, api.info.config.param_check)?;
     let (found, rules) = (service_sources(api, key.parts()).await?, api.tables.sharing().rules());
     let hosts = found.selection.included().iter().flat_map(|source| source.hosts());
-    let bytes: usize = found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_bytes).sum();
+    let bytes: usize =
+        found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_bytes).sum();
     let _room = memory::reserve(4 * bytes)?;
     Ok(jobs::run("search", move || service_json(&rules, &key, &found)).await?)
 }
