@@ -157,7 +157,7 @@ impl Shard {
             }
             Message::CoreReply { from, core_reply: CoreReply::ConfigsChanged { changes } } => {
                 self.owner.catch_up(now);
-                let changes = self.links.observe(&self.home.cx.env.config_tables, changes);
+                let changes = self.links.observe(&mut self.home, changes);
                 let reply = CoreReply::ConfigsChanged { changes };
                 self.turn(now, effects, |home, _, turn| home.on_core_reply(from, reply, turn));
             }
@@ -327,7 +327,7 @@ impl Shard {
                 effect
                 && to.0 == self.core
             {
-                *changes = self.links.observe(&self.home.cx.env.config_tables, changes.clone());
+                *changes = self.links.observe(&mut self.home, changes.clone());
             }
         }
         is_blocked |=

@@ -2,7 +2,7 @@
 //!
 //! [`Rules::sources`] alone decides what crosses a namespace. Shared data is never stored under the
 //! linked name, so code that reads the stored state sees only own data. Clients' reads go through
-//! `Tables::for_client` and `ServiceTable::find_for_client`.
+//! `Tables::resolve` and `ServiceTable::find_for_client`.
 
 pub mod pattern;
 pub mod record;

@@ -289,7 +289,8 @@ impl World {
             assert!(client.ports.iter().all(|it| allows("service", it / 10)), "S1, S3: {client:?}");
         }
         for (exists, kind) in client.exists.iter_mut().zip(["SERVICE", "CONFIG"]) {
-            *exists |= text.contains(&format!("ADD_{kind}"));
+            *exists |=
+                text.contains(&format!("ADD_{kind}")) || text.contains(&format!("{kind}_CHANGED"));
             *exists &= !text.contains(&format!("DELETE_{kind}"));
         }
         if body.kind == "ConfigQueryResponse" {

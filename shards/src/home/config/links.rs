@@ -29,10 +29,7 @@ enum Job {
         next: u32,
     },
     /// Reports the names that a change of the rules has added to a namespace, or removed from it.
-    Watches {
-        previous: Arc<Rules>,
-        namespace: String,
-    },
+    Watches(String),
 }
 
 #[derive(Debug, Default)]
@@ -54,9 +51,10 @@ impl LinkNotifier {
     /// namespaces see them: a deleted config still exists if a source has it.
     pub fn observe(
         &mut self,
-        tables: &Tables,
-        changes: Arc<[ConfigChange]>,
+        home: &mut HomeState,
+        mut changes: Arc<[ConfigChange]>,
     ) -> Arc<[ConfigChange]> {
+        let tables = &home.cx.env.config_tables;
         if tables.sharing().version() == 0 {
             return changes;
         }
@@ -74,19 +72,15 @@ impl LinkNotifier {
             self.has_queued_rules = true;
             self.jobs.push_back(Job::Rules);
         }
-        let is_replaced = |change: &ConfigChange| {
-            change.presence == Some(NameChange::Deleted)
-                && tables.for_most_clients(change.key.name()).is_some_and(|it| it.key != change.key)
-        };
-        let visible = |it: &ConfigChange| ConfigChange {
-            presence: if is_replaced(it) { Some(NameChange::Added) } else { it.presence },
-            ..it.clone()
-        };
-        if changes.iter().any(is_replaced) {
-            changes.iter().map(visible).collect()
-        } else {
-            changes
+        for at in 0..changes.len() {
+            let ConfigChange { key, presence, .. } = &changes[at];
+            let served = || home.cx.env.config_tables.for_most_clients(key.name());
+            if *presence == Some(NameChange::Deleted) && served().is_some_and(|it| it.key != *key) {
+                Arc::make_mut(&mut changes)[at].presence = Some(NameChange::Added);
+                record_presence(home, &changes[at..=at]);
+            }
         }
+        changes
     }
 
     pub fn notify_some(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
@@ -104,19 +98,9 @@ impl LinkNotifier {
                 Job::Listeners { previous_epoch, next } => {
                     self.relinked(home, previous_epoch, next)
                 }
-                Job::Watches { previous, namespace } => {
-                    let [old, new] =
-                        [&previous, &self.rules].map(|it| tables.linked_configs(it, &namespace));
-                    let added = new.iter().map(|key| (key, NameChange::Added));
-                    let deleted = old.difference(&new).map(|key| (key, NameChange::Deleted));
-                    let change = |(key, presence): (&ConfigKey, _)| ConfigChange {
-                        presence: confirmed(&tables, key, presence),
-                        key: key.clone(),
-                        notifies: false,
-                    };
-                    added.chain(deleted).map(change).collect()
-                }
+                Job::Watches(namespace) => self.watched_names(home, &namespace),
             };
+            record_presence(home, &changes);
             visits += changes.len();
             home.configs_changed(&changes);
             changes.retain(|change| home.listeners.polls.count(&change.key) > 0);
@@ -135,6 +119,21 @@ impl LinkNotifier {
         tables.readers_of(&self.rules, source.name()).into_iter().map(change).collect()
     }
 
+    fn watched_names(&self, home: &HomeState, namespace: &str) -> Vec<ConfigChange> {
+        let tables = &home.cx.env.config_tables;
+        let current = tables
+            .linked_configs(&self.rules, namespace)
+            .into_iter()
+            .map(|key| (key, NameChange::Added));
+        let known = home.scans.linked.iter().filter(|key| key.name().namespace == namespace);
+        let change = |(key, presence)| ConfigChange {
+            presence: confirmed(tables, &key, presence),
+            key,
+            notifies: false,
+        };
+        current.chain(known.map(|key| (key.clone(), NameChange::Deleted))).map(change).collect()
+    }
+
     fn adopt_rules(&mut self, home: &HomeState) {
         let current = home.cx.env.config_tables.sharing().rules();
         let previous = std::mem::replace(&mut self.rules, current);
@@ -142,8 +141,7 @@ impl LinkNotifier {
         let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
         for namespace in watched {
             if self.rules.configs_relinked(namespace, previous.epoch()) {
-                let (previous, namespace) = (previous.clone(), namespace.to_owned());
-                self.jobs.push_front(Job::Watches { previous, namespace });
+                self.jobs.push_front(Job::Watches(namespace.to_owned()));
             }
         }
         self.jobs.push_front(Job::Listeners { previous_epoch: previous.epoch(), next: 0 });
@@ -163,6 +161,20 @@ impl LinkNotifier {
             .filter(|key| !home.cx.env.config_tables.has_formal(key.name()))
             .map(|key| ConfigChange { key: key.clone(), notifies: true, presence: None })
             .collect()
+    }
+}
+
+/// Remembers the linked names that fuzzy watchers are about to receive.
+fn record_presence(home: &mut HomeState, changes: &[ConfigChange]) {
+    let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
+    for ConfigChange { key, presence, .. } in changes {
+        match presence {
+            Some(NameChange::Added) if watched.contains(key.name().namespace) => {
+                home.scans.linked.insert(key.clone());
+            }
+            Some(NameChange::Deleted) => _ = home.scans.linked.remove(key),
+            _ => {}
+        }
     }
 }
 

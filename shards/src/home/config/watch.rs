@@ -19,6 +19,8 @@ use std::collections::{BTreeSet, VecDeque};
 #[derive(Debug, Default)]
 pub(crate) struct Scans {
     queue: VecDeque<Scan>,
+    /// The names that watchers may know only through a link. A change of the rules rechecks them.
+    pub(super) linked: BTreeSet<ConfigKey>,
 }
 
 impl Scans {

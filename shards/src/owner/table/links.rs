@@ -35,7 +35,7 @@ pub(super) struct Links {
     dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
     /// Exactly the services that have a [`LinkedPart`].
     sweep: VecDeque<ServiceId>,
-    /// The next slot to compare with changed rules, and the slots of the current pass.
+    /// The slots that the current pass has yet to compare with changed rules.
     rescan: std::ops::Range<u32>,
     /// The rules have changed since the current pass began.
     needs_rescan: bool,

@@ -190,6 +190,7 @@ impl Scans {
         while found.len() > max {
             found.pop_last();
         }
+        self.record_linked(cx, watches, &found);
         let body = if is_truncated {
             cx.env.counters.configs.match_overflows += 1;
             limit_error(Code::FuzzyWatchMatchOverLimit)
@@ -223,6 +224,20 @@ impl Scans {
         };
         watches.refresh(cx, waiter.conn, current, turn);
         watches.on_watch_reply(cx, waiter.conn, &watch, differences, turn)
+    }
+
+    /// Remembers the linked names that a scan has found, and forgets those of unwatched namespaces.
+    fn record_linked(
+        &mut self,
+        cx: &Context,
+        watches: &FuzzyWatches<Configs>,
+        found: &BTreeSet<ConfigKey>,
+    ) {
+        let watched: BTreeSet<_> = watches.patterns().namespaces().collect();
+        self.linked.retain(|key| watched.contains(key.name().namespace));
+        self.linked.extend(
+            found.iter().filter(|key| !cx.env.config_tables.has_formal(key.name())).cloned(),
+        );
     }
 
     /// Defers deletions, because the client may have configs that this node has yet to receive.
