@@ -94,7 +94,7 @@ fn write(session: &Session, side: &str, name: &str, body: Option<Value>) -> Resu
         (format!("{PATH}/{side}"), [("namespaceId", &*session.namespace), ("name", name)]);
     let verb = if body.is_some() { "save" } else { "delete" };
     let result = session.client.call(|http| match &body {
-        Some(body) => http.put_json(&path, &pairs, &body.to_string()),
+        Some(body) => http.send_json(Method::Put, &path, &pairs, &body.to_string()),
         None => http.json(Method::Delete, &path, &pairs, &[]),
     });
     result.map_err(|error| error.during(format_args!("failed to {verb} {side} {name}")))?;

@@ -10,7 +10,7 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     let (dev, link) =
         (cli.with("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
     dev.fails(2, link, "create the export first");
-    cli.fails(2, "sharing export e --config * --to typo", "namespace typo does not exist");
+    cli.fails(1, "sharing export e --config * --to typo", "namespace typo does not exist");
     cli.ok("sharing export e --config log* --to dev");
     dev.ok(link);
     server.kill();

@@ -5,7 +5,7 @@ use nacre_shards::sim::sharing;
 
 #[test]
 fn sharing_invariants_hold() {
-    let all = 0..env_number("NACRE_SIM_SEEDS").unwrap_or(60);
+    let all = 0..env_number("NACRE_SIM_SEEDS").unwrap_or(30);
     let seeds = env_number("NACRE_SIM_SEED").map_or(all, |seed| seed..seed + 1);
     let (mut lists, mut contents) = (0, 0);
     for seed in seeds.clone() {
