@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 /// The reads that follow links.
 const CLIENT_READS: &[&str] = &[
     "/nacos/v1/cs/configs",
+    "/nacos/v1/ns/api/allDomNames",
     "/nacos/v1/ns/api/srvIPXT",
     "/nacos/v1/ns/instance/list",
     "/nacos/v1/ns/service/list",

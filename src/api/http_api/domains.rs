@@ -13,7 +13,8 @@ const CACHE_MS: u64 = 3_000;
 
 /// The names of all services, by namespace and without their groups.
 pub(super) async fn names(api: &Api, input: &Input<'_>) -> Outcome {
-    client::readable_services(api, input, "", ServiceKey::service).await?.into_reply("doms", input)
+    let own = client::readable_services(api, input, "", ServiceKey::service).await?;
+    own.with_linked(api, input).await?.into_reply("doms", input)
 }
 
 /// The instances of a service of the default group. `valid` is the old name of `healthy`.

@@ -146,6 +146,23 @@ pub async fn names(api: &Api, input: &Input<'_>) -> Outcome {
 pub struct ServiceNames(BTreeMap<String, BTreeSet<String>>);
 
 impl ServiceNames {
+    /// Adds the linked services that the user may read, without their groups.
+    pub async fn with_linked(mut self, api: &Api, input: &Input<'_>) -> Result<Self, CallError> {
+        let (sharing, only) = (api.tables.sharing().load_full(), input.get("namespaceId"));
+        let mut count = 0;
+        for id in sharing.rules.linking_namespaces().filter(|id| only.is_none_or(|it| it == *id)) {
+            for key in sharing.linked_services(id, &|_| true) {
+                if may_read(api, input, (id, key.group(), key.service())) {
+                    self.0.entry(id.to_owned()).or_default().insert(key.service().to_owned());
+                    count += 1;
+                }
+            }
+            check_row_limit(api, count)?;
+            futures_lite::future::yield_now().await;
+        }
+        Ok(self)
+    }
+
     /// Responds with an object that has the names under `member` and their number under `count`.
     pub fn into_reply(self, member: &str, input: &Input<'_>) -> Outcome {
         let count: usize = self.0.values().map(BTreeSet::len).sum();

@@ -7,6 +7,7 @@ use crate::http_api::input::Input;
 use crate::http_api::operation::prelude::*;
 use nacre_shards::config::sharing::record::{Kind, Side};
 use nacre_shards::key::PUBLIC;
+use nacre_shards::message::result::CallError;
 
 /// The prefix restricts it to administrators.
 const RESOURCE: &str = "console/sharing";
@@ -23,7 +24,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
     handler!(records::put_export)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&[RECORD])
+        .takes(&["{}", RECORD])
         .route(Put, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/export", WRITE_CONSOLE),
     handler!(|api, input| records::delete(api, input, Side::Export).await)
@@ -35,7 +36,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
     handler!(records::put_link)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&[RECORD])
+        .takes(&["{}", RECORD])
         .route(Put, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     handler!(|api, input| records::delete(api, input, Side::Link).await)
@@ -69,6 +70,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/cs/config/sources", READ_CONSOLE),
 ];
 
-fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
-    input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
+fn namespace<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
+    let id = input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim);
+    super::check(id, "", "").map(|()| id)
 }

@@ -59,7 +59,7 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
     let [kind, group, pattern, comment] = fields;
     let invalid = || CallError::invalid("invalid kind: expected service or config");
     Ok(Header {
-        namespace: namespace(input).to_owned(),
+        namespace: namespace(input)?.to_owned(),
         name: input.required("name")?.to_owned(),
         kind: Kind::from_name(&kind).ok_or_else(invalid)?,
         group,
@@ -98,7 +98,7 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
 }
 
 pub async fn delete(api: &Api, input: &Input<'_>, side: Side) -> JsonResult {
-    let (namespace, name) = (namespace(input).to_owned(), input.required("name")?.to_owned());
+    let (namespace, name) = (namespace(input)?.to_owned(), input.required("name")?.to_owned());
     commit(api, input, Edit::Delete { side, namespace, name }).await
 }
 
@@ -109,7 +109,7 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
         ));
     }
     let all = Resource::Item {
-        namespace: namespace(input),
+        namespace: namespace(input)?,
         group: "",
         kind: ResourceKind::Config,
         name: "",
@@ -142,7 +142,7 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
 
 pub async fn list(api: &Api, input: &Input<'_>) -> JsonResult {
     check_ready(&api.tables)?;
-    let (rules, namespace) = (api.tables.sharing().rules(), namespace(input).to_owned());
+    let (rules, namespace) = (api.tables.sharing().rules(), namespace(input)?.to_owned());
     let render = move || {
         let exports: Value =
             rules.exports_of(&namespace).iter().map(|it| export_json(&rules, it)).collect();

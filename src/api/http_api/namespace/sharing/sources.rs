@@ -71,7 +71,7 @@ pub async fn linked(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
     let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
     let granted =
         input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
-    let (namespace, search) = (namespace(input).to_owned(), input.text("search"));
+    let (namespace, search) = (namespace(input)?.to_owned(), input.text("search"));
     let find = move || {
         let mut names = linked_names(&tables, kind, &namespace);
         let kind = if kind == Kind::Service { ResourceKind::Naming } else { ResourceKind::Config };
@@ -144,7 +144,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
 }
 
 pub fn config(api: &Api, input: &Input<'_>) -> JsonResult {
-    let parts = [input.required("dataId")?, input.required("groupName")?, namespace(input)];
+    let parts = [input.required("dataId")?, input.required("groupName")?, namespace(input)?];
     let name = validate::config::http_name(parts.map(Some), &api.info.config)?;
     validate::read::check_ready(&api.tables)?;
     let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());
