@@ -1,5 +1,7 @@
 //! The command lines of the remote commands.
 
+pub mod sharing;
+
 use crate::change::args::{ChangeCommand, PolicyCommand, Proposal, TokenCommand};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
@@ -70,6 +72,13 @@ pub enum Remote {
         #[command(subcommand)]
         command: NamespaceCommand,
     },
+    /// Share services and configs between namespaces
+    Sharing {
+        #[command(flatten)]
+        options: Options,
+        #[command(subcommand)]
+        command: sharing::SharingCommand,
+    },
     /// Log in to a server and print an access token for NACRE_TOKEN
     Login {
         /// Print JSON
@@ -87,6 +96,7 @@ impl Remote {
             | Self::Change { options, .. }
             | Self::Policy { options, .. }
             | Self::Service { options, .. }
+            | Self::Sharing { options, .. }
             | Self::Instance { options, .. } => &options.connection,
             Self::Namespace { connection, .. }
             | Self::Token { connection, .. }

@@ -7,6 +7,7 @@ use super::service_entry;
 use super::signal::ChangeSignal;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, now, sleep, spawn};
+use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
@@ -15,10 +16,12 @@ use nacre_shards::message::result::CallResult;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 /// One core's cache of the service names.
 pub struct ServiceCatalog {
     shard_client: ShardClient,
+    tables: Arc<Tables>,
     cores: u16,
     list: RefCell<ServiceList>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
@@ -87,9 +90,9 @@ impl ServiceList {
 }
 
 impl ServiceCatalog {
-    pub fn new(shard_client: ShardClient, cores: u16) -> Rc<Self> {
+    pub fn new(shard_client: ShardClient, tables: Arc<Tables>, cores: u16) -> Rc<Self> {
         let (list, streams, task) = Default::default();
-        Rc::new(Self { shard_client, cores, list, streams, task })
+        Rc::new(Self { shard_client, tables, cores, list, streams, task })
     }
 
     /// Notifies a stream of changes until its signal is dropped.
@@ -122,6 +125,11 @@ impl ServiceCatalog {
                 names.extend(listed.map(|row| row.service));
                 next = next_page;
             }
+        }
+        let sharing = self.tables.sharing().load_full();
+        for namespace in sharing.rules.linking_namespaces() {
+            names.extend(sharing.linked_services(namespace, &|_| true));
+            futures_lite::future::yield_now().await;
         }
         Some(names)
     }

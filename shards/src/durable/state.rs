@@ -21,6 +21,7 @@ use crate::durable::kind::ApplyContext;
 use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
+use crate::durable::sharing::guard::Guard;
 use crate::durable::{Record, RecordError, Table, record};
 use nacre_proto::code::Code;
 use std::sync::Arc;
@@ -70,7 +71,10 @@ impl ReplicatedState {
     }
 
     fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
-        match (self.kinds.apply(command, &mut self.cx), command) {
+        let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
+let guard = Guard { rules: &sharing.rules, namespaces, changes: &configs.changes.table };
+if let Err(rejection) = guard.check(command) { return rejection; }
+match (self.kinds.apply(command, &mut self.cx), command) {
             (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
                 self.kinds.configs.remove_approver(command, &mut self.cx);
                 self.cx.done()

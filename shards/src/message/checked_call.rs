@@ -69,6 +69,9 @@ pub enum CheckedCall {
         needs: MustExist,
         poller: Option<Poller>,
     },
+    Sources {
+        service: ServiceKey,
+    },
     Names {
         namespace: Box<str>,
         group: Box<str>,
@@ -128,6 +131,7 @@ impl CheckedCall {
             | CheckedCall::List { service, .. }
             | CheckedCall::Create { service, .. }
             | CheckedCall::Delete { service }
+            | CheckedCall::Sources { service }
             | CheckedCall::Service { service, .. } => Some(service),
         }
     }

@@ -4,8 +4,12 @@
 //! quota ledger, the Distro digests, the unsaved changes and the journal in the same step, and
 //! queues the notifications of home cores, polling clients and the directory core.
 
+mod exports;
+mod links;
+
 use crate::budget::quota::account;
 use crate::budget::usage::Ledger;
+use crate::config::sharing::Sharing;
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::item::Items;
@@ -38,6 +42,7 @@ pub struct ServiceTable {
     services: Services,
     changes: ChangeQueues,
     listing: Listing,
+    links: links::Links,
     publications: usize,
     instances: usize,
     persistent_instances: usize,
@@ -72,12 +77,25 @@ struct ChangeQueues {
     /// Exclusive lower bound for new revisions.
     floor: u64,
     namespaces: Arc<NamespaceRevisions>,
+    /// The rules and the copies of exported services, as last applied.
+    sharing: Arc<Sharing>,
+    exports: exports::Exports,
 }
 
 impl ChangeQueues {
-    /// Bumps a service's revision and queues it for interested home cores and polling clients.
+    /// Propagates a change of a service's own instances or settings.
     fn record(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        service.mark_changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
+        service.changed_ms = now.tick_ms;
+        service.select_sources(now.tick_ms);
+        if service.has_copy || exports::needs_copy(&self.sharing, service) {
+            self.exports.queue(&service.key);
+        }
+        self.revise(now, id, service);
+    }
+
+    /// Bumps a service's revision and queues it for interested home cores and polling clients.
+    fn revise(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.advance(service.key.namespace());
         for home in service.subscribed_cores.iter() {
@@ -103,8 +121,11 @@ impl ServiceTable {
                 revision: 0,
                 floor: 0,
                 namespaces: Arc::default(),
+                sharing: Arc::default(),
+                exports: exports::Exports::default(),
             },
             listing: Listing::new(env.map, &env.rules),
+            links: links::Links::default(),
             publications: 0,
             instances: 0,
             persistent_instances: 0,
@@ -213,10 +234,8 @@ impl ServiceTable {
         // The floor stands in for the clock of a peer that is ahead.
         let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
-            let changed_ms = service.changed_ms;
-            self.changes.record(now, id, service);
             // The publishers are the same, so the cleanup of an empty service is not postponed.
-            service.changed_ms = changed_ms;
+            self.changes.revise(now, id, service);
         }
     }
 
@@ -481,7 +500,8 @@ impl ServiceTable {
         list_readers: &mut ListReaders,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let mut blocked = false;
+        let mut blocked =
+            self.has_sharing_work() && self.drain_sharing(now, env, replies, list_readers, out);
         for core in 0..self.changes.dirty.len() {
             blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
             if self.listing.drain(core, &mut self.services, &mut requests[core], out) {
@@ -536,10 +556,16 @@ impl ServiceTable {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()
             || self.events.is_due()
+            || self.has_sharing_work()
+    }
+
+    fn has_sharing_work(&self) -> bool {
+        self.links.pending() || self.changes.exports.pending()
     }
 
     pub fn tick(&mut self, now: Now) {
         self.ledger.flush();
+        self.sweep_links(now);
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }
@@ -562,6 +588,8 @@ impl ServiceTable {
             publications: self.publications,
             instances: self.instances,
             persistent: self.persistent_instances,
+            linked: self.links.len(),
+            fallbacks: self.links.fallbacks,
             events: self.events.event_count(),
             readers_rejected: self.events.readers_rejected,
             readers_behind: self.events.readers_behind,

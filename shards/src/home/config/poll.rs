@@ -233,6 +233,15 @@ impl Polls {
         }
     }
 
+    /// One beyond the highest index of a polled config.
+    pub(crate) fn config_slots(&self) -> u32 {
+        self.configs.end()
+    }
+
+    pub(crate) fn config_at(&self, index: u32) -> Option<&ConfigKey> {
+        self.configs.get(index).map(|config| &config.key)
+    }
+
     /// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
@@ -295,10 +304,10 @@ impl Polls {
     }
 
     /// The change to respond with, if the client's variant differs from its copy.
-    fn change_for(&self, link: u32, entry: Option<&Arc<Entry>>) -> Option<ChangedConfig> {
+    fn change_for(&self, link: u32, candidates: &[Arc<Entry>]) -> Option<ChangedConfig> {
         let link = &self.links[link];
         let labels = self.held[link.poll].labels();
-        let served = entry.and_then(|entry| entry.variant_for(labels)).map(|served| served.md5);
+        let served = candidates.iter().find_map(|entry| Some(entry.variant_for(labels)?.md5));
         let key = self.configs[link.config].key.clone();
         (served != link.md5 && !link.is_unverified)
             .then_some(ChangedConfig { key, with_tenant: link.with_tenant })
