@@ -364,3 +364,8 @@ fn report_unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
         "config {data_id} in group {group} is unreadable ({reason}); restore it from a backup"
     ))
 }
+
+/// Whether the owner and scope outlast a deletion, and pass to the next resource of that name.
+fn guards_endpoints<T: ResourceType>(record: &Record) -> bool {
+    T::HAS_ENDPOINTS && record.scope == Scope::Private
+}

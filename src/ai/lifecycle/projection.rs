@@ -6,7 +6,7 @@
 
 use super::write::{ATTEMPTS_MAX, contention_error};
 use super::{ResourceType, Resources, Snapshot, record_key};
-use crate::record::{PendingWork, Record, RetiredVersion, Scope, ServiceRef, Transition, Version};
+use crate::record::{PendingWork, Record, RetiredVersion, ServiceRef, Transition, Version};
 use crate::store::{ConfigFile, FixedService, Key, Service};
 use crate::work::{INLINE_BYTES_MAX, compute};
 use crate::{Error, Result, naming};
@@ -102,8 +102,7 @@ impl<T: ResourceType> Resources<'_, T> {
             return Ok(self.is_current(snapshot));
         }
         let mut record = Record { pending, ..snapshot.record.clone() };
-        let guards_endpoints = T::HAS_ENDPOINTS && record.scope == Scope::Private;
-        if record.is_new() && record.pending.is_none() && !guards_endpoints {
+        if record.is_new() && record.pending.is_none() && !super::guards_endpoints::<T>(&record) {
             (record.owner, record.scope) = Default::default();
         }
         Ok(self.replace(snapshot, record).await?.is_some())

@@ -1,6 +1,8 @@
 //! Commits changes to a record by CAS.
 
-use super::{ResourceType, Resources, Snapshot, check_name, record_key, unless_damaged};
+use super::{
+    ResourceType, Resources, Snapshot, check_name, guards_endpoints, record_key, unless_damaged,
+};
 use crate::record::{
     Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
 };
@@ -123,7 +125,7 @@ impl<T: ResourceType> Resources<'_, T> {
         edit: Edit<'_, String>,
     ) -> Result<(Record, String)> {
         let mut new = old.clone();
-        if old.is_new() {
+        if old.is_new() && !guards_endpoints::<T>(old) {
             new.owner = self.cx.user().to_owned();
             new.scope = T::DEFAULT_SCOPE;
         }
