@@ -5,15 +5,16 @@ use super::cluster_names::ClusterNames;
 use super::limits::{RECONNECT_GRACE, RESOURCES_PER_STREAM_MAX, RESPONSE_BYTES};
 use super::names::RouteTarget;
 use super::resource::{Resource, UnnamedResource};
-use super::routes;
 use super::services::WatchedService;
 use super::signal::{ChangeSignal, Changes};
 use super::watch::{Entry, Kind, Protocol, Watch};
+use super::{endpoints, routes};
 use nacre_api::typed_api::{RpcError, StreamAccess};
 use nacre_node::reactor::task_calls::EncodedMessage;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_runtime::executor::now;
+use nacre_shards::auth::private::may_be_private;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::ServiceKey;
 use nacre_transport::grpc::Status;
@@ -315,7 +316,15 @@ impl Session {
         }
         if !self.access.may_read(&for_service(&service.key)) {
             // Keep what was sent, so a two-step role change does not drop a proxy's clusters.
-            return if entry.sent.is_some() { Lookup::Unknown } else { Lookup::Absent };
+            if entry.sent.is_some() && !self.access.is_hidden(&service.key) {
+                return Lookup::Unknown;
+            }
+            // A client keeps endpoints that a response omits, even those from an earlier stream.
+            if watch.kind == Kind::Endpoints && may_be_private(&service.key) {
+                let empty = endpoints::from_instances(&[]).assignment.encode_to_vec();
+                return Lookup::Present(UnnamedResource::new(empty).named(key));
+            }
+            return Lookup::Absent;
         }
         if watch.kind == Kind::Listener {
             return Lookup::Present(routes::listener(key));

@@ -1,6 +1,8 @@
 //! The configs and services of private AI resources; no permission lets other users access them.
 
-use super::resource::{Resource, ResourceKind};
+use super::resource::{Resource, ResourceKind, for_service};
+use super::{Identities, Subject};
+use crate::config::class::MCP_SERVICE_GROUP;
 use crate::key::{PUBLIC, ServiceKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,6 +77,18 @@ impl PrivateConfigs {
         }
         self.0.get(Some(namespace.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC))
     }
+}
+
+/// Whether a service is in the only group that private resources can claim.
+pub fn may_be_private(service: &ServiceKey) -> bool {
+    service.group() == MCP_SERVICE_GROUP
+}
+
+/// Whether a service belongs to another user's private MCP server. An open subscription loses its
+/// endpoints then, whereas after the loss of a permission it only stops receiving changes.
+pub fn is_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey) -> bool {
+    let Some(user) = user else { return all.is_private(&for_service(service)) };
+    all.hidden_items(user, service.namespace()).is_some_and(|it| it.has_service(service))
 }
 
 /// The privacy rule, which all reads, lists, watches and DNS apply.

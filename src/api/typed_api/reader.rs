@@ -7,7 +7,8 @@ use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
 use nacre_auth::token::Claims;
 use nacre_node::reactor::task_calls::Metadata;
-use nacre_shards::auth::{Action, Resource, Subject};
+use nacre_shards::auth::{Action, Resource, Subject, private};
+use nacre_shards::key::ServiceKey;
 use std::net::IpAddr;
 use std::rc::Rc;
 
@@ -115,6 +116,12 @@ impl StreamAccess {
             }
         }
         Ok(std::mem::replace(&mut self.epoch, epoch) != epoch && self.is_restricted())
+    }
+
+    /// Whether a service belongs to another user's private MCP server.
+    pub fn is_hidden(&self, service: &ServiceKey) -> bool {
+        let identities = self.authenticator.identities().load();
+        self.is_restricted() && private::is_hidden(&identities, self.user.as_ref(), service)
     }
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {
