@@ -17,6 +17,7 @@ mod scanner;
 mod status;
 mod stored;
 mod sweep;
+mod writer;
 
 use super::side::Server;
 use super::state::{StateDirectory, StateError};

@@ -74,7 +74,7 @@ impl Server {
         if let Some((key, port)) = key.zip(port.as_ref()) {
             pairs.extend([("ip", key.0.as_str()), ("port", port)]);
         }
-        optional(self.http.json(Method::Get, PROVENANCE, &pairs, &[]))
+        optional(self.get_complete(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
     }
 
     /// The overrides in a service; none if the server does not report them.

@@ -205,7 +205,7 @@ impl Server {
         for number in 1.. {
             let number = number.to_string();
             let pairs = [("namespaceId", namespace), ("pageNo", &*number), ("pageSize", &*size)];
-            let page = self.get(SERVICES, &pairs)?;
+            let page = self.get_complete(SERVICES, &pairs)?;
             let found = rows(&page, &["serviceList", "pageItems"]);
             names.extend(found.iter().map(|value| ServiceName {
                 namespace: namespace.to_owned(),
@@ -261,7 +261,7 @@ impl Server {
         let grouped = name.grouped();
         let mut pairs = self.service_params(name, &grouped);
         pairs.extend(with_instances.then_some(("withInstances", "true")));
-        let value = match self.get(DETAIL, &pairs) {
+        let value = match self.get_complete(DETAIL, &pairs) {
             Err(error) if is_not_found(&error) => return Ok(None),
             value => value?,
         };
@@ -295,7 +295,7 @@ impl Server {
             let mut pairs = self.service_params(name, &grouped);
             pairs.extend([("pageNo", &*number), ("pageSize", &*size)]);
             pairs.extend(cluster.map(|cluster| ("clusterName", cluster)));
-            let page = match self.get(cluster.map_or(CATALOG_V2, |_| INSTANCES), &pairs) {
+            let page = match self.get_complete(cluster.map_or(CATALOG_V2, |_| INSTANCES), &pairs) {
                 Err(error) if is_not_found(&error) => break,
                 page => page?,
             };
@@ -365,7 +365,7 @@ impl Server {
             let number = number.to_string();
             let pairs = [("namespaceId", namespace), ("withInstances", "true")];
             let pairs = [&pairs[..], &[("pageNo", &*number), ("pageSize", &*size)]].concat();
-            let page = self.get(SERVICES, &pairs)?;
+            let page = self.get_complete(SERVICES, &pairs)?;
             let found = rows(&page, &["pageItems"]);
             services.extend(found.iter().map(|value| {
                 let clusters = value["clusterMap"].as_object();
@@ -406,12 +406,12 @@ impl Server {
         self.change_instance(Method::Post, &pairs)
     }
 
-    /// Registers a mirror at an address that had no instance. A client may have registered there
-    /// since. nacre checks that itself; on Nacos, only a heartbeat creates without replacing. It
-    /// cannot carry the health or the `enabled` flag, and Nacos 3.2 lacks the route.
-    pub fn create_mirror(&self, name: &ServiceName, mirror: &Instance) -> Result<(), HttpError> {
-        if self.is_nacre() || !mirror.healthy || !mirror.enabled {
-            return self.register(name, mirror);
+    /// Creates a mirror with a heartbeat, for which the server checks that the address is free.
+    /// Returns false if that is impossible: a heartbeat cannot carry the health or the `enabled`
+    /// flag, and Nacos 3.2 lacks the route.
+    pub fn create_mirror(&self, name: &ServiceName, mirror: &Instance) -> Result<bool, HttpError> {
+        if !mirror.healthy || !mirror.enabled {
+            return Ok(false);
         }
         let (grouped, port, key) = (name.grouped(), mirror.port.to_string(), mirror.key());
         let beat = json!({
@@ -421,9 +421,28 @@ impl Server {
         .to_string();
         let mut pairs = self.instance_params(name, &grouped, &key, &port, true);
         pairs.push(("beat", &beat));
-        match self.http.json(Method::Put, V1_HEARTBEAT, &pairs, &[]) {
-            Err(error) if matches!(error.status, 404 | 410 | 501) => self.register(name, mirror),
-            result => result.map(drop),
+        Ok(self.v1_heartbeat(&pairs)?.is_some())
+    }
+
+    /// Sends a heartbeat, and returns the interval of the HTTP registration at an address.
+    /// `None` if there is none, or the server does not report it. Unlike a list, this does not lag.
+    pub fn heartbeat_interval(
+        &self,
+        name: &ServiceName,
+        key: &InstanceKey,
+    ) -> Result<Option<u64>, HttpError> {
+        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let response =
+            self.v1_heartbeat(&self.instance_params(name, &grouped, key, &port, true))?;
+        let is_known = |it: &Value| !UNKNOWN_INSTANCE_CODES.iter().any(|code| it["code"] == *code);
+        Ok(response.filter(is_known).and_then(|it| it["clientBeatInterval"].as_u64()))
+    }
+
+    /// Returns `None` if the server lacks the route.
+    fn v1_heartbeat(&self, pairs: &[Pair<'_>]) -> Result<Option<Value>, HttpError> {
+        match self.http.json(Method::Put, V1_HEARTBEAT, pairs, &[]) {
+            Err(error) if matches!(error.status, 404 | 410 | 501) => Ok(None),
+            result => result.map(Some),
         }
     }
 
@@ -434,8 +453,8 @@ impl Server {
         self.change_instance(Method::Delete, &pairs)
     }
 
-    /// Deregisters a mirror. nacre keeps the instance if a client has registered it since; Nacos
-    /// ignores that condition.
+    /// Deregisters a mirror. Requires [`Server::checks_mirrors`]: any other server ignores the
+    /// condition, and would remove a client that has registered the address since.
     pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);

@@ -12,6 +12,8 @@ const LOGIN: Paths<'static> = Paths { v1: "/v1/auth/users/login", v3: "/v3/auth/
 
 const STATE: Paths<'static> = Paths { v1: "/v1/console/server/state", v3: "/v3/admin/core/state" };
 
+const READINESS: &str = "/v3/admin/core/state/readiness";
+
 const METRICS: Paths<'static> =
     Paths { v1: "/v1/ns/operator/metrics", v3: "/v3/admin/ns/ops/metrics" };
 
@@ -36,6 +38,8 @@ pub struct Server {
     pub requires_login: bool,
     /// Whether the server is a nacre that stores configs in an external database.
     pub has_database: bool,
+    /// Whether the server keeps the writes of a mirror from changing a client's registration.
+    pub checks_mirrors: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +79,16 @@ impl Server {
         let requires_login = state["auth_enabled"] == "true";
         let has_database = state["external_database"] == "true";
         let product = if state.get("cluster_id").is_some() { "nacre" } else { "Nacos" };
-        Ok(Self { http, generation, product, version, requires_login, has_database })
+        let checks_mirrors = state["conditional_mirrors"] == "true";
+        Ok(Self {
+            http,
+            generation,
+            product,
+            version,
+            requires_login,
+            has_database,
+            checks_mirrors,
+        })
     }
 
     pub fn is_nacre(&self) -> bool {
@@ -120,6 +133,30 @@ impl Server {
         self.http.json(Method::Get, paths.select(self.generation), pairs, &[])
     }
 
+    /// Like [`Server::get`], for services and instances. An unready nacre node serves its own view
+    /// to operators, in which a missing instance would look like a deletion.
+    ///
+    /// # Errors
+    /// A retryable error if the node is not ready.
+    pub fn get_complete(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
+        if !self.is_nacre() {
+            return self.get(paths, pairs);
+        }
+        let response = self.get(paths, &[pairs, &[("requireComplete", "true")]].concat());
+        if response.as_ref().is_err_and(HttpError::is_retryable) {
+            return response;
+        }
+        // That parameter has no effect while the node knows no better one, or in release 0.1.
+        match self.http.json(Method::Get, READINESS, &[], &[]) {
+            Ok(_) => response,
+            Err(error) if error.is_retryable() => Err(error),
+            Err(_) => Err(HttpError::no_response(format!(
+                "{} is not ready, so its instance lists may be incomplete",
+                self.http.base()
+            ))),
+        }
+    }
+
     /// Returns the namespace parameter of a config request, for the server's API generation.
     pub fn namespace_param<'a>(&self, namespace: &'a str) -> Pair<'a> {
         match self.generation {
@@ -141,9 +178,7 @@ impl Server {
         match self.generation {
             ApiVersion::V1 => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),
             // The HTTP status is 200 even during startup; the code in the body shows readiness.
-            ApiVersion::V3 => {
-                self.http.json(Method::Get, "/v3/admin/core/state/readiness", &[], &[]).is_ok()
-            }
+            ApiVersion::V3 => self.http.json(Method::Get, READINESS, &[], &[]).is_ok(),
         }
     }
 

@@ -291,6 +291,7 @@ fn a_private_resource_of_release_0_1_keeps_its_record() {
     };
     let mut responses = vec![
         ("/v3/admin/core/state".into(), 200, json!({"version": "0.1.0", "cluster_id": "1"})),
+        ("/v3/admin/core/state/readiness".into(), 200, json!("ok")),
         ("/v3/admin/core/namespace/list".into(), 200, json!([{"namespace": "public"}])),
         (ai("storage"), 501, Value::Null),
         (ai("storage/list"), 501, Value::Null),
@@ -467,12 +468,16 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
 
     post(&new, "/v3/client/ai/mcp", &[name, ("serverSpecification", &second)]);
     let endpoint = [name, ("address", "127.0.0.1"), ("port", "82")];
-    post_with(&new, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
+    // Renews the endpoint, because its mirror takes almost as long to expire as it would.
+    let mirrors = || {
+        post_with(&new, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
+        count(&old, "weather::2")
+    };
     set_scope("PUBLIC");
     let _bridge = process::Bridge::start(&nacos.address(), &new);
-    until("the endpoint is mirrored", || count(&old, "weather::2") == 1);
+    until("the endpoint is mirrored", || mirrors() == 1);
     set_scope("PRIVATE");
-    until("the mirror is removed", || count(&old, "weather::2") == 0);
+    until("the mirror is removed", || mirrors() == 0);
     assert_eq!([count(&new, "weather::1"), count(&new, "weather::2")], [1, 1]);
 }
 

@@ -8,6 +8,8 @@ use std::process::Command;
 
 const INSTANCE_PATH: &str = "/v1/ns/instance";
 
+const HEARTBEAT_PATH: &str = "/v1/ns/instance/beat";
+
 /// Long timeouts, so that an instance outlasts the test without heartbeats.
 const LONG_TTL: (&str, &str) = (
     "metadata",
@@ -25,7 +27,7 @@ fn instance(server: &Server, port: u64) -> Value {
 }
 
 fn is_copy(instance: &Value) -> bool {
-    instance["metadata"]["nacre.bridge"].is_string()
+    ["nacre.bridge", "nacos.bridge"].iter().any(|mark| instance["metadata"][mark].is_string())
 }
 
 fn state(server: &Server, port: u64) -> Value {
@@ -98,10 +100,10 @@ fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
 
 /// Moves a client from the new to the old server while a request of the bridge is in flight.
 /// `trigger` causes that request.
-fn check_switch_during(request: &'static str, trigger: fn(&Server)) {
+fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigger: fn(&Server)) {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
-    let proxy = Proxy::new(&old);
+    let proxy = proxy(&old);
     let _bridge = Bridge::start(&proxy.address(), &new);
     until("there is a copy", || is_copy(&instance(&old, 1)));
     let held = proxy.hold(request);
@@ -116,7 +118,7 @@ fn check_switch_during(request: &'static str, trigger: fn(&Server)) {
 
 #[test]
 fn removing_a_copy_keeps_a_client_that_has_just_registered() {
-    check_switch_during("DELETE /nacos/v3/client/ns/instance", |new| {
+    check_switch_during(Proxy::new, "DELETE /nacos/v3/client/ns/instance", |new| {
         delete(new, INSTANCE_PATH, &instance_params("1", &[]));
     });
 }
@@ -124,7 +126,7 @@ fn removing_a_copy_keeps_a_client_that_has_just_registered() {
 #[test]
 fn updating_a_copy_keeps_a_client_that_has_just_registered() {
     // The copy has just been registered, so this request precedes its first heartbeat.
-    check_switch_during("POST /nacos/v3/client/ns/instance", |new| {
+    check_switch_during(Proxy::new, "POST /nacos/v3/client/ns/instance", |new| {
         post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
 }
@@ -147,19 +149,79 @@ fn creating_a_copy_on_nacos_keeps_a_client_that_has_just_registered() {
 }
 
 #[test]
-fn a_copy_on_nacos_expires_without_a_deregistration() {
-    let (old, new) = (Server::start(), Server::start());
-    post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
-    let proxy = Proxy::as_2_x(&old);
-    let _bridge = Bridge::start(&proxy.address(), &new);
-    until("there is a copy", || is_copy(&instance(&old, 1)));
-    let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
-    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
-    let waited = until("the copy is gone", || {
-        assert!(held.try_recv().is_err(), "a deregistration could remove a client's instance");
-        instance(&old, 1).is_null()
+fn updating_a_copy_on_nacos_keeps_a_client_that_is_not_listed_yet() {
+    check_switch_during(Proxy::as_2_x, "PUT /nacos/v1/ns/instance/beat", |new| {
+        post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
+}
+
+#[test]
+fn a_copy_on_nacos_is_never_deregistered() {
+    let (old, new) = (Server::start(), Server::start());
+    for port in ["1", "2"] {
+        post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
+    }
+    let proxy = Proxy::as_2_x(&old);
+    let mut bridge = Bridge::start(&proxy.address(), &new);
+    until("there are copies", || is_copy(&instance(&old, 1)) && is_copy(&instance(&old, 2)));
+    for port in ["1", "2"] {
+        delete(&new, INSTANCE_PATH, &instance_params(port, &[]));
+    }
+    // The first client has stopped. The second has switched, and the copy took its registration.
+    let wait = |what, is_done: &dyn Fn() -> bool| {
+        until(what, || {
+            put(&old, HEARTBEAT_PATH, &instance_params("2", &[]));
+            assert!(instance(&old, 2).is_object(), "a live client was removed");
+            is_done()
+        })
+    };
+    let waited = wait("the first copy expires", &|| instance(&old, 1).is_null());
     assert!(waited.as_secs() < 30, "{waited:?}");
+    wait("the client is copied the other way", &|| is_copy(&instance(&new, 2)));
+    wait("it is reported", &|| bridge.log().contains("its client has a mirror's values"));
+    bridge.kill();
+    bridge.start_again();
+    assert_eq!(bridge.status()["unsynced_count"], 1, "a restarted bridge recognises the client");
+}
+
+#[test]
+fn a_client_that_only_sends_heartbeats_gets_its_own_registration() {
+    let server = Server::start();
+    post(
+        &server,
+        INSTANCE_PATH,
+        &instance_params("1", &[("metadata", r#"{"nacre.bridge":"new"}"#)]),
+    );
+    let heartbeat = |more: &[(&str, &str)]| {
+        let request = request(&server, "PUT", HEARTBEAT_PATH).query(&instance_params("1", more));
+        request.try_send().expect("a response").json()["code"].clone()
+    };
+    assert_eq!(heartbeat(&[]), 20_404, "the client must register");
+    let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 1, "weight": 7}).to_string();
+    assert_eq!(heartbeat(&[("beat", &beat)]), 10_200);
+    delete(&server, INSTANCE_PATH, &instance_params("1", &[("mirrorOnly", "true")]));
+    assert_eq!(state(&server, 1), json!([false, true, 7.0]));
+}
+
+#[test]
+fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
+    let (old, new) = (Server::start(), Server::start());
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    let proxy = Proxy::new(&old);
+    let mut bridge = Bridge::start(&proxy.address(), &new);
+    until("there is a copy", || is_copy(&instance(&new, 1)));
+    // The node fails its readiness check, and its list lacks an instance.
+    proxy.replace_in_requests(&[(b"/state/readiness", b"/state/not-ready")]);
+    delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
+    for port in [2, 3] {
+        post(&new, INSTANCE_PATH, &instance_params(&port.to_string(), &[LONG_TTL]));
+        until("another round has run", || is_copy(&instance(&old, port)));
+    }
+    assert!(is_copy(&instance(&new, 1)));
+    until("it is reported", || bridge.log().contains("is not ready"));
+    bridge.kill();
+    let (text, exit) = import(&proxy.address(), &new, &[]);
+    assert!(exit == 2 && text.contains("is not ready"), "{exit}: {text}");
 }
 
 #[test]

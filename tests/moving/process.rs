@@ -112,13 +112,18 @@ impl Drop for Bridge {
 pub struct Proxy {
     port: u16,
     pub target_port: Arc<AtomicU16>,
-    hold: Arc<Hold>,
+    requests: Arc<Rules>,
 }
 
-/// The start of the next request to hold, and where to send its release handle.
-type Hold = Mutex<Option<(&'static str, SyncSender<SyncSender<()>>)>>;
+/// What the proxy does in one direction.
+#[derive(Default)]
+struct Rules {
+    /// The start of the next request to hold, and where to send its release handle.
+    hold: Mutex<Option<(&'static str, SyncSender<SyncSender<()>>)>>,
+    replacements: Mutex<Replacements>,
+}
 
-/// Same-length byte replacements that the proxy applies in both directions.
+/// Same-length byte replacements.
 type Replacements = &'static [(&'static [u8], &'static [u8])];
 
 impl Proxy {
@@ -126,38 +131,55 @@ impl Proxy {
         Self::replacing(server, &[])
     }
 
-    /// Makes a server look like Nacos 2.x: no 3.x paths, and no cluster ID.
+    /// Makes a server look like Nacos 2.x: no 3.x paths, cluster ID or knowledge of mirrors.
+    /// The server stores their mark as `nacos.bridge`.
     pub fn as_2_x(server: &Server) -> Self {
-        Self::replacing(
+        let proxy = Self::replacing(
             server,
-            &[(b"/nacos/v3/", b"/nacos/no/"), (b"\"cluster_id\"", b"\"unknown_id\"")],
-        )
+            &[
+                (b"\"cluster_id\"", b"\"unknown_id\""),
+                (b"conditional_mirrors", b"conditional_nothing"),
+                (b"nacos.bridge", b"nacre.bridge"),
+            ],
+        );
+        proxy.replace_in_requests(&[
+            (b"/nacos/v3/", b"/nacos/no/"),
+            (b"nacre.bridge", b"nacos.bridge"),
+            (b"mirrorOnly", b"irrelevant"),
+        ]);
+        proxy
     }
 
+    pub fn replace_in_requests(&self, replacements: Replacements) {
+        *self.requests.replacements.lock().expect("not poisoned") = replacements;
+    }
+
+    /// Applies the replacements to responses.
     pub fn replacing(server: &Server, replacements: Replacements) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let target_port = Arc::new(AtomicU16::new(server.http_port()));
-        let hold = Arc::<Hold>::default();
-        let (target, shared) = (target_port.clone(), hold.clone());
+        let requests = Arc::<Rules>::default();
+        let (target, shared) = (target_port.clone(), requests.clone());
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 let port = target.load(Ordering::Relaxed);
                 let Ok(server) = TcpStream::connect(("127.0.0.1", port)) else { continue };
                 let back = (server.try_clone(), client.try_clone());
-                let hold = shared.clone();
-                std::thread::spawn(move || forward(client, server, replacements, &hold));
+                let requests = shared.clone();
+                let responses = Rules { replacements: replacements.into(), ..Rules::default() };
+                std::thread::spawn(move || forward(client, server, &requests));
                 let (server, client) = (back.0.expect("clone"), back.1.expect("clone"));
-                std::thread::spawn(move || forward(server, client, replacements, &Hold::default()));
+                std::thread::spawn(move || forward(server, client, &responses));
             }
         });
-        Self { port, target_port, hold }
+        Self { port, target_port, requests }
     }
 
     /// Holds the next request that begins with `start`, until the received handle is dropped.
     pub fn hold(&self, start: &'static str) -> Receiver<SyncSender<()>> {
         let (sender, receiver) = sync_channel(1);
-        *self.hold.lock().expect("not poisoned") = Some((start, sender));
+        *self.requests.hold.lock().expect("not poisoned") = Some((start, sender));
         receiver
     }
 
@@ -166,19 +188,21 @@ impl Proxy {
     }
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, replacements: Replacements, hold: &Hold) {
+fn forward(mut from: TcpStream, mut to: TcpStream, rules: &Rules) {
     let mut bytes = vec![0; 65_536];
     to.set_nodelay(true).expect("no delay");
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         let is_held = |it: &mut (&str, _)| bytes[..read].starts_with(it.0.as_bytes());
-        let held = hold.lock().expect("not poisoned").take_if(is_held);
+        let held = rules.hold.lock().expect("not poisoned").take_if(is_held);
         if let Some((_, test)) = held {
             let (handle, released) = sync_channel(0);
             test.send(handle).expect("the test is waiting");
             released.recv().expect_err("the handle is only dropped");
         }
-        for (before, after) in replacements {
-            if let Some(at) = bytes[..read].windows(before.len()).position(|part| part == *before) {
+        for (before, after) in *rules.replacements.lock().expect("not poisoned") {
+            while let Some(at) =
+                bytes[..read].windows(before.len()).position(|part| part == *before)
+            {
                 bytes[at..at + after.len()].copy_from_slice(after);
             }
         }

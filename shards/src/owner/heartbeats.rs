@@ -144,6 +144,9 @@ impl Heartbeats {
         via: Route,
     ) -> Outcome {
         if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
+            if self.host(cx, id, at).is_some_and(Host::is_mirror) {
+                return self.replace_mirror(cx, retention, key, register, via);
+            }
             let run_time_ms = cx.run_time_ms();
             if self.table.add_route(at, via) {
                 self.publish_route(cx, id, at);
@@ -155,11 +158,14 @@ impl Heartbeats {
             let interval_ms = cx.env.heartbeat_interval(self.table.interval_ms(at));
             return Ok(CallResult::Heartbeat { interval_ms });
         }
+        let mut taken_over = self.find_remote_instance(cx, key, address);
+        if taken_over.as_ref().is_some_and(|(host, ..)| host.is_mirror()) {
+            return self.replace_mirror(cx, retention, key, register, via);
+        }
         // Old clients resend their first registration in heartbeats, so any other one wins.
         let repeated = register.map(|(host, timeouts)| {
             (host, timeouts, self.earliest_registration(cx, key, &address.ip, address.port))
         });
-        let mut taken_over = self.find_remote_instance(cx, key, address);
         if let Some((host, ..)) = &mut taken_over {
             // The other node may have missed heartbeats that went to this one.
             host.set_healthy(true);
@@ -169,6 +175,22 @@ impl Heartbeats {
         };
         let interval_ms = cx.env.heartbeat_interval(cx.env.timeouts(timeouts).interval);
         self.register(cx, retention, key, (host, timeouts), registration, via)?;
+        Ok(CallResult::Heartbeat { interval_ms })
+    }
+
+    /// Handles a heartbeat for a mirror. The bridge renews its mirrors by registering them, so the
+    /// sender is a client that has switched servers, and needs a registration of its own.
+    fn replace_mirror(
+        &mut self,
+        cx: &mut Context<'_>,
+        retention: &mut Retention,
+        key: &ServiceKey,
+        register: Option<(Host, HeartbeatTimes)>,
+        via: Route,
+    ) -> Outcome {
+        let Some((host, timeouts)) = register else { return Ok(CallResult::UnknownInstance) };
+        let interval_ms = cx.env.heartbeat_interval(cx.env.timeouts(timeouts).interval);
+        self.api_register(cx, retention, key, (host, timeouts), via)?;
         Ok(CallResult::Heartbeat { interval_ms })
     }
 
@@ -218,8 +240,11 @@ impl Heartbeats {
         port: i32,
     ) -> Option<&'a Host> {
         let id = cx.services.find(key)?;
-        let publisher = self.table.publisher(self.table.find(id, ip, port)?);
-        cx.services.peek(id)?.publishers.get(publisher)?.hosts().first()
+        self.host(cx, id, self.table.find(id, ip, port)?)
+    }
+
+    fn host<'a>(&self, cx: &'a Context<'_>, id: ServiceId, at: u32) -> Option<&'a Host> {
+        cx.services.peek(id)?.publishers.get(self.table.publisher(at))?.hosts().first()
     }
 
     fn find_heartbeat(

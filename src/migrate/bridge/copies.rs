@@ -5,7 +5,8 @@
 //!
 //! A copy and an HTTP client at the same address share one entry on the server, and the client may
 //! register at any time. So a copy is deregistered only where the server checks the mark in the
-//! same step. Elsewhere it gets no more heartbeats, and expires.
+//! same step. Elsewhere it gets no more heartbeats, and expires. If it does not, a client is
+//! sending heartbeats for it, and it counts as that client's registration.
 
 use crate::services::{Instance, InstanceKey};
 use std::collections::{HashMap, HashSet};
@@ -14,20 +15,23 @@ use std::collections::{HashMap, HashSet};
 pub const MARK: &str = nacre_shards::naming::host::MIRROR_MARK;
 
 /// Metadata that keeps a copy alive without heartbeats for long enough to restart the bridge.
-/// Nacos checks every 5 s, so the copy is gone within [`EXPIRED_MS`].
-const TTL_METADATA: [(&str, &str); 2] =
-    [("preserved.heart.beat.timeout", "24000"), ("preserved.ip.delete.timeout", "24000")];
+/// Nacos checks every 5 s, so the copy is gone within 30 s. The unusual interval identifies a copy
+/// in the response to a heartbeat.
+const TTL_METADATA: [(&str, &str); 3] = [
+    ("preserved.heart.beat.timeout", "24000"),
+    ("preserved.ip.delete.timeout", "24000"),
+    (INTERVAL_KEY, "5003"),
+];
 
-/// A copy that is still served this long after its last heartbeat is not going to expire.
-const EXPIRED_MS: u64 = 30_000;
+const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
+
+/// A copy that is still healthy this long after the bridge's last heartbeat gets a client's.
+const EXPIRED_MS: u64 = 32_000;
 
 /// The metadata keys that the bridge adds to a copy.
-pub const BRIDGE_KEYS: [&str; 3] = [MARK, TTL_METADATA[0].0, TTL_METADATA[1].0];
+pub const BRIDGE_KEYS: [&str; 4] = [MARK, TTL_METADATA[0].0, TTL_METADATA[1].0, INTERVAL_KEY];
 
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
-
-/// An unhealthy copy gets no heartbeats, so it is registered again before it would expire.
-const UNHEALTHY_REFRESH_MS: u64 = 10_000;
 
 /// How long a server's list may lag behind a write.
 const LIST_LAG_MS: u64 = 1_500;
@@ -52,6 +56,8 @@ enum Phase {
     Removed,
     /// A marked instance that the bridge did not register, after [`CopyStep::Unmark`].
     Probed,
+    /// A client keeps the copy alive, so it is treated as that client's registration.
+    Claimed,
 }
 
 /// The bridge's record of the copy at one address.
@@ -69,6 +75,8 @@ pub struct CopyRecord {
     accepted: Option<Instance>,
     /// True for the first copy at this address, until the server lists it as registered.
     is_new: bool,
+    /// The copy was registered and then listed as unhealthy, and the bridge has sent no heartbeat.
+    is_dormant: bool,
 }
 
 pub type Records = HashMap<InstanceKey, CopyRecord>;
@@ -153,23 +161,44 @@ impl CopyRecord {
             form,
             accepted: None,
             is_new: false,
+            is_dormant: false,
         }
     }
 
-    /// Whether [`CopyStep::Remove`] may be sent. Without `checks_mark`, that is only the case if
-    /// the copy has failed to expire: the server has expiry turned off, or a client sends
-    /// heartbeats for it, and registers its own values once the copy is gone.
-    pub fn may_be_removed(&self, checks_mark: bool, now_ms: u64) -> bool {
-        self.form != CopyForm::Unmarked && (checks_mark || self.is_overdue(now_ms))
+    /// Creates the record for a copy that an earlier bridge run found claimed by a client.
+    pub fn claimed(copy: &Instance) -> Self {
+        Self { phase: Phase::Claimed, ..Self::adopted(copy, None) }
     }
 
-    fn is_overdue(&self, now_ms: u64) -> bool {
-        now_ms >= self.since_ms.max(self.heartbeat_ms) + EXPIRED_MS
+    pub fn is_claimed(&self) -> bool {
+        self.phase == Phase::Claimed
+    }
+
+    pub fn form(&self) -> CopyForm {
+        self.form
+    }
+
+    /// The copy as registered, if it should still exist.
+    pub fn live_copy(&self) -> Option<&Instance> {
+        (self.phase == Phase::Live).then_some(&self.copy)
+    }
+
+    /// Whether only a client's heartbeats can explain that the copy is listed as healthy. A server
+    /// expires nothing while it hangs, so the time before `up_since_ms` does not count.
+    fn should_be_dead(&self, up_since_ms: u64, now_ms: u64) -> bool {
+        self.is_dormant
+            || self.is_claimed()
+            || now_ms >= self.heartbeat_ms.max(up_since_ms) + EXPIRED_MS
     }
 
     fn is_past_list_lag(&self, now_ms: u64) -> bool {
         now_ms >= self.since_ms + LIST_LAG_MS
     }
+}
+
+/// Whether a registration with this heartbeat interval can be `copy`.
+pub fn matches_interval(copy: &Instance, interval_ms: u64) -> bool {
+    copy.metadata.get(INTERVAL_KEY).is_none_or(|it| it.parse() == Ok(interval_ms))
 }
 
 fn copies_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
@@ -190,21 +219,29 @@ pub fn edited_copies<'a>(
     list.iter().filter(|it| is_copy(it)).filter(is_edited).collect()
 }
 
-/// Drops the records of copies that the server no longer lists, once their overrides have expired.
-pub fn prune_records(list: &[Instance], records: &mut Records, now_ms: u64) {
-    let listed = copies_by_address(list);
-    for (address, record) in records.iter_mut().filter(|(_, it)| it.phase == Phase::Live) {
-        record.is_new &= !listed.get(address).is_some_and(|it| has_same_state(it, &record.copy));
-        // Without a mark, only its heartbeats show that a client has replaced the copy.
-        let is_clients = |it: &&Instance| {
-            record.form == CopyForm::Unmarked && it.healthy && record.is_overdue(now_ms)
+/// Updates the records from a server's list, and unmarks the listed copies that clients have
+/// claimed. The record of a copy that is gone is dropped once its override has expired.
+pub fn observe(list: &mut [Instance], records: &mut Records, up_since_ms: u64, now_ms: u64) {
+    let copies = list.iter_mut().filter(|it| is_copy(it));
+    let mut listed: HashMap<_, _> = copies.map(|it| (it.key(), it)).collect();
+    for (address, record) in records.iter_mut().filter(|(_, it)| it.phase != Phase::Removed) {
+        let Some(found) = listed.remove(address) else {
+            // The client has replaced the copy, or the copy has expired or was lost.
+            if record.is_past_list_lag(now_ms) {
+                (record.phase, record.since_ms) = (Phase::Removed, now_ms);
+            }
+            continue;
         };
-        // The client has replaced the copy, or the copy has expired or was lost.
-        if listed.get(address).is_none_or(is_clients) && record.is_past_list_lag(now_ms) {
-            (record.phase, record.since_ms) = (Phase::Removed, now_ms);
+        record.is_new &= !has_same_state(found, &record.copy);
+        record.is_dormant |=
+            !found.healthy && !record.copy.healthy && record.is_past_list_lag(now_ms);
+        if found.healthy && record.should_be_dead(up_since_ms, now_ms) {
+            (record.phase, *found) = (Phase::Claimed, original(found));
+        } else if record.is_claimed() {
+            record.phase = Phase::Live;
         }
     }
-    records.retain(|_, it| it.phase == Phase::Live || now_ms < it.since_ms + REMOVED_TTL_MS);
+    records.retain(|_, it| it.phase != Phase::Removed || now_ms < it.since_ms + REMOVED_TTL_MS);
 }
 
 /// Adds the mark to the listed copies whose metadata was too long to include it.
@@ -227,6 +264,8 @@ pub fn plan_steps<'a>(
 ) -> Vec<CopyStep> {
     let others: HashSet<_> = listed.iter().filter(|it| !is_copy(it)).map(Instance::key).collect();
     let mut copies = copies_by_address(listed);
+    // An IP and port hold one copy, whatever its cluster. A heartbeat would only renew that one.
+    let taken: HashSet<_> = copies.values().map(|it| (it.ip.as_str(), it.port)).collect();
     let mut steps = Vec::new();
     // A client that is on both sides needs no copy.
     for original in originals.filter(|it| !others.contains(&it.key())) {
@@ -235,6 +274,7 @@ pub fn plan_steps<'a>(
             original,
             copies.remove(&address),
             records.get(&address),
+            taken.contains(&(original.ip.as_str(), original.port)),
             side,
             now_ms,
         ));
@@ -255,18 +295,20 @@ fn plan_refresh(
     original: &Instance,
     found: Option<&Instance>,
     record: Option<&CopyRecord>,
+    is_taken: bool,
     side: &str,
     now_ms: u64,
 ) -> Option<CopyStep> {
     let has_override = !original.overridden.is_empty();
     let record = record.filter(|it| it.phase == Phase::Live);
     let is_current = |it: &CopyRecord| copy(original, side, it.form).has_same_values(&it.copy);
-    let is_absent = found.is_none() && record.is_none_or(is_current);
+    let is_absent = !is_taken && record.is_none_or(is_current);
     let register = |with_override| {
         Some(CopyStep::Register { original: original.clone(), with_override, is_absent })
     };
     let (Some(record), Some(found)) = (record, found) else {
-        return register(has_override);
+        let is_pending = is_absent && record.is_some_and(|it| !it.is_past_list_lag(now_ms));
+        return register(has_override).filter(|_| !is_pending);
     };
     if original.overridden != record.copy.overridden {
         return register(has_override);
@@ -288,7 +330,8 @@ fn plan_refresh(
         (true, is_healthy) if !is_healthy || idle_ms >= HEARTBEAT_INTERVAL_MS => {
             Some(CopyStep::Heartbeat(original.clone()))
         }
-        (false, is_healthy) if is_healthy || idle_ms >= UNHEALTHY_REFRESH_MS => register(false),
+        // An unhealthy copy is not renewed. If its original outlasts it, it is created again.
+        (false, true) if record.copy.healthy || record.is_past_list_lag(now_ms) => register(false),
         _ => None,
     }
 }
@@ -315,11 +358,15 @@ pub fn record_step(
     }
     match step {
         CopyStep::Register { .. } => {}
-        CopyStep::Heartbeat(_) => record.heartbeat_ms = now_ms,
+        CopyStep::Heartbeat(_) => {
+            (record.heartbeat_ms, record.copy.healthy, record.is_dormant) = (now_ms, true, false);
+        }
         CopyStep::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
         CopyStep::Inherit(_) => record.is_new = false,
         CopyStep::Unmark(found) if record.phase == Phase::Live => record.accepted = Some(found),
-        CopyStep::Unmark(_) => (record.phase, record.since_ms) = (Phase::Probed, now_ms),
+        CopyStep::Unmark(found) => {
+            *record = CopyRecord::new(Phase::Probed, found, CopyForm::Full, now_ms)
+        }
     }
 }
 

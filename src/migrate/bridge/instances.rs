@@ -3,12 +3,11 @@
 //! Each round compares the full lists of both servers, so it repairs any missed changes.
 
 use super::access::instance_digest;
-use super::copies::{
-    self, BRIDGE_KEYS, CopyForm, CopyRecord, CopyStep, FORMS, MARK, Records, is_copy,
-};
+use super::copies::{self, BRIDGE_KEYS, CopyRecord, CopyStep, MARK, Records, is_copy};
 use super::discovery::PersistentInstances;
 use super::liveness::LivenessMonitor;
 use super::options::SIDE_NAMES;
+use super::writer::{CopyWriter, Written};
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
 use crate::item::Item;
@@ -76,6 +75,8 @@ struct ServerState<'a> {
     has_been_down: bool,
     /// When the server became unreachable; `None` while it is up.
     down_since_ms: Option<u64>,
+    /// The server counts as down because it is not ready, but still accepts mirrors.
+    is_write_only: bool,
 }
 
 /// The result of one sync round.
@@ -146,6 +147,7 @@ impl ServiceNames {
 
 pub struct InstanceMirror<'a> {
     servers: [ServerState<'a>; 2],
+    clock: Epoch,
     jobs: usize,
     is_read_only: bool,
     has_adopted: bool,
@@ -172,9 +174,11 @@ impl<'a> InstanceMirror<'a> {
             since_ms: clock.elapsed_ms(),
             has_been_down: false,
             down_since_ms: None,
+            is_write_only: false,
         };
         Self {
             servers: sides.map(server),
+            clock,
             jobs,
             is_read_only,
             has_adopted: false,
@@ -216,17 +220,22 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         for at in [0, 1] {
-            self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
             self.add_overrides(at, &mut lists[at]);
         }
         if !std::mem::replace(&mut self.has_adopted, true) {
             self.adopt(&lists);
+        }
+        for at in [0, 1] {
+            self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
         if self.same_since_ms.is_some() || has_one_id || is_one_server(&lists) {
             return self.drain_copies(&lists, now_ms);
         }
         for at in [0, 1] {
             self.servers[at].update_originals(&lists[at], now_ms);
+            if self.servers[at].is_write_only {
+                lists[at] = self.servers[at].recorded_lists(&self.services);
+            }
         }
         let (changes, rejected) = self.sync_copies(&lists, &[0, 1], now_ms);
         let (persistent, mut unsynced) = (
@@ -265,21 +274,21 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    /// Returns a report line for each copy that differs from its original because of an override.
+    /// Returns a report line for each copy that an operator has edited or a client has claimed.
     fn describe_edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
             for (name, records) in &server.records {
                 let list = lists[at].get(name).map(Vec::as_slice).unwrap_or_default();
-                lines.extend(copies::edited_copies(list, records, now_ms).into_iter().map(
-                    |copy| {
-                        let item = Item::Instance(name.clone(), copy.key());
-                        format!(
-                            "{item}: its mirror has an override on the {} server",
-                            SIDE_NAMES[at]
-                        )
-                    },
-                ));
+                let edited = copies::edited_copies(list, records, now_ms).into_iter();
+                let edited = edited.map(|it| (it.key(), "its mirror has an override"));
+                let claimed = records.iter().filter(|(_, it)| it.is_claimed());
+                let claimed =
+                    claimed.map(|(key, _)| (key.clone(), "its client has a mirror's values"));
+                lines.extend(edited.chain(claimed).map(|(key, text)| {
+                    let item = Item::Instance(name.clone(), key);
+                    format!("{item}: {text} on the {} server", SIDE_NAMES[at])
+                }));
             }
         }
         lines.sort();
@@ -292,10 +301,20 @@ impl<'a> InstanceMirror<'a> {
             for (name, list) in &lists[to] {
                 for copy in list.iter().filter(|it| is_copy(it)) {
                     let key = copy.key();
-                    let mut listed = lists[from].get(name).into_iter().flatten();
-                    let record = CopyRecord::adopted(copy, listed.find(|it| it.key() == key));
+                    let other =
+                        lists[from].get(name).into_iter().flatten().find(|it| it.key() == key);
+                    let has_client = || list.iter().any(|it| it.key() == key && !is_copy(it));
+                    // A copy that has a copy itself was a client's in the earlier run.
+                    let is_claimed = !self.servers[to].side.checks_mirrors
+                        && self.servers[from].side.checks_mirrors
+                        && other.is_some_and(is_copy)
+                        && !has_client();
                     let records = self.servers[to].records.entry(name.clone()).or_default();
-                    records.insert(key.clone(), record);
+                    if is_claimed {
+                        records.insert(key, CopyRecord::claimed(copy));
+                        continue;
+                    }
+                    records.insert(key.clone(), CopyRecord::adopted(copy, other));
                     let originals = self.servers[from].originals.entry(name.clone()).or_default();
                     originals.insert(
                         key,
@@ -403,7 +422,7 @@ impl<'a> InstanceMirror<'a> {
 
     /// Lists the instances of whole namespaces (3.x only), and returns which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
-    fn namespace_lists(&self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
+    fn namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
         let is_third = |at: usize| servers[at].side.generation == ApiVersion::V3;
         let namespaces: BTreeSet<(usize, &str)> =
@@ -413,10 +432,16 @@ impl<'a> InstanceMirror<'a> {
             servers[*at].call(|side| side.all_instances(namespace))
         });
         let (mut lists, mut lost) = (Lists::default(), [false; 2]);
-        for ((at, _), result) in namespaces.into_iter().zip(result) {
+        for ((at, namespace), result) in namespaces.into_iter().zip(result) {
             match result {
                 Ok(services) => lists[at].extend(services),
-                Err(error) => lost[at] |= error.is_retryable(),
+                Err(error) if error.is_retryable() => {
+                    lost[at] = true;
+                    let side = SIDE_NAMES[at];
+                    self.failures
+                        .push(format!("namespace {namespace} on the {side} server: {error}"));
+                }
+                Err(_) => {}
             }
         }
         (lists, lost)
@@ -474,15 +499,22 @@ impl<'a> InstanceMirror<'a> {
         if self.is_read_only {
             return (changes, 0);
         }
-        steps.retain(|(to, name, step)| {
-            let (CopyStep::Remove(copy), server) = (step, &self.servers[*to]) else { return true };
-            let record = server.records.get(*name).and_then(|it| it.get(&copy.key()));
-            record.is_some_and(|it| it.may_be_removed(server.side.is_nacre(), now_ms))
-        });
         let servers = &self.servers;
-        let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
-            execute([&servers[1 - *to], &servers[*to]], SIDE_NAMES[*to], name, step)
+        let writer = |to: usize, service, step: &CopyStep| CopyWriter {
+            target: servers[to].side,
+            side_name: SIDE_NAMES[to],
+            service,
+            record: servers[to].records.get(service).and_then(|it| it.get(&step.instance().key())),
+        };
+        steps.retain(|(to, name, step)| {
+            !matches!(step, CopyStep::Remove(_))
+                || writer(*to, *name, step).checked_form().is_some()
         });
+        let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
+            execute([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
+        });
+        // A slow round must not make a copy look older than it is.
+        let now_ms = self.clock.elapsed_ms();
         let mut rejected = 0;
         for ((to, name, step), result) in steps.into_iter().zip(results) {
             match result {
@@ -501,41 +533,22 @@ impl<'a> InstanceMirror<'a> {
     }
 }
 
-/// Sends a step. Returns the form of the copy if one was registered.
+/// Sends a step.
 fn execute(
     [origin, target]: [&ServerState<'_>; 2],
-    side_name: &str,
-    name: &ServiceName,
+    writer: &CopyWriter<'_>,
     step: &CopyStep,
-) -> Result<Option<CopyForm>, HttpError> {
-    let register = |original: &Instance, is_absent: bool| {
-        let send = if is_absent { Server::create_mirror } else { Server::register };
-        let attempt = |form| {
-            let copy = copies::copy(original, side_name, form);
-            target.call(|side| send(side, name, &copy)).map(|()| form)
-        };
-        let mut result = attempt(FORMS[0]);
-        for form in &FORMS[1..] {
-            if result.as_ref().is_err_and(|error| error.text.contains("Param 'Metadata'")) {
-                result = attempt(*form);
-            }
-        }
-        result.map(Some)
-    };
+) -> Written {
+    let name = writer.service;
     match step {
         CopyStep::Register { original, with_override, is_absent } => {
-            let form = register(original, *is_absent)?;
+            let form = target.call(|_| writer.register(original, *is_absent))?;
             if *with_override {
                 target.call(|side| side.set_override(name, original, original.overridden))?;
             }
             Ok(form)
         }
-        CopyStep::Heartbeat(original)
-            if target.call(|it| it.heartbeat(name, &original.key()))? =>
-        {
-            Ok(None)
-        }
-        CopyStep::Heartbeat(original) => register(original, true),
+        CopyStep::Heartbeat(original) => target.call(|_| writer.renew(original)),
         CopyStep::Remove(copy) => {
             target.call(|it| it.remove_mirror(name, &copy.key())).map(|()| None)
         }
@@ -553,7 +566,8 @@ fn execute(
 impl ServerState<'_> {
     /// Returns the server unless it is unreachable.
     fn reachable(&self) -> Result<&Server, HttpError> {
-        match self.down_since_ms.is_none() && !self.has_timed_out.load(Ordering::Relaxed) {
+        let responds = self.down_since_ms.is_none() || self.is_write_only;
+        match responds && !self.has_timed_out.load(Ordering::Relaxed) {
             true => Ok(self.side),
             false => Err(HttpError::no_response("the server is unreachable")),
         }
@@ -583,8 +597,10 @@ impl ServerState<'_> {
     /// Marks an unreachable server as up if it is ready again.
     fn try_recovery(&mut self, has_stayed_up: bool, now_ms: u64) {
         let Some(down_since_ms) = self.down_since_ms else { return };
-        if has_stayed_up && self.side.http.responds_within(RECOVERY_TIMEOUT) && self.side.is_ready()
-        {
+        let responds = has_stayed_up && self.side.http.responds_within(RECOVERY_TIMEOUT);
+        let is_ready = responds && self.side.is_ready();
+        self.is_write_only = responds && !is_ready && self.side.checks_mirrors;
+        if is_ready {
             (self.down_since_ms, self.since_ms) = (None, now_ms);
             return;
         }
@@ -619,10 +635,20 @@ impl ServerState<'_> {
         self.records.retain(|name, records| {
             if let Some(list) = lists.get_mut(name) {
                 copies::mark_unmarked(list, records, side_name, now_ms);
-                copies::prune_records(list, records, now_ms);
+                copies::observe(list, records, self.since_ms, now_ms);
             }
             !records.is_empty()
         });
+    }
+
+    /// The copies as they were registered. They stand in for the lists of an unready node, whose
+    /// cluster would otherwise lose its mirrors.
+    fn recorded_lists(&self, names: &BTreeSet<ServiceName>) -> HashMap<ServiceName, Vec<Instance>> {
+        let copies = |name| {
+            let records = self.records.get(name).into_iter().flat_map(Records::values);
+            records.filter_map(CopyRecord::live_copy).cloned().collect()
+        };
+        names.iter().map(|name| (name.clone(), copies(name))).collect()
     }
 
     /// Updates the instances that clients have registered here.

@@ -34,7 +34,8 @@ fn round(
     listed: &[Instance],
     now_ms: u64,
 ) -> Vec<CopyStep> {
-    prune_records(listed, records, now_ms);
+    let listed = &mut listed.to_vec();
+    observe(listed, records, 0, now_ms);
     let planned = plan_steps(originals.iter().copied(), listed, records, "new", now_ms);
     for step in &planned {
         let form = matches!(step, CopyStep::Register { .. }).then_some(CopyForm::Full);
@@ -47,7 +48,7 @@ fn round(
 fn copy_is_registered_renewed_and_removed() {
     let (one, records) = (instance(1), &mut Records::new());
     assert_eq!(round(records, &[&one], &[], 0), create_step(&one));
-    assert_eq!(round(records, &[&one], &[], 0), create_step(&one), "the list lags");
+    assert_eq!(round(records, &[&one], &[], 0), [], "the list lags");
     assert_eq!(round(records, &[&one], &[full_copy(&one)], 1), []);
     assert_eq!(
         round(records, &[&one], &[full_copy(&one)], HEARTBEAT_INTERVAL_MS),
@@ -61,32 +62,52 @@ fn copy_is_registered_renewed_and_removed() {
 }
 
 #[test]
-fn an_unconditional_removal_waits_until_the_copy_has_failed_to_expire() {
+fn a_copy_that_fails_to_expire_is_a_clients_while_it_is_healthy() {
     let (one, records) = (instance(1), &mut Records::new());
     round(records, &[&one], &[], 0);
-    round(records, &[&one], &[full_copy(&one)], HEARTBEAT_INTERVAL_MS);
-    let (record, overdue_ms) = (&records[&one.key()], HEARTBEAT_INTERVAL_MS + EXPIRED_MS);
-    assert!(record.may_be_removed(true, HEARTBEAT_INTERVAL_MS));
-    assert_eq!(
-        [overdue_ms - 1, overdue_ms].map(|ms| record.may_be_removed(false, ms)),
-        [false, true]
-    );
+    let mut is_clients = |healthy, up_since_ms, now_ms| {
+        let mut listed = [Instance { healthy, ..full_copy(&one) }];
+        observe(&mut listed, records, up_since_ms, now_ms);
+        listed[0] == one
+    };
+    assert!(!is_clients(true, 0, EXPIRED_MS - 1));
+    assert!(!is_clients(true, 1, EXPIRED_MS), "the server hung");
+    assert!(!is_clients(false, 0, EXPIRED_MS), "the server has expiry turned off");
+    assert!(is_clients(true, 0, EXPIRED_MS));
+    assert!(is_clients(true, 10 * REMOVED_TTL_MS, 10 * REMOVED_TTL_MS));
+    assert!(!is_clients(false, 0, 10 * REMOVED_TTL_MS));
 }
 
 #[test]
-fn an_unmarked_copy_is_never_removed_and_is_a_clients_if_it_stays_healthy() {
+fn an_unhealthy_copy_that_recovers_by_itself_is_a_clients() {
+    let (dead, records) = (Instance { healthy: false, ..instance(1) }, &mut Records::new());
+    round(records, &[&dead], &[], 0);
+    round(records, &[&dead], &[full_copy(&dead)], LIST_LAG_MS);
+    assert_eq!(round(records, &[&dead], &[full_copy(&instance(1))], 2 * LIST_LAG_MS), []);
+    assert!(records[&dead.key()].is_claimed());
+}
+
+#[test]
+fn a_copy_in_another_cluster_is_replaced() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let moved = Instance { cluster: "other".to_owned(), ..instance(1) };
+    round(records, &[&one], &[], 0);
+    assert_eq!(round(records, &[&moved], &[full_copy(&one)], 1)[..1], register_step(&moved, false));
+}
+
+#[test]
+fn an_unmarked_copy_is_a_clients_if_it_stays_healthy() {
     let (one, records) = (instance(1), &mut Records::new());
     let [step] = register_step(&one, false);
     record_step(records, step, Some(CopyForm::Unmarked), "new", 0);
-    assert!(!records[&one.key()].may_be_removed(true, EXPIRED_MS));
     let mut is_mirror = |healthy, now_ms| {
         let mut listed = [Instance { healthy, ..instance(1) }];
         mark_unmarked(&mut listed, records, "new", now_ms);
-        prune_records(&listed, records, now_ms);
+        observe(&mut listed, records, 0, now_ms);
         is_copy(&listed[0])
     };
     assert!(is_mirror(true, EXPIRED_MS - 1) && is_mirror(false, EXPIRED_MS));
-    assert!(is_mirror(true, 2 * EXPIRED_MS));
+    assert!(!is_mirror(true, 2 * EXPIRED_MS));
     assert!(!is_mirror(true, 2 * EXPIRED_MS + LIST_LAG_MS));
 }
 
@@ -182,6 +203,6 @@ fn the_heartbeat_settings_of_a_client_do_not_apply_to_its_copy() {
     quick.metadata.insert("preserved.heart.beat.timeout".to_owned(), "300".to_owned());
     let copy = full_copy(&quick);
     assert_eq!(copy.metadata["preserved.heart.beat.timeout"], "24000");
-    assert!(!copy.metadata.contains_key("preserved.heart.beat.interval"));
+    assert!(matches_interval(&copy, 5_003) && !matches_interval(&copy, 100));
     assert_eq!(original(&copy).metadata, instance(1).metadata);
 }
