@@ -2,10 +2,12 @@
 
 use super::resource::{Resource, ResourceKind, for_service};
 use super::{Identities, Subject};
-use crate::config::class::MCP_SERVICE_GROUP;
 use crate::key::{PUBLIC, ServiceKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The group of the services with the endpoints of MCP servers, which are named `NAME::VERSION`.
+pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
 
 /// Selects data IDs within a group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

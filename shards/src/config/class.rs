@@ -4,8 +4,7 @@
 pub const AI_RECORD_GROUP: &str = "nacre-ai-record";
 pub const AI_CONTENT_GROUP: &str = "nacre-ai-content";
 
-/// The group of the services with the endpoints of MCP servers, which are named `NAME::VERSION`.
-pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
+pub use crate::auth::private::MCP_SERVICE_GROUP;
 
 /// The groups of internal configs, sorted.
 pub const INTERNAL_GROUPS: [&str; 2] = [AI_CONTENT_GROUP, AI_RECORD_GROUP];
