@@ -109,6 +109,7 @@ fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigg
     let held = proxy.hold(request);
     trigger(&new);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
+    assert_eq!(state(&old, 1), json!([true, true, 1.0]), "an earlier request changed the copy");
     delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
     drop(handle);
