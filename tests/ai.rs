@@ -17,4 +17,5 @@ mod publishers;
 mod registry;
 mod skill;
 mod storage;
+mod subscriptions;
 mod support;

@@ -214,15 +214,12 @@ impl HomeState {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.on_changed(&mut self.cx, &service, view, turn);
             }
-            CoreReply::Watched { waiter, watch, body, differences } => {
+            CoreReply::Watched { waiter, watch, body, mut differences } => {
                 self.cx.conns.respond(waiter, body, turn);
-                let result = self.service_watches.on_watch_reply(
-                    &mut self.cx,
-                    waiter.conn,
-                    &watch,
-                    differences,
-                    turn,
-                );
+                let (cx, conn) = (&mut self.cx, waiter.conn);
+                fuzzy::visibility::filter_services(cx, conn, &watch, &mut differences);
+                let result =
+                    self.service_watches.on_watch_reply(cx, conn, &watch, differences, turn);
                 self.close_on_error(result, turn);
             }
             CoreReply::NameChanged { service, change } => {
@@ -404,11 +401,13 @@ impl HomeState {
         }
     }
 
-    /// Rechecks withheld subscriptions and listeners if users, roles or permissions have changed.
+    /// Rechecks what is withheld or hidden if users, roles, permissions or scopes have changed.
     pub(crate) fn permissions_changed(&mut self) {
         if !self.cx.conns.observe_permissions(&mut self.cx.env) {
             return;
         }
+        self.service_watches.recheck_visibility(&mut self.cx);
+        self.config_watches.recheck_visibility(&mut self.cx);
         self.subscriptions.recheck_withheld();
         self.listeners.notifications_mut().recheck_withheld();
     }

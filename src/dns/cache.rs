@@ -225,16 +225,19 @@ impl NameCache {
         let name = Name { namespace, group, service };
         match self.shard_client.call(Call::FindByLabels { name }).await {
             CallResult::Services { mut services, .. } => {
-                if let Some(tables) = &self.tables {
-                    services.retain(|it| !tables.identities().load().is_private(&for_service(it)));
-                }
+                services.retain(|it| !self.is_private(it));
                 Ok(services)
             }
             _ => Err(()),
         }
     }
 
-    /// Watches a service for [`REFRESH_INTERVAL`]. Returns its last revision, or `None` on error.
+    fn is_private(&self, key: &ServiceKey) -> bool {
+        self.tables.as_ref().is_some_and(|it| it.identities().load().is_private(&for_service(key)))
+    }
+
+    /// Watches a service for [`REFRESH_INTERVAL`], or until it becomes private. Returns its last
+    /// revision, or `None` on error.
     async fn watch(&self, at: u32, key: &ServiceKey, mut after: u64) -> Option<u64> {
         let mut timeout = std::pin::pin!(async {
             sleep(REFRESH_INTERVAL).await;
@@ -247,6 +250,7 @@ impl NameCache {
             let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
             match future::or(async { Some(next.await) }, timeout.as_mut()).await {
                 None => return Some(after),
+                Some(_) if self.is_private(key) => return Some(after),
                 Some(CallResult::View(view)) => {
                     after = view.revision;
                     let records = parse_records(view).await?;

@@ -263,6 +263,9 @@ fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
     assert_eq!([&other, &owner].map(lists), [false, true]);
     assert_eq!(access(&other), [false; 4]);
     assert_eq!(other.post("/v3/client/ai/mcp", &fields).status, 403, "the name is reserved");
-    owner.post("/v3/client/ai/mcp", &fields).data();
-    assert!(lists(&other), "a new server is public");
+    node.admin(0).post("/v3/client/ai/mcp", &fields).data();
+    assert_eq!([&other, &owner].map(lists), [false, true], "the scope and the owner stay");
+    owner.put("/v3/admin/ai/mcp/scope", &[namespace, scope[1], ("scope", "PUBLIC")]).data();
+    owner.delete("/v3/admin/ai/mcp", &scope[..2]).data();
+    other.post("/v3/client/ai/mcp", &fields).data();
 }

@@ -467,7 +467,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
 }
 
-/// An anonymous stream receives the service of an MCP server only once that server is public.
+/// An anonymous stream receives the service of an MCP server only while that server is public.
 fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
     let server = nacre_shards::config::entry::url_encode(server);
@@ -500,6 +500,23 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     anonymous.ack(&response, &[]);
     send("PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PUBLIC");
     wait_for_endpoint(&mut anonymous);
+
+    let name = clusters(&open(&[]).next()).into_iter().find(|it| it.contains("|81|")).unwrap();
+    let open_endpoints = |credentials: &[(&str, &str)]| {
+        let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
+        stream.subscribe(ENDPOINTS, &[&name]);
+        stream
+    };
+    let count = |stream: &mut Stream<DiscoveryResponse>| endpoints(&stream.next())[&name].len();
+    let reader = auth.user("reader", "dev:*:*", "r");
+    let mut streams = [open_endpoints(&[]), open_endpoints(&[("accesstoken", &reader)])];
+    assert_eq!(streams.each_mut().map(count), [1, 1]);
+    for (scope, expected) in [("PRIVATE", 0), ("PUBLIC", 1)] {
+        send("PUT", "admin/ai/mcp/scope", &format!("mcpName=m&scope={scope}"));
+        assert_eq!(streams.each_mut().map(count), [expected; 2], "{scope}");
+        assert_eq!(has_endpoint(&anonymous.next()), expected == 1, "{scope}");
+        assert_eq!(count(&mut open_endpoints(&[])), expected, "after a reconnect: {scope}");
+    }
 }
 
 /// The target clusters of a response's routes, in order.

@@ -10,17 +10,19 @@
 
 pub mod delivery;
 pub mod patterns;
+pub mod visibility;
 
 use crate::auth::ResourceKind;
+use crate::auth::private::may_be_private;
 use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::for_service;
-use crate::config::class::MCP_SERVICE_GROUP;
 use crate::containers::slab::END;
 use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming, PatternWatch, Payload};
 use crate::home::fuzzy::patterns::Patterns;
+use crate::home::fuzzy::visibility::may_disclose;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
@@ -41,7 +43,7 @@ use std::num::NonZeroU64;
 
 /// A module that has fuzzy watches: naming or config.
 pub trait FuzzyModule {
-    type Name: Name;
+    type Name: Name + Ord;
     /// The kind of resource that permissions are checked for.
     const KIND: ResourceKind;
 
@@ -51,8 +53,14 @@ pub trait FuzzyModule {
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn on_watch_ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
-    /// Returns true if this change of a watched name may be sent to the connection in this slot.
-    fn may_disclose(cx: &mut Context, slot: u32, name: &Self::Name, change: NameChange) -> bool;
+    /// Whether the name could belong to a private AI resource that this connection must not see.
+    fn may_be_hidden(cx: &Context, slot: u32, name: &Self::Name) -> bool;
+    /// False if [`Self::may_be_hidden`] holds and the connection's user may not read the name.
+    fn is_visible(cx: &Context, slot: u32, name: &Self::Name) -> bool;
+    /// Whether the name is known to be deleted, although its watchers may not have been notified.
+    fn is_deleted(_: &Context, _: &Self::Name) -> bool {
+        false
+    }
     fn sync_message(request_id: u64, sync: &FuzzySync<'_, Self::Name>) -> Body;
     fn change_message(request_id: u64, name: &Self::Name, change: NameChange) -> Body;
 }
@@ -96,10 +104,12 @@ impl FuzzyModule for Services {
         cx.env.queues.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
     }
 
-    /// Withholds the services of other users' private MCP servers.
-    fn may_disclose(cx: &mut Context, slot: u32, service: &ServiceKey, _: NameChange) -> bool {
-        service.group() != MCP_SERVICE_GROUP
-            || !cx.conns.has_user(slot)
+    fn may_be_hidden(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
+        may_be_private(service) && cx.conns.has_user(slot)
+    }
+
+    fn is_visible(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
+        !Self::may_be_hidden(cx, slot, service)
             || cx.conns.may_read(cx.conns.at(slot), &cx.env.config_tables, &for_service(service))
     }
 
@@ -191,22 +201,18 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Handles the directory core's reply to a watch request: queues the messages for the client.
+    /// Queues the first messages of a watch. `differences` must not add a hidden name.
     pub(crate) fn on_watch_reply(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
         watch: &Watch,
-        mut differences: Vec<(M::Name, NameChange)>,
+        differences: Vec<(M::Name, NameChange)>,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
         if cx.env.phase == Phase::Stopping || cx.conns.get(conn).is_none() {
             return Ok(());
         }
-        // Deletions need no permission check: they only list names that the client sent.
-        differences.retain(|(name, change)| {
-            *change == NameChange::Deleted || M::may_disclose(cx, conn.slot, name, *change)
-        });
         let timing = M::timing(&cx.env.settings);
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
         if fuzzy.position(&watch.pattern).is_none() {
@@ -259,7 +265,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             && let Some((slot, name, change)) = self.patterns.next_change()
         {
             *left -= 1;
-            if M::may_disclose(cx, slot, &name, change)
+            if may_disclose::<M>(cx, slot, &name, change)
                 && let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
             {
                 fuzzy.queue_change(&name, change, turn.run_time_ms);
@@ -289,6 +295,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let now_ms = turn.run_time_ms;
         let Some(conn) = cx.conns.table().key_at(slot) else { return Ok(()) };
         self.end_forbidden(cx, conn, turn);
+        self.update_visibility(cx, slot, left, now_ms)?;
         let connection = cx.conns.at_mut(slot).expect("looked at above");
         if connection.congested {
             return Ok(());

@@ -145,6 +145,14 @@ impl View {
         view
     }
 
+    /// The same revision as a reader sees it from whom the service is hidden.
+    pub fn without_instances(&self) -> Self {
+        let Self { revision, cache_ms, ref service, .. } = *self;
+        // Nothing is hashed.
+        let hasher = &RandomState::with_seeds(0, 0, 0, 0);
+        Self::build(&Frame { service, revision, cache_ms, metadata: None, hasher }, [].iter())
+    }
+
     pub fn service(&self) -> &ServiceKey {
         &self.service
     }

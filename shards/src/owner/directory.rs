@@ -5,6 +5,7 @@
 //! notified. If it changes again before their queues have capacity, only the latest change is sent;
 //! Nacos merges by (client, service) too.
 
+use crate::auth::private::may_be_private;
 use crate::key::{ConnKey, Core, Home, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
 use crate::message::CoreReply;
@@ -408,13 +409,14 @@ fn candidates<'a>(
 
 /// Returns the changes to send to a client: names that it lacks, then names that no longer exist. A
 /// `full` set may be incomplete, so then no name is reported as deleted (`naming.md` 8.3).
+/// Names that could be private are always included, because the home core decides about them.
 fn differences(
     matched: &BTreeSet<ServiceKey>,
     known: &[Box<str>],
     full: bool,
 ) -> Vec<(ServiceKey, NameChange)> {
     let known: BTreeSet<&str> = known.iter().map(|key| &**key).collect();
-    let missing = matched.iter().filter(|key| !known.contains(key.text()));
+    let missing = matched.iter().filter(|key| !known.contains(key.text()) || may_be_private(key));
     let mut list: Vec<_> = missing.map(|key| (key.clone(), NameChange::Added)).collect();
     if !full {
         let deleted = known.iter().filter_map(|text| parse_key(text));

@@ -195,6 +195,7 @@ impl ReplicatedView {
 
     /// Ends expired claims, and removes unused settings and overrides. Called on every tick.
     pub(super) fn maintain(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
+        cx.services.announce_scopes(cx.now, cx.env);
         self.expire_claims(cx);
         let is_due = |since_ms| cx.now.tick_ms >= since_ms + cx.env.rules.expired_metadata_ms;
         let may_delete = self.cleanup_since_ms.is_some_and(is_due);

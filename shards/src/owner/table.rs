@@ -4,6 +4,7 @@
 //! quota ledger, the Distro digests, the unsaved changes and the journal in the same step, and
 //! queues the notifications of home cores, polling clients and the directory core.
 
+use crate::auth::private::may_be_private;
 use crate::budget::quota::account;
 use crate::budget::usage::Ledger;
 use crate::config::table::Tables;
@@ -30,8 +31,11 @@ use crate::owner::listing::Listing;
 use crate::owner::unsaved::Unsaved;
 use crate::time::Now;
 use std::collections::VecDeque;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
+
+/// Services that [`ServiceTable::announce_scopes`] visits per tick.
+const SCOPE_VISITS_PER_TICK: usize = 8_192;
 
 #[derive(Debug)]
 pub struct ServiceTable {
@@ -47,6 +51,8 @@ pub struct ServiceTable {
     distro: Option<Exchange>,
     unsaved: Unsaved,
     events: EventRecorder,
+    /// The identity epoch of the current pass of [`Self::announce_scopes`], and the slots left.
+    scope_pass: (u64, Range<u32>),
 }
 
 /// Read-only lookups.
@@ -75,6 +81,13 @@ struct ChangeQueues {
 }
 
 impl ChangeQueues {
+    /// Like [`Self::record`] without a change, so the cleanup of an empty service is not delayed.
+    fn reissue(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        let changed_ms = service.changed_ms;
+        self.record(now, id, service);
+        service.changed_ms = changed_ms;
+    }
+
     /// Bumps a service's revision and queues it for interested home cores and polling clients.
     fn record(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.mark_changed(now.tick_ms, now.unix_ms.max(self.floor + 1));
@@ -112,6 +125,7 @@ impl ServiceTable {
             distro: None,
             unsaved: Unsaved::default(),
             events: EventRecorder::new(env.core, env.hasher.clone()),
+            scope_pass: (0, 0..0),
         }
     }
 
@@ -213,10 +227,24 @@ impl ServiceTable {
         // The floor stands in for the clock of a peer that is ahead.
         let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
-            let changed_ms = service.changed_ms;
-            self.changes.record(now, id, service);
-            // The publishers are the same, so the cleanup of an empty service is not postponed.
-            service.changed_ms = changed_ms;
+            self.changes.reissue(now, id, service);
+        }
+    }
+
+    /// Gives the services of MCP servers a new revision after scopes or users have changed. A
+    /// subscriber may have lost or regained their endpoints, and ignores a revision that it has.
+    pub fn announce_scopes(&mut self, now: Now, env: &Environment) {
+        let epoch = env.tables.identities().load().epoch();
+        if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
+            self.scope_pass = (epoch, 0..self.services.slots());
+        }
+        for slot in self.scope_pass.1.by_ref().take(SCOPE_VISITS_PER_TICK) {
+            let found = self.services.at(slot).filter(|it| may_be_private(&it.key));
+            if let Some(id) = found.and_then(|it| self.services.find(&it.key))
+                && let Some(service) = self.services.get(id)
+            {
+                self.changes.reissue(now, id, service);
+            }
         }
     }
 

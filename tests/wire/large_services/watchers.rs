@@ -74,9 +74,7 @@ fn watchers_on_one_connection_all_get_large_updates() {
 /// Each filter needs its own encoded message, and together the messages exceed the memory limit.
 #[test]
 fn subscribers_with_different_filters_wait_for_memory() {
-    // Use one shard: at this memory limit, a list that another core is encoding can exceed the
-    // headroom for backlogs.
-    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB", "-D", "nacre.shards=1"]);
+    let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB", "-D", "nacre.shards=2"]);
     let (provider, padding) = (client(&server), "x".repeat(900));
     let batch: Vec<_> =
         (1..=1_000).map(|port| instance("10.0.0.1", port, &[("p", &padding)])).collect();

@@ -7,6 +7,7 @@
 pub mod scan;
 
 use crate::config::table::Tables;
+use crate::home::fuzzy::visibility::SCOPED_NAMES_MAX;
 use crate::key::{ConfigKey, ConfigName, SLOTS};
 use crate::limits::SCAN_SLOTS_PER_TURN;
 use crate::message::waiter::Waiter;
@@ -41,6 +42,8 @@ pub struct Scan {
     next_slot: u32,
     /// The matching configs. The scan stops once they exceed the limit.
     matches: BTreeSet<ConfigKey>,
+    /// The matching configs of other users' private resources. They do not count toward the limit.
+    hidden: Vec<ConfigKey>,
 }
 
 impl Scan {
@@ -49,8 +52,12 @@ impl Scan {
         while self.next_slot < end {
             let slot = tables.slot(self.next_slot);
             let formal = slot.entries().iter().filter(|entry| entry.formal.is_some());
-            for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
-                self.matches.insert(entry.key.clone());
+            for entry in formal.filter(|it| self.pattern.matches(&it.key)) {
+                if is_visible(&entry.key) {
+                    self.matches.insert(entry.key.clone());
+                } else if self.hidden.len() <= SCOPED_NAMES_MAX {
+                    self.hidden.push(entry.key.clone());
+                }
             }
             self.next_slot += 1;
             if self.matches.len() > max {

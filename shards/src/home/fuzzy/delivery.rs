@@ -7,7 +7,7 @@ use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
 use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
 use crate::response::naming::{FuzzySync, SyncKind};
 use crate::wheel::{NO_TICK, Tick};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
 /// Limits and delays of a module's messages, as in Nacos.
@@ -38,9 +38,10 @@ pub struct ConnWatches<N> {
     /// Names that the client has and this node lacks. Their deletion is withheld until a
     /// verification round succeeds.
     unverified: Vec<N>,
-    /// Possibly private names that the client was allowed to see. Permissions cannot be checked for
-    /// a deleted name, so only deletions of these names are sent.
-    pub(crate) disclosed: BTreeSet<N>,
+    /// The matching names that could be private, and whether each was disclosed to the client.
+    pub(super) scoped: BTreeMap<N, bool>,
+    /// Scopes or users have changed since `scoped` was checked.
+    pub(super) needs_recheck: bool,
     pub(super) timer: Tick,
     /// True while the connection is queued in [`Patterns`](crate::home::fuzzy::patterns::Patterns).
     pub(super) queued: bool,
@@ -48,8 +49,16 @@ pub struct ConnWatches<N> {
 
 impl<N> Default for ConnWatches<N> {
     fn default() -> Self {
-        let (watches, deliveries, unverified, disclosed) = Default::default();
-        Self { watches, deliveries, unverified, disclosed, timer: NO_TICK, queued: false }
+        let (watches, deliveries, unverified, scoped, needs_recheck) = Default::default();
+        Self {
+            watches,
+            deliveries,
+            unverified,
+            scoped,
+            needs_recheck,
+            timer: NO_TICK,
+            queued: false,
+        }
     }
 }
 
@@ -108,7 +117,7 @@ impl<N> Delivery<N> {
     }
 }
 
-impl<N: Name> ConnWatches<N> {
+impl<N: Name + Ord> ConnWatches<N> {
     pub fn patterns(&self) -> impl Iterator<Item = &str> {
         self.watches.iter().map(|watch| &*watch.pattern)
     }
@@ -131,6 +140,7 @@ impl<N: Name> ConnWatches<N> {
             Payload::Sync(sync) => *sync.pattern != *removed.pattern,
             Payload::Change { name, .. } => remaining.iter().any(|pattern| pattern.matches(name)),
         });
+        self.scoped.retain(|name, _| remaining.iter().any(|pattern| pattern.matches(name)));
         removed.active
     }
 

@@ -72,6 +72,11 @@ impl<N: Name> Patterns<N> {
         self.records.iter().map(|(_, record)| record.pattern.namespace())
     }
 
+    /// The connection slot of every watch.
+    pub fn watchers(&self) -> Vec<u32> {
+        self.records.iter().flat_map(|(_, record)| &record.watchers).copied().collect()
+    }
+
     pub fn has(&self, text: &str) -> bool {
         self.by_text.contains_key(text)
     }

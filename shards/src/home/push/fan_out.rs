@@ -22,11 +22,13 @@ use crate::response;
 use crate::settings::PlantedBug;
 
 impl<M: PushModule> Subscriptions<M> {
-    /// Returns whether the subscriber may read the topic; if not, marks the subscription withheld.
+    /// Returns whether the subscriber may get a push; if not, marks the subscription withheld.
     pub(crate) fn may_be_pushed(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
         let connection = cx.conns.at(self.records[index].conn);
-        if cx.conns.may_read(connection, &cx.env.config_tables, &M::resource(key)) {
+        if cx.conns.may_read(connection, &cx.env.config_tables, &M::resource(key))
+            || M::is_withdrawn(cx, self.records[index].conn, key)
+        {
             return true;
         }
         let subscription = &mut self.records[index];

@@ -71,6 +71,11 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
         true
     }
 
+    /// Whether a subscriber that may not read the topic still gets a push, which empties its copy.
+    fn is_withdrawn(_: &Context, _slot: u32, _: &Self::Name) -> bool {
+        false
+    }
+
     /// Called before a push updates the subscription. Returns whether another push must follow.
     fn before_push(
         all: &mut Subscriptions<Self>,

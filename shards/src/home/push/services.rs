@@ -13,7 +13,7 @@ use crate::containers::intern::Interner;
 use crate::counts::{Counters, Deliveries};
 use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
-use crate::home::fuzzy::Services;
+use crate::home::fuzzy::{FuzzyModule, Services};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{FanOut, Stage};
 use crate::home::push::{Subscriptions, id};
@@ -80,6 +80,11 @@ impl PushModule for Services {
         settings.push_delay_ms.is_none()
     }
 
+    fn is_withdrawn(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
+        let hidden = cx.conns.hidden_items(&cx.env, slot, service.namespace());
+        hidden.is_some_and(|it| it.has_service(service))
+    }
+
     /// A change that is pushed before the delayed first push may overtake the subscribe response
     /// inside the client. Some SDKs then keep the older list, so their delayed push is still sent.
     fn before_push(
@@ -98,7 +103,11 @@ impl PushModule for Services {
         let state = &mut all.topics[subscription.topic].state;
         let view = state.view.as_ref().expect("a service without a state has no revision");
         cx.env.counters.pushes_empty += u64::from(view.is_empty());
-        let info = state.bodies.get(view, all.filters.get(subscription.client));
+        let filter = all.filters.get(subscription.client);
+        let info = match Self::is_visible(cx, subscription.conn, view.service()) {
+            true => state.bodies.get(view, filter),
+            false => view.without_instances().body(filter),
+        };
         if info.is_unique() {
             all.copied_bytes += info.len();
         }

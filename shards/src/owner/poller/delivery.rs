@@ -1,5 +1,6 @@
 //! Connects the subscriptions of polling clients to their services, and sends their datagrams.
 
+use crate::auth::private;
 use crate::auth::resource::for_service;
 use crate::auth::{Action, Subject};
 use crate::config::table::Tables;
@@ -7,7 +8,7 @@ use crate::key::ServiceKey;
 use crate::limits::{DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX};
 use crate::message::call::Poller;
 use crate::message::effect::Effect;
-use crate::naming::services::{Service, ServiceId};
+use crate::naming::services::Service;
 use crate::naming::view::Filter;
 use crate::owner::context::Context;
 use crate::owner::poller::{AddOutcome, Pollers, ReadyPoller};
@@ -63,28 +64,32 @@ impl Pollers {
         }
         let tables = &cx.env.tables;
         // Subscriptions to one service are adjacent and mostly share a filter, so reuse the list.
-        let mut last: Option<(ServiceId, Box<str>, u64, Bytes)> = None;
+        let mut last: Option<(_, Box<str>, u64, Bytes)> = None;
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
             let Some(ready) = self.next_ready() else { return false };
             let ReadyPoller { at, service: id, to, filter, user } = ready;
-            if cx.services.get(id).is_none_or(|service| !may_read(tables, user, service)) {
+            let Some(service) = cx.services.get(id) else { continue };
+            let is_denied = !may_read(tables, user, service);
+            if is_denied && !private::is_hidden(&tables.identities().load(), user, &service.key) {
                 continue;
             }
             let clusters = filter.clusters.as_deref().unwrap_or("");
-            let same = last.as_ref().filter(|last| last.0 == id && *last.1 == *clusters);
+            let same = last.as_ref().filter(|it| it.0 == (id, is_denied) && *it.1 == *clusters);
             let (number, list) = match same {
                 Some((.., number, list)) => (*number, list.clone()),
                 None => {
                     let context = cx.env.view_context();
-                    let Some(service) = cx.services.get(id) else { continue };
                     let Some(view) = service.view_to_push(cx.now.tick_ms, context) else {
                         self.put_back(at);
                         return true;
                     };
-                    let list = view.grouped_body(filter);
+                    let list = match is_denied {
+                        true => view.without_instances().grouped_body(filter),
+                        false => view.grouped_body(filter),
+                    };
                     let clusters = clusters.into();
                     let number = self.next_number(cx.now.unix_ms);
-                    last = Some((id, clusters, number, list.clone()));
+                    last = Some(((id, is_denied), clusters, number, list.clone()));
                     (number, list)
                 }
             };

@@ -11,6 +11,7 @@ use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::env::Env;
 use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming};
+use crate::home::fuzzy::visibility::may_disclose;
 use crate::home::fuzzy::{Configs, FuzzyModule, FuzzyWatches, watches_mut};
 use crate::home::turn::Turn;
 use crate::key::{ConfigKey, ConnKey, SLOTS};
@@ -54,17 +55,16 @@ impl FuzzyModule for Configs {
     /// No other core holds state for the watch.
     fn on_watch_ended(_: &mut Context, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
 
-    fn may_disclose(cx: &mut Context, slot: u32, key: &ConfigKey, change: NameChange) -> bool {
-        if !cx.conns.may_be_hidden(slot, key) {
-            return true;
-        }
-        let is_visible = cx.conns.is_visible(&cx.env, slot, key);
-        let Some(fuzzy) = watches_mut::<Self>(&mut cx.conns, slot) else { return false };
-        if change == NameChange::Deleted {
-            return fuzzy.disclosed.remove(key);
-        }
-        fuzzy.disclosed.extend(is_visible.then(|| key.clone()));
-        is_visible
+    fn may_be_hidden(cx: &Context, slot: u32, key: &ConfigKey) -> bool {
+        cx.conns.may_be_hidden(slot, key)
+    }
+
+    fn is_visible(cx: &Context, slot: u32, key: &ConfigKey) -> bool {
+        cx.conns.is_visible(&cx.env, slot, key)
+    }
+
+    fn is_deleted(cx: &Context, key: &ConfigKey) -> bool {
+        !exists(&cx.env.config_tables, key)
     }
 
     fn sync_message(request_id: u64, sync: &FuzzySync<'_, ConfigKey>) -> Body {
@@ -110,6 +110,7 @@ impl Scans {
             is_resync,
             next_slot: 0,
             matches: found,
+            hidden: Vec::new(),
         });
         Ok(None)
     }
@@ -179,11 +180,12 @@ impl Scans {
             self.queue.push_back(scan);
             return Ok(());
         }
-        let Scan { waiter, watch, pattern, is_resync, matches: mut found, .. } = scan;
+        let Scan { waiter, watch, pattern, is_resync, matches: mut found, hidden, .. } = scan;
+        found.extend(hidden);
         // Drop configs deleted during the scan: their deletion may already have been pushed.
         found.retain(|key| {
             exists(&cx.env.config_tables, key)
-                && Configs::may_disclose(cx, slot, key, NameChange::Added)
+                && may_disclose::<Configs>(cx, slot, key, NameChange::Added)
         });
         let is_truncated = found.len() > max;
         while found.len() > max {
@@ -216,8 +218,13 @@ impl Scans {
         // A client that restarts its synchronisation discards what it received before the response,
         // so pending changes are sent again.
         let tables = cx.env.config_tables.clone();
+        let hidden = cx.conns.hidden_items(&cx.env, slot, pattern.namespace());
         let current = |key: &ConfigKey| {
-            let change = if exists(&tables, key) { NameChange::Added } else { NameChange::Deleted };
+            let name = key.name();
+            let is_hidden =
+                hidden.as_ref().is_some_and(|it| it.has_config(name.group, name.data_id));
+            let is_listed = exists(&tables, key) && !is_hidden;
+            let change = if is_listed { NameChange::Added } else { NameChange::Deleted };
             pattern.matches(key).then_some(change)
         };
         watches.refresh(cx, waiter.conn, current, turn);

@@ -1,6 +1,7 @@
 //! Withholds pushes from users who lost the permission, and resumes them.
 
 use super::ConnectionUsers;
+use crate::auth::private::HiddenItems;
 use crate::auth::resource::{Action, Resource};
 use crate::auth::subject::Subject;
 use crate::config::table::Tables;
@@ -49,6 +50,18 @@ impl ConnectionUsers {
 }
 
 impl Connections {
+    /// The items of a namespace that are hidden from this connection's user, if there are any.
+    pub(crate) fn hidden_items(
+        &self,
+        env: &Env,
+        slot: u32,
+        namespace: &str,
+    ) -> Option<HiddenItems> {
+        let connection = self.at(slot).filter(|it| it.user != END)?;
+        let user = self.connection_users.users.get(connection.user);
+        env.config_tables.identities().load().hidden_items(user, namespace)
+    }
+
     /// Whether permissions changed since the last call. If so, starts a scan for revoked users.
     pub(crate) fn observe_permissions(&mut self, env: &mut Env) -> bool {
         let epoch = env.config_tables.identities().load().epoch();

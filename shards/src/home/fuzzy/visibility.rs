@@ -1,0 +1,137 @@
+//! Keeps the names of private AI resources out of other users' fuzzy watches.
+//!
+//! A connection remembers each matching name that could be private, and whether its client has it.
+//! A change of scope then reaches the client as a deletion or an addition.
+
+use crate::auth::private::may_be_private;
+use crate::home::conns::Close;
+use crate::home::context::Context;
+use crate::home::fuzzy::{FuzzyModule, FuzzyWatches, Services, watches_mut};
+use crate::key::{ConnKey, ServiceKey};
+use crate::naming::fuzzy::{NameChange, Watch};
+use std::collections::BTreeSet;
+
+/// A connection that remembers this many names adds no hidden one. If such a name becomes public,
+/// the client receives it with its next watch request.
+pub(crate) const SCOPED_NAMES_MAX: usize = 4_096;
+
+/// Checking this many names costs about as much as one push.
+const NAMES_PER_PUSH: usize = 16;
+
+/// Records a change of a watched name. Returns true if it may be sent to the connection.
+pub(crate) fn may_disclose<M: FuzzyModule>(
+    cx: &mut Context,
+    slot: u32,
+    name: &M::Name,
+    change: NameChange,
+) -> bool {
+    if !M::may_be_hidden(cx, slot, name) {
+        return true;
+    }
+    let is_visible = M::is_visible(cx, slot, name);
+    let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return false };
+    if change == NameChange::Deleted {
+        return fuzzy.scoped.remove(name) == Some(true);
+    }
+    if is_visible || fuzzy.scoped.len() < SCOPED_NAMES_MAX {
+        *fuzzy.scoped.entry(name.clone()).or_default() |= is_visible;
+    } else {
+        cx.env.counters.rejections.fuzzy_watches += 1;
+    }
+    is_visible
+}
+
+/// Filters the directory core's reply to a watch request, which adds every name that could be
+/// private, even if the client has it. A hidden name is reported like a missing one.
+pub(crate) fn filter_services(
+    cx: &mut Context,
+    conn: ConnKey,
+    watch: &Watch,
+    differences: &mut Vec<(ServiceKey, NameChange)>,
+) {
+    let is_watched = cx.conns.get(conn).is_some()
+        && watches_mut::<Services>(&mut cx.conns, conn.slot)
+            .is_some_and(|it| it.position(&watch.pattern).is_some());
+    if !is_watched {
+        return differences.clear();
+    }
+    let known: BTreeSet<&str> = watch.known.iter().map(|key| &**key).collect();
+    differences.retain_mut(|(name, change)| {
+        if *change == NameChange::Deleted || !may_be_private(name) {
+            return true;
+        }
+        let is_visible = may_disclose::<Services>(cx, conn.slot, name, *change);
+        *change = presence(is_visible);
+        is_visible != known.contains(name.text())
+    });
+}
+
+fn presence(is_visible: bool) -> NameChange {
+    if is_visible { NameChange::Added } else { NameChange::Deleted }
+}
+
+impl<M: FuzzyModule> FuzzyWatches<M> {
+    /// Schedules [`Self::update_visibility`], after scopes or users have changed.
+    pub(crate) fn recheck_visibility(&mut self, cx: &mut Context) {
+        for slot in self.patterns.watchers() {
+            if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
+                && !fuzzy.scoped.is_empty()
+            {
+                fuzzy.needs_recheck = true;
+                self.resume(cx, slot);
+            }
+        }
+    }
+
+    /// Queues a message for each name that has become hidden or visible.
+    pub(super) fn update_visibility(
+        &mut self,
+        cx: &mut Context,
+        slot: u32,
+        left: &mut usize,
+        now_ms: u64,
+    ) -> Result<(), Close> {
+        let fuzzy = watches_mut::<M>(&mut cx.conns, slot).filter(|it| it.needs_recheck);
+        let Some(mut scoped) = fuzzy.map(|it| std::mem::take(&mut it.scoped)) else {
+            return Ok(());
+        };
+        *left = left.saturating_sub(scoped.len().div_ceil(NAMES_PER_PUSH));
+        let mut changes = Vec::new();
+        for (name, is_disclosed) in &mut scoped {
+            let is_visible = M::is_visible(cx, slot, name) && !M::is_deleted(cx, name);
+            if std::mem::replace(is_disclosed, is_visible) != is_visible {
+                changes.push((name.clone(), presence(is_visible)));
+            }
+        }
+        let fuzzy = watches_mut::<M>(&mut cx.conns, slot).expect("found above");
+        (fuzzy.scoped, fuzzy.needs_recheck) = (scoped, false);
+        for (name, change) in changes {
+            fuzzy.queue_change(&name, change, now_ms);
+        }
+        self.close_on_overflow(cx, slot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::home::fixture::Fixture;
+    use crate::message::Message;
+    use crate::settings::Settings;
+
+    #[test]
+    fn hidden_names_are_limited_and_end_with_their_watch() {
+        let (mut bench, pattern) = (Fixture::new(Settings::default()), "public>>*>>*");
+        let conn = bench.client(1);
+        bench.handle(Message::Authenticated { conn, user: &"eve".into() });
+        let (cx, watches) = (&mut bench.home.cx, &mut bench.home.service_watches);
+        assert!(watches.watch(cx, conn, pattern).is_ok());
+        for number in 0..=SCOPED_NAMES_MAX {
+            let name = ServiceKey::from_valid("public", "mcp-endpoints", &format!("m::{number}"));
+            assert!(!may_disclose::<Services>(cx, conn.slot, &name, NameChange::Added));
+        }
+        assert_eq!(cx.env.counters.rejections.fuzzy_watches, 1);
+        watches.unwatch(cx, conn, pattern);
+        assert!(watches_mut::<Services>(&mut cx.conns, conn.slot).unwrap().scoped.is_empty());
+    }
+}
