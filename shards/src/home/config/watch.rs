@@ -9,6 +9,7 @@ pub mod scan;
 use crate::config::sharing::record::Kind;
 use crate::config::table::Tables;
 use crate::config::table::linked::config_name;
+use crate::home::fuzzy::visibility::SCOPED_NAMES_MAX;
 use crate::key::{ConfigKey, ConfigName, SLOTS};
 use crate::limits::SCAN_SLOTS_PER_TURN;
 use crate::message::waiter::Waiter;
@@ -47,6 +48,8 @@ pub struct Scan {
     rules_epoch: u64,
     /// The matching configs. The scan stops once they exceed the limit.
     matches: BTreeSet<ConfigKey>,
+    /// The matching configs of other users' private resources. They do not count toward the limit.
+    hidden: Vec<ConfigKey>,
 }
 
 impl Scan {
@@ -67,8 +70,12 @@ impl Scan {
                 let keys = names.into_iter().map(|name| ConfigKey::from_valid(config_name(name)));
                 self.matches.extend(keys.filter(|key| self.pattern.matches(key)));
             }
-            for entry in formal.filter(|it| self.pattern.matches(&it.key) && is_visible(&it.key)) {
-                self.matches.insert(entry.key.clone());
+            for entry in formal.filter(|it| self.pattern.matches(&it.key)) {
+                if is_visible(&entry.key) {
+                    self.matches.insert(entry.key.clone());
+                } else if self.hidden.len() <= SCOPED_NAMES_MAX {
+                    self.hidden.push(entry.key.clone());
+                }
             }
             self.next_slot += 1;
             if self.matches.len() > max {
