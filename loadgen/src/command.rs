@@ -5,6 +5,7 @@ mod loads;
 mod results;
 
 use clap::{Args, Parser, Subcommand};
+use nacre_loadgen::auth::Token;
 use nacre_loadgen::engine::interrupt;
 use nacre_loadgen::probe::Probe;
 use nacre_loadgen::report::Report;
@@ -17,6 +18,10 @@ use std::time::Duration;
 
 /// A node's gRPC port is its HTTP port plus this offset.
 const GRPC_OFFSET: u16 = 1_000;
+
+/// Secrets are not options, because result files record the command line.
+const PASSWORD_VARIABLE: &str = "NACRE_LOADGEN_PASSWORD";
+const TOKEN_VARIABLE: &str = "NACRE_LOADGEN_TOKEN";
 
 /// Sends load to a Nacos-compatible server, checks every response, and reports
 ///
@@ -33,6 +38,8 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
+    /// Mostly idle applications with services and configs, under deployments and config changes
+    Production(fleets::Production),
     /// Sends one kind of unary request, in a closed or open loop
     Unary(loads::Unary),
     /// Connects idle clients and measures the server's cost per client
@@ -86,6 +93,10 @@ struct CommonArgs {
     /// Use TLS. The server's certificate must name its IP and be signed by a CA in this PEM file
     #[arg(long, value_name = "AUTHORITY")]
     tls: Option<PathBuf>,
+    /// Log in over plain HTTP as this user, with the password in NACRE_LOADGEN_PASSWORD [default:
+    /// send the token in NACRE_LOADGEN_TOKEN, if it is set]
+    #[arg(long)]
+    username: Option<String>,
     /// Directory for the result files, one per run
     #[arg(long)]
     out: Option<PathBuf>,
@@ -140,6 +151,7 @@ impl Arguments {
     pub fn run(self) -> io::Result<bool> {
         interrupt::install_handler()?;
         match self.task {
+            Task::Production(arguments) => arguments.run(),
             Task::Unary(arguments) => arguments.run(),
             Task::Idle(arguments) => arguments.run(),
             Task::Fanout(arguments) => arguments.run(),
@@ -202,12 +214,23 @@ impl CommonArgs {
         Ok(clean)
     }
 
+    fn token(&self, grpc: SocketAddr) -> io::Result<Option<Token>> {
+        let Some(username) = &self.username else {
+            return Ok(std::env::var(TOKEN_VARIABLE).ok().map(Token::new));
+        };
+        let password = std::env::var(PASSWORD_VARIABLE)
+            .map_err(|_| io::Error::other(format!("--username requires {PASSWORD_VARIABLE}")))?;
+        let http = SocketAddr::new(grpc.ip(), grpc.port() - GRPC_OFFSET);
+        Token::log_in(http, username, &password).map(Some)
+    }
+
     fn target(&self, at: usize) -> io::Result<Target> {
         let address = &self.targets[at];
         let server = self.pids.get(at).map(|pid| Probe::parse(pid)).transpose()?;
         let target = Target {
             other_nodes: address.other_nodes.clone(),
             threads: self.threads.into(),
+            token: self.token(address.grpc)?,
             ..Target::new(&address.name, address.grpc)
         };
         let tls = self.tls.as_deref().map(|file| Tls::from_ca_file(file, address.grpc.ip()));

@@ -108,7 +108,8 @@ impl EventLoop {
         let all_clients = clients * target.team.size();
         Ok(Self {
             engine: Engine::new(clients)?,
-            script: Script::new(&target.address.to_string(), module),
+            script: Script::new(&target.address.to_string(), module)
+                .with_token(target.token.clone()),
             sessions: Vec::with_capacity(clients),
             tls: TlsLayer::new(target.tls.clone(), clients),
             links: Vec::with_capacity(clients),
@@ -423,6 +424,13 @@ impl EventLoop {
     pub fn is_ready(&self, client: u32) -> bool {
         let at = client as usize;
         at < self.links.len() && !self.links[at].closed && self.sessions[at].is_ready()
+    }
+
+    /// Whether a client is set up, and has neither a call in flight nor unsent output.
+    pub fn is_idle(&self, client: u32) -> bool {
+        self.is_ready(client)
+            && !self.is_sending(client)
+            && self.sessions[client as usize].calls_in_flight() == 0
     }
 
     /// Runs the event loop for `time`, or until Ctrl-C.

@@ -55,6 +55,9 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
     if target.tls.is_some() || !target.bind.is_empty() {
         return Err(io::Error::other("--driver h2 does not support --tls and --bind"));
     }
+    if target.token.is_some() {
+        return Err(io::Error::other("--driver h2 does not support authentication"));
+    }
     // Check first, because glommio panics without io_uring.
     engine::require_io_uring()?;
     let builder = LocalExecutorBuilder::new(Placement::Unbound);

@@ -3,6 +3,7 @@
 //! Uses none of the server's crates, so that a bug of the server cannot hide in the code that
 //! checks it.
 
+pub mod auth;
 pub mod check;
 pub mod drive;
 pub mod engine;

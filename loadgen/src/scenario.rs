@@ -5,6 +5,7 @@ mod clients;
 pub mod closes;
 pub mod config;
 mod costs;
+mod deployments;
 pub mod echo;
 pub mod fanout;
 pub mod feed;
@@ -13,11 +14,13 @@ pub mod idle;
 pub mod locks;
 pub mod mixed;
 pub mod node_loss;
+pub mod production;
 pub mod reconnect;
 pub mod rolling;
 mod schedule;
 pub mod unary;
 
+use crate::auth::Token;
 use crate::check::ResponseChecker;
 use crate::drive::EventLoop;
 use crate::probe::Probe;
@@ -61,6 +64,8 @@ pub struct Target {
     pub bind: Vec<IpAddr>,
     /// The clients' TLS settings; `None` for plaintext.
     pub tls: Option<Tls>,
+    /// The token that all clients send; `None` without authentication.
+    pub token: Option<Token>,
     /// The server's process, if CPU and memory are to be measured.
     pub server: Option<Probe>,
 }
@@ -77,6 +82,7 @@ impl Target {
             team: Team::new(1),
             bind: Vec::new(),
             tls: None,
+            token: None,
             server: None,
         }
     }

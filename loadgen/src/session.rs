@@ -197,6 +197,8 @@ impl Session {
     #[must_use]
     pub fn call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended: u64) -> bool {
         debug_assert!(tag < TAG_INTERNAL);
+        let with_token = script.token.as_ref().and_then(|token| token.attach(message));
+        let message = with_token.as_deref().unwrap_or(message);
         let fits = match upload::is_needed(message) {
             true => self.upload.is_none(),
             false => self.window.min(self.stream_window) >= message.len() as i64,

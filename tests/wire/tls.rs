@@ -1,9 +1,11 @@
 //! HTTPS, certificate reloading, and the `nacre tls` command.
 
+use crate::wire::auth::AuthServer;
 use crate::wire::curl::has_curl;
 use crate::wire::support::until;
-use nacre_loadgen::scenario::Target;
+use nacre_loadgen::auth::Token;
 use nacre_loadgen::scenario::idle::{self, Plan};
+use nacre_loadgen::scenario::{Target, production};
 use nacre_loadgen::tls::Tls;
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::http::{get_text, send};
@@ -101,6 +103,38 @@ fn invalid_tls_settings_fail_startup() {
     let directory = existing.rsplit_once('/').expect("a folder").0;
     let output = Command::new(binary()).args(["tls", directory]).output().expect("run nacre tls");
     assert!(String::from_utf8_lossy(&output.stderr).contains("not empty"));
+}
+
+#[test]
+fn production_load_is_served_with_authentication_and_tls() {
+    let certificates = Certificates::generate();
+    let auth = AuthServer::start_with(&borrowed(&certificates.grpc()));
+    auth.user("app", "public:*:*", "rw");
+    let grpc = auth.server.grpc_address();
+    let http = (grpc.ip(), auth.server.http_port()).into();
+    let error = Token::log_in(http, "app", "wrong").expect_err("a wrong password");
+    assert!(error.to_string().contains("failed to log in"), "{error}");
+    let token = Token::log_in(http, "app", "app-pw").expect("a token");
+    let tls = Tls::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
+    let anonymous = Target { tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
+    // The first deployment and config change are due immediately, on a host of any speed.
+    let plan = production::Plan {
+        applications: 40,
+        deploy_rate: 10,
+        publish_rate: 10,
+        keepalive: Duration::from_secs(5),
+        warmup: Duration::ZERO,
+        hold: Duration::from_millis(300),
+        timeout: Duration::from_secs(60),
+        run: "production".to_owned(),
+    };
+    let report = production::run(&plan, &Target { token: Some(token), ..anonymous });
+    let report = report.expect("a run");
+    assert!(report.is_success(), "{}", report.text());
+    assert_eq!(report.get("clients_held"), Some(80.0));
+    for name in ["naming_restarts", "config_restarts", "change_each_ns_p50", "known_ns_p50"] {
+        assert!(report.get(name) > Some(0.0), "{name}: {}", report.text());
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{CommonArgs, parse_duration, run_name};
 use clap::Args;
-use nacre_loadgen::scenario::{churn, fleet, mixed, node_loss, reconnect, rolling};
+use nacre_loadgen::scenario::{churn, fleet, mixed, node_loss, production, reconnect, rolling};
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -48,6 +48,51 @@ impl FleetArgs {
             timeout: self.patience,
             run: run_name(scenario, round),
         }
+    }
+}
+
+#[derive(Args)]
+pub(super) struct Production {
+    #[command(flatten)]
+    common: CommonArgs,
+    /// Applications, each with 2 connections, 5 registrations, 20 subscriptions and 10 listeners
+    #[arg(long, default_value_t = 5_000)]
+    applications: usize,
+    /// Applications that restart per second
+    #[arg(long, default_value_t = 1)]
+    deploy_rate: usize,
+    /// Config changes per second
+    #[arg(long, default_value_t = 1)]
+    publish_rate: usize,
+    /// HealthCheck period of each connection; 0s for none
+    #[arg(long, default_value = "5s", value_parser = parse_duration)]
+    keepalive: Duration,
+    /// Time under the full load before the measurement
+    #[arg(long, default_value = "30s", value_parser = parse_duration)]
+    warmup: Duration,
+    /// Measured time
+    #[arg(long, default_value = "60s", value_parser = parse_duration)]
+    hold: Duration,
+    /// Timeout without progress while waiting for clients and the final state
+    #[arg(long, default_value = "60s", value_parser = parse_duration)]
+    patience: Duration,
+}
+
+impl Production {
+    pub(super) fn run(self) -> io::Result<bool> {
+        self.common.run_rounds("production", |target, round| {
+            let plan = production::Plan {
+                applications: self.applications,
+                deploy_rate: self.deploy_rate,
+                publish_rate: self.publish_rate,
+                keepalive: self.keepalive,
+                warmup: self.warmup,
+                hold: self.hold,
+                timeout: self.patience,
+                run: run_name("production", round),
+            };
+            production::run(&plan, target)
+        })
     }
 }
 

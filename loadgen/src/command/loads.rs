@@ -251,6 +251,7 @@ impl Echo {
             threads: 1,
             bind: Vec::new(),
             tls: None,
+            username: None,
             out: self.out,
             rounds: 1,
         };

@@ -1,4 +1,4 @@
-//! A group of naming clients, shared by `fleet`, `churn`, `reconnect`, `node-loss` and `mixed`.
+//! A group of naming clients, shared by `fleet` and the scenarios that build on it.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
 //! keep-alives and acknowledges pushes. It is complete when all its registrations and subscriptions
@@ -13,6 +13,7 @@ pub(super) mod phases;
 pub(super) mod redo;
 mod topology;
 
+use super::deployments::Deployments;
 use super::feed;
 use super::schedule::Schedule;
 use super::{report_counts, report_lost_connections, report_wrong_responses};
@@ -85,6 +86,7 @@ pub(super) struct ClientGroup {
     keepalives: Schedule,
     changes: Schedule,
     changer_stride: u64,
+    pub(super) deployments: Deployments,
     pub(super) redo: Option<Redo>,
     pub(super) mix: Option<MixedCalls>,
     health_check: Vec<u8>,
@@ -105,7 +107,13 @@ pub(super) struct ClientGroup {
 
 impl ClientGroup {
     pub(super) fn new(settings: GroupSettings) -> Self {
-        let topology = Topology::new(settings.clients, settings.per_client, settings.per_service);
+        Self::with_fan_out(settings, 1)
+    }
+
+    /// A group whose clients have `fan_out` times as many subscriptions as registrations.
+    pub(super) fn with_fan_out(settings: GroupSettings, fan_out: usize) -> Self {
+        let topology = Topology::new(settings.clients, settings.per_client, settings.per_service)
+            .with_fan_out(fan_out);
         let kinds = ["InstanceResponse", "SubscribeServiceResponse", "HealthCheckResponse"];
         Self {
             oracle: Oracle::new(topology),
@@ -117,6 +125,7 @@ impl ClientGroup {
             keepalives: Schedule::new(Duration::ZERO, 0, 0),
             changes: Schedule::new(Duration::ZERO, 0, 0),
             changer_stride: coprime_stride(settings.changers as u64),
+            deployments: Deployments::new(topology.clients),
             redo: None,
             mix: None,
             health_check: Script::message(&HealthCheckRequest::default()),
@@ -202,6 +211,7 @@ impl ClientGroup {
 
     pub(super) fn stop_changes(&mut self) {
         self.changes = Schedule::new(Duration::ZERO, 0, 0);
+        self.deployments.stop();
         self.mix.iter_mut().for_each(MixedCalls::stop);
     }
 
@@ -233,6 +243,7 @@ impl ClientGroup {
     /// Starts all calls that are due, and returns when the next one is due.
     pub(super) fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
         let mut wake_ns = self.start_keepalives(drive).min(self.start_changes(drive));
+        wake_ns = wake_ns.min(self.start_deployment(drive));
         if let Some(mut redo) = self.redo.take() {
             wake_ns = wake_ns.min(redo.start_due(self, drive));
             self.redo = Some(redo);
@@ -257,6 +268,33 @@ impl ClientGroup {
         self.keepalives.due_ns()
     }
 
+    /// Restarts a client if that is due, and returns when the next restart is due.
+    fn start_deployment(&mut self, drive: &mut EventLoop) -> u64 {
+        let Self { topology, oracle, deployments, .. } = self;
+        let is_settled = |client: u32| {
+            (0..topology.per_client)
+                .map(|at| topology.service_of(topology.instance(client as usize, at)))
+                .all(|service| !oracle.is_pending(service))
+        };
+        if let Some(client) = deployments.restart_due(drive, is_settled) {
+            self.reset_client(client);
+        }
+        self.deployments.due_ns()
+    }
+
+    /// Gives the next registration of a restarted client new metadata, and measures its delivery.
+    fn begin_deployed_change(&mut self, client: u32, now_ns: u64) {
+        let step = usize::from(self.steps[client as usize]);
+        if step >= self.topology.per_client || !self.deployments.is_restarting(client) {
+            return;
+        }
+        let instance = self.topology.instance(client as usize, step);
+        if !self.oracle.is_pending(self.topology.service_of(instance)) {
+            self.changed += 1;
+            self.oracle.begin_change(instance, self.oracle.sequence(instance) + 1, now_ns);
+        }
+    }
+
     /// Starts the changes that are due, and returns when the next one is due.
     fn start_changes(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_TURN {
@@ -278,7 +316,7 @@ impl ClientGroup {
         let at = (number / changers) as usize % self.topology.per_client;
         let instance = self.topology.instance(client, at);
         let busy = self.oracle.is_pending(self.topology.service_of(instance));
-        if busy || usize::from(self.steps[client]) < 2 * self.topology.per_client {
+        if busy || usize::from(self.steps[client]) < self.topology.steps() {
             return false;
         }
         let sequence = self.oracle.sequence(instance) + 1;
@@ -306,8 +344,8 @@ impl ClientGroup {
             let message = self.registration(instance, self.oracle.sequence(instance));
             return Some((message, TAG_REGISTER));
         }
-        let service =
-            (step < 2 * each).then(|| self.topology.subscribed_service(client, step - each))?;
+        let service = (step < self.topology.steps())
+            .then(|| self.topology.subscribed_service(client, step - each))?;
         let message = Script::message(&feed::subscribe(&self.settings.run, service, true));
         Some((message, TAG_SUBSCRIBE))
     }
@@ -317,10 +355,12 @@ impl ClientGroup {
         let client = cx.client;
         self.steps[client as usize] += 1;
         self.steps_done += 1;
+        self.begin_deployed_change(client, cx.now_ns);
         match self.next_step(client) {
             Some((message, tag)) => self.start_call(cx, &message, tag),
             None => {
                 self.complete += 1;
+                self.deployments.finish(client);
                 self.redo.iter_mut().for_each(|redo| redo.on_complete(client, cx.now_ns));
             }
         }
@@ -334,7 +374,7 @@ impl ClientGroup {
     /// Resets a client whose connection was lost. Returns whether it had been complete.
     fn reset_client(&mut self, client: u32) -> bool {
         let step = std::mem::take(&mut self.steps[client as usize]);
-        let was_complete = usize::from(step) == 2 * self.topology.per_client;
+        let was_complete = usize::from(step) == self.topology.steps();
         self.complete -= usize::from(was_complete);
         self.oracle.forget_pushes(client as usize);
         // Other clients receive lists without its instances, which is not an error.
@@ -368,7 +408,9 @@ impl ClientGroup {
             self.unreadable += 1;
             return;
         };
-        if let Some(change) = self.oracle.check(client as usize, &list, source) {
+        let change = self.oracle.check(client as usize, &list, source);
+        // The latency of a restarting subscriber would include its own downtime.
+        if let Some(change) = change.filter(|_| !self.deployments.is_restarting(client)) {
             let latency_ns = now_ns.saturating_sub(change.started_ns);
             self.change_each.record(now_ns, latency_ns);
             if change.was_last {
@@ -430,7 +472,7 @@ impl ClientGroup {
 }
 
 /// A stride that is coprime to `count`, so that it reaches every index once per round.
-fn coprime_stride(count: u64) -> u64 {
+pub(super) fn coprime_stride(count: u64) -> u64 {
     let gcd = |mut a: u64, mut b: u64| {
         while b > 0 {
             (a, b) = (b, a % b);
@@ -448,6 +490,7 @@ impl Scenario for ClientGroup {
                 if self.redo.as_mut().is_some_and(|redo| redo.schedule_redo(client, cx.now_ns)) {
                     return;
                 }
+                self.begin_deployed_change(client, cx.now_ns);
                 if let Some((message, tag)) = self.next_step(client) {
                     self.start_call(&mut cx, &message, tag);
                 }

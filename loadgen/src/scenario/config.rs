@@ -10,6 +10,7 @@ mod content;
 mod listener;
 pub(super) mod wire;
 
+use super::deployments::Deployments;
 use super::schedule::Schedule;
 use super::{CostSnapshot, Target, report_counts, report_lost_connections, report_wrong_responses};
 use crate::check::ResponseChecker;
@@ -19,7 +20,7 @@ use crate::push;
 use crate::report::Report;
 use crate::series::Series;
 use crate::session::{Event, Script};
-use crate::team;
+use crate::team::{self, Team};
 use content::Contents;
 use listener::{Listeners, Step};
 use nacre_proto::client::request::HealthCheckRequest;
@@ -104,17 +105,11 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
 fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut drive = target.event_loop("config", plan.clients)?;
-    let mut clients = ConfigClients::new(plan);
-    drive.open(plan.clients, &mut clients)?;
-    clients.run_for_all_configs("configs published", TAG_PUBLISH, &mut drive)?;
-    if let (1.., reason) = clients.checkers[0].wrong() {
-        let reason = reason.unwrap_or_default();
-        return Err(io::Error::other(format!("the configs cannot be published: {reason}")));
-    }
-    clients.listen(&mut drive)?;
-    target.team.barrier(|| clients.hold(team::POLL_INTERVAL, &mut drive))?;
+    let mut clients = ConfigClients::set_up(plan, &mut drive)?;
+    clients.barrier(&target.team, &mut drive)?;
     drive.limit_sends(WORK_PER_TURN);
     let server = target.server.as_ref();
+    clients.start_load(&drive);
     clients.start_measurement(&mut drive);
     let before = CostSnapshot::now(server, &drive)?;
     clients.hold(plan.hold, &mut drive)?;
@@ -124,7 +119,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     after.report_server(&before, Some(("publish", clients.published)), report);
     after.report_generator(&before, report);
     clients.report(behind, &drive, report);
-    clients.run_for_all_configs("configs removed", TAG_REMOVE, &mut drive)
+    clients.remove_configs(&mut drive)
 }
 
 #[derive(Deserialize)]
@@ -133,7 +128,7 @@ struct Notification {
     data_id: String,
 }
 
-struct ConfigClients<'a> {
+pub(super) struct ConfigClients<'a> {
     plan: &'a Plan,
     contents: Contents,
     /// The config, body and sequence number of the last correct query response.
@@ -142,6 +137,7 @@ struct ConfigClients<'a> {
     publishes: Schedule,
     queries: Schedule,
     keepalives: Schedule,
+    pub(super) deployments: Deployments,
     /// Finished calls of [`ConfigClients::run_for_all_configs`], and the tag that identifies them:
     /// responses to earlier publishes may arrive during the removal.
     completed: usize,
@@ -188,6 +184,7 @@ impl<'a> ConfigClients<'a> {
             publishes: never,
             queries: never,
             keepalives: never,
+            deployments: Deployments::new(plan.clients),
             completed: 0,
             counted_tag: 0,
             published: 0,
@@ -211,6 +208,34 @@ impl<'a> ConfigClients<'a> {
             buffer_full: 0,
             failed: 0,
         }
+    }
+
+    /// Connects the clients, creates the configs, and waits until every listener has its content.
+    pub(super) fn set_up(plan: &'a Plan, drive: &mut EventLoop) -> io::Result<Self> {
+        let mut clients = Self::new(plan);
+        drive.open(plan.clients, &mut clients)?;
+        clients.run_for_all_configs("configs published", TAG_PUBLISH, drive)?;
+        if let (1.., reason) = clients.checkers[0].wrong() {
+            let reason = reason.unwrap_or_default();
+            return Err(io::Error::other(format!("the configs cannot be published: {reason}")));
+        }
+        clients.listen(drive)?;
+        Ok(clients)
+    }
+
+    pub(super) fn remove_configs(&mut self, drive: &mut EventLoop) -> io::Result<()> {
+        self.run_for_all_configs("configs removed", TAG_REMOVE, drive)
+    }
+
+    /// Keeps the clients running until all threads have reached this barrier.
+    pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
+        team.barrier(|| self.hold(team::POLL_INTERVAL, drive))
+    }
+
+    /// The listen request of a client that has no contents yet.
+    fn first_listen(&self, client: usize) -> Vec<u8> {
+        let configs = (0..self.plan.per_client).map(|at| self.listeners.config(client, at));
+        wire::listen(&self.plan.run, configs.map(|config| (config, String::new())))
     }
 
     /// Publishes or removes every config, with a limited number of calls in progress.
@@ -250,10 +275,8 @@ impl<'a> ConfigClients<'a> {
 
     /// Lets every client listen to its configs, and waits until each has all contents.
     fn listen(&mut self, drive: &mut EventLoop) -> io::Result<()> {
-        let run = &self.plan.run;
         for client in 0..self.plan.clients {
-            let configs = (0..self.plan.per_client).map(|at| self.listeners.config(client, at));
-            let message = wire::listen(run, configs.map(|config| (config, String::new())));
+            let message = self.first_listen(client);
             let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
             self.buffer_full += u64::from(!started && drive.is_ready(client as u32));
             if client % STARTS_PER_TURN == 0 {
@@ -268,12 +291,16 @@ impl<'a> ConfigClients<'a> {
         Ok(())
     }
 
-    fn start_measurement(&mut self, drive: &mut EventLoop) {
+    pub(super) fn start_load(&mut self, drive: &EventLoop) {
         let (now_ns, plan) = (drive.now_ns(), self.plan);
         let second = Duration::from_secs(1);
         self.publishes = Schedule::new(second, plan.publish_rate, now_ns);
         self.queries = Schedule::new(second, plan.query_rate, now_ns);
         self.keepalives = Schedule::new(plan.keepalive, plan.clients, now_ns);
+    }
+
+    pub(super) fn start_measurement(&mut self, drive: &mut EventLoop) {
+        let (now_ns, plan) = (drive.now_ns(), self.plan);
         (self.published, self.notifications) = (0, 0);
         for series in [
             &mut self.publish,
@@ -289,7 +316,7 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    fn hold(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn hold(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
         let (begin_ns, seconds) = (drive.now_ns(), time.as_secs());
         let end_ns = begin_ns + time.as_nanos() as u64;
         let mut progress = Progress::new("seconds", 0, seconds, begin_ns);
@@ -325,11 +352,16 @@ impl<'a> ConfigClients<'a> {
             self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
             self.health_check = message;
         }
+        if let Some(client) = self.deployments.restart_due(drive, |_| true) {
+            self.listeners.reset(client as usize);
+            self.steps.retain(|(other, ..)| *other != client);
+        }
         self.run_queued_steps(drive);
         if !self.steps.is_empty() {
             return now_ns;
         }
-        self.publishes.due_ns().min(self.queries.due_ns()).min(self.keepalives.due_ns())
+        let calls_ns = self.publishes.due_ns().min(self.queries.due_ns());
+        calls_ns.min(self.keepalives.due_ns()).min(self.deployments.due_ns())
     }
 
     fn call(
@@ -361,12 +393,15 @@ impl<'a> ConfigClients<'a> {
     }
 
     /// Stops publishing and waits for all listeners to catch up. Returns how many are still stale.
-    fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
+    pub(super) fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.publishes = Schedule::new(Duration::ZERO, 0, 0);
         self.queries = self.publishes;
+        self.deployments.stop();
         let (mut left, mut progress_ns) = (usize::MAX, drive.now_ns());
         loop {
-            let now = self.listeners.count_stale(|client| drive.is_ready(client));
+            let now = self.listeners.count_stale(|client| {
+                drive.is_ready(client) || self.deployments.is_restarting(client)
+            });
             if now < left {
                 (left, progress_ns) = (now, drive.now_ns());
             }
@@ -514,7 +549,7 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    fn report(&self, behind: usize, drive: &EventLoop, report: &mut Report) {
+    pub(super) fn report(&self, behind: usize, drive: &EventLoop, report: &mut Report) {
         report.count("published", self.published, "published");
         report.count("notifications", self.notifications, "notifications");
         report.series("publish", "publish", &self.publish);
@@ -558,7 +593,12 @@ fn is_before(sequence: u64, other: u16) -> bool {
 impl Scenario for ConfigClients<'_> {
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
-            Event::Ready => {}
+            Event::Ready => {
+                if self.deployments.finish(cx.client) {
+                    let message = self.first_listen(cx.client as usize);
+                    self.buffer_full += u64::from(!cx.call(&message, TAG_LISTEN_ALL, cx.now_ns));
+                }
+            }
             Event::Response { tag, intended_ns, message } => {
                 let (kind, rest) = (tag & 0xff, (tag >> 8) as usize);
                 let latency_ns = cx.now_ns - intended_ns;

@@ -1,5 +1,6 @@
 //! State shared by all sessions to one target: header blocks, setup messages and a buffer pool.
 
+use crate::auth::Token;
 use nacre_client::envelope;
 use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::NamedMessage;
@@ -45,6 +46,7 @@ pub struct Script {
     pub(super) setup: Vec<u8>,
     pub(super) health_check: Vec<u8>,
     pub(super) pool: FieldPool,
+    pub(super) token: Option<Token>,
     free_buffers: Vec<Vec<u8>>,
 }
 
@@ -62,8 +64,15 @@ impl Script {
             setup: Self::setup_message(module),
             health_check: Self::message(&HealthCheckRequest::default()),
             pool: FieldPool::default(),
+            token: None,
             free_buffers: Vec::new(),
         }
+    }
+
+    /// Adds a token to the calls of all sessions.
+    #[must_use]
+    pub fn with_token(self, token: Option<Token>) -> Self {
+        Self { token, ..self }
     }
 
     /// Builds the ConnectionSetup message that a client with the label `module` sends first.

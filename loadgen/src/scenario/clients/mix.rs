@@ -130,8 +130,7 @@ impl MixedCalls {
         let body = nacre_client::envelope::decode(message).map(|payload| payload.body);
         let list = body.ok().and_then(|body| group.lists.read(body));
         let service = group.topology.subscribed_service(client as usize, at);
-        match list
-            .filter(|list| list.is_complete(service, group.topology.subscriber_count(service)))
+        match list.filter(|list| list.is_complete(service, group.topology.instance_count(service)))
         {
             None => self.wrong += 1,
             Some(list) => self.stale += u64::from(!group.oracle.allows(&list)),

@@ -216,8 +216,8 @@ impl Oracle {
     pub(in crate::scenario) fn new(topology: Topology) -> Self {
         Self {
             topology,
-            seen: vec![SeenList::default(); topology.instances()],
-            pushed: vec![false; topology.instances()],
+            seen: vec![SeenList::default(); topology.subscriptions()],
+            pushed: vec![false; topology.subscriptions()],
             lists: vec![0; topology.services()],
             sequences: vec![UNREGISTERED; topology.instances()],
             pending: HashMap::new(),
@@ -287,7 +287,7 @@ impl Oracle {
         let Some(missing) = &mut self.missing else { return };
         let listed: HashSet<usize> = list.instances().collect();
         let first = list.service * self.topology.per_service;
-        let all = first..first + self.topology.subscriber_count(list.service);
+        let all = first..first + self.topology.instance_count(list.service);
         let absent: Vec<usize> = all.filter(|instance| !listed.contains(instance)).collect();
         self.errors.incomplete += u64::from(!absent.is_empty());
         self.errors.surplus += u64::from(absent.is_empty());
@@ -296,7 +296,7 @@ impl Oracle {
 
     /// Resets what was pushed to a client whose connection is closed.
     pub(super) fn forget_pushes(&mut self, client: usize) {
-        for at in 0..self.topology.per_client {
+        for at in 0..self.topology.subscriptions_per_client() {
             self.pushed[self.topology.instance(client, at)] = false;
         }
     }
@@ -352,7 +352,7 @@ impl Oracle {
         let had_all = last.fingerprint != 0 && last.fingerprint == lists[list.service];
         if list.hosts.is_empty() {
             errors.emptied += u64::from(last.fingerprint != 0);
-        } else if had_all && list.hosts.len() < self.topology.subscriber_count(list.service) {
+        } else if had_all && list.hosts.len() < self.topology.instance_count(list.service) {
             errors.shrunk += 1;
         }
         *pushed = source == ListSource::Push || (same && *pushed);

@@ -1,22 +1,41 @@
 //! Assigns instances and subscriptions to services by arithmetic, without tables.
 
-/// Distributes clients over services. Each client publishes and subscribes in `per_client`
-/// services; each service has `per_service` publishers and as many subscribers.
+/// Distributes clients over services. Each client publishes in `per_client` services, and each
+/// service has `per_service` publishers.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct Topology {
     pub(super) clients: usize,
     pub(super) per_client: usize,
     pub(super) per_service: usize,
+    /// Subscriptions per instance.
+    fan_out: usize,
 }
 
 impl Topology {
     pub(in crate::scenario) fn new(clients: usize, per_client: usize, per_service: usize) -> Self {
         let (clients, per_client) = (clients.max(1), per_client.max(1));
         // A client must not be assigned to a service twice.
-        Self { clients, per_client, per_service: per_service.clamp(1, clients) }
+        Self { clients, per_client, per_service: per_service.clamp(1, clients), fan_out: 1 }
     }
 
-    /// The number of instances, which equals the number of subscriptions.
+    pub(super) fn with_fan_out(self, fan_out: usize) -> Self {
+        assert!(fan_out * self.per_service <= self.clients, "a client would subscribe twice");
+        Self { fan_out, ..self }
+    }
+
+    pub(super) fn subscriptions_per_client(&self) -> usize {
+        self.per_client * self.fan_out
+    }
+
+    pub(super) fn subscriptions(&self) -> usize {
+        self.instances() * self.fan_out
+    }
+
+    /// The number of registrations and subscriptions of a client.
+    pub(super) fn steps(&self) -> usize {
+        self.per_client + self.subscriptions_per_client()
+    }
+
     pub(super) fn instances(&self) -> usize {
         self.clients * self.per_client
     }
@@ -25,7 +44,7 @@ impl Topology {
         self.instances().div_ceil(self.per_service)
     }
 
-    /// The index of a client's instance among all instances.
+    /// The index of a client's instance among all instances, and likewise for a subscription.
     pub(super) fn instance(&self, client: usize, at: usize) -> usize {
         at * self.clients + client
     }
@@ -34,10 +53,11 @@ impl Topology {
         instance / self.per_service
     }
 
-    /// Returns the global index of a client's subscription. A client with one service subscribes to
+    /// The instance that a subscription is paired with. A client with one service subscribes to
     /// its own; a client with several subscribes to other clients' services, like a real consumer.
     fn subscription(&self, client: usize, at: usize) -> usize {
         let shift = if self.per_client == 1 { 0 } else { self.instances() / 2 + self.per_service };
+        let shift = shift + at / self.per_client * self.per_service;
         (self.instance(client, at) + shift) % self.instances()
     }
 
@@ -51,11 +71,17 @@ impl Topology {
         client: usize,
         service: usize,
     ) -> Option<(usize, usize)> {
-        let at = (0..self.per_client).find(|at| self.subscribed_service(client, *at) == service)?;
-        Some((at, self.subscription(client, at) % self.per_service))
+        let at = (0..self.subscriptions_per_client())
+            .find(|at| self.subscribed_service(client, *at) == service)?;
+        let earlier = at / self.per_client * self.instance_count(service);
+        Some((at, earlier + self.subscription(client, at) % self.per_service))
     }
 
     pub(super) fn subscriber_count(&self, service: usize) -> usize {
+        self.instance_count(service) * self.fan_out
+    }
+
+    pub(super) fn instance_count(&self, service: usize) -> usize {
         self.per_service.min(self.instances() - service * self.per_service)
     }
 }
@@ -66,11 +92,18 @@ mod tests {
 
     #[test]
     fn every_service_has_distinct_subscribers() {
-        for (clients, each, per_service) in [(47, 1, 5), (47, 5, 10), (3, 5, 10), (10, 2, 10)] {
-            let topology = Topology::new(clients, each, per_service);
+        for (clients, each, per_service, fan_out) in [
+            (47, 1, 5, 1),
+            (47, 5, 10, 1),
+            (3, 5, 10, 1),
+            (10, 2, 10, 1),
+            (40, 5, 10, 4),
+            (47, 5, 10, 4),
+        ] {
+            let topology = Topology::new(clients, each, per_service).with_fan_out(fan_out);
             let mut seen = vec![Vec::new(); topology.services()];
             for client in 0..clients {
-                for at in 0..each {
+                for at in 0..each * fan_out {
                     let service = topology.subscribed_service(client, at);
                     let (found, rank) = topology.find_subscription(client, service).unwrap();
                     assert_eq!(found, at, "a client subscribes once to a service");

@@ -66,16 +66,19 @@ pub(super) struct Listeners {
 
 impl Listeners {
     pub(super) fn new(clients: usize, per_client: usize, configs: usize) -> Self {
-        let listener =
-            Listener { sequence: NO_CONTENT, phase: Phase::Listening, needs_relisten: false };
         Self {
             per_client,
             clients,
             configs,
-            listeners: vec![listener; clients * per_client],
+            listeners: vec![Listener::NEW; clients * per_client],
             newest: vec![0; configs],
             pending: HashMap::new(),
         }
+    }
+
+    /// Discards the contents of a client that restarts.
+    pub(super) fn reset(&mut self, client: usize) {
+        self.listeners[client * self.per_client..][..self.per_client].fill(Listener::NEW);
     }
 
     /// Returns the config that a client's `at`-th listener watches.
@@ -217,6 +220,8 @@ impl Listeners {
 }
 
 impl Listener {
+    const NEW: Self = Self { sequence: NO_CONTENT, phase: Phase::Listening, needs_relisten: false };
+
     fn listen(&mut self) -> Step {
         self.phase = Phase::Listening;
         Step::Listen((self.sequence != NO_CONTENT).then_some(u64::from(self.sequence)))
