@@ -6,6 +6,7 @@
 pub mod credential;
 pub mod denial;
 pub mod identities;
+mod index;
 pub mod private;
 pub mod request;
 pub mod resource;

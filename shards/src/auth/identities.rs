@@ -2,6 +2,7 @@
 
 use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
+use super::index::RoleIndex;
 use super::private::{HiddenItems, PrivateConfigs};
 use super::resource::{Action, Pattern, Resource};
 use super::subject::Subject;
@@ -99,6 +100,8 @@ pub struct Identities {
     pub(crate) users: BTreeMap<Arc<str>, Arc<User>>,
     /// Permissions by role name.
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
+    /// The index of each role in `permissions`; filled in only in the published table.
+    indexes: BTreeMap<Arc<str>, Arc<RoleIndex>>,
     /// The key that signs tokens if none is configured. Generated once for the whole cluster.
     pub(crate) signing_key: Option<SigningKey>,
     /// Private AI resources; filled in only in the published table.
@@ -116,6 +119,18 @@ impl fmt::Debug for SigningKey {
 }
 
 impl Identities {
+    /// Indexes the permissions. Roles that have not changed since `previous` keep their indexes.
+    fn with_indexes(self, previous: &Self) -> Self {
+        let indexes = self.permissions.iter().map(|(role, rows)| {
+            let index = match previous.indexes.get(role) {
+                Some(index) if Arc::ptr_eq(index.rows(), rows) => index.clone(),
+                _ => Arc::new(RoleIndex::new(rows.clone())),
+            };
+            (role.clone(), index)
+        });
+        Self { indexes: indexes.collect(), ..self }
+    }
+
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -184,14 +199,14 @@ impl Identities {
     }
 
     /// Decides whether a user may perform `action` on `resource` (`auth.md` 3.3). Unknown and
-    /// revoked users are denied. Costs one lookup per role and one comparison per permission.
+    /// revoked users are denied. Costs one index lookup per role.
     pub fn decide(
         &self,
         subject: &Subject,
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
-        let rows = self.roles_of(subject).filter_map(|role| self.permissions.get(role));
+        let rows = self.roles_of(subject).filter_map(|role| self.indexes.get(role));
         decide(
             self.is_administrator(subject),
             rows,
@@ -203,7 +218,7 @@ impl Identities {
 
     /// The permissions of one user, for repeated decisions. An unknown user has none.
     pub fn permissions_of(&self, subject: &Subject) -> UserPermissions {
-        let rows = self.roles_of(subject).filter_map(|role| self.permissions.get(role)).cloned();
+        let rows = self.roles_of(subject).filter_map(|role| self.indexes.get(role)).cloned();
         let is_administrator = self.is_administrator(subject);
         let (private, user) = (self.private.clone(), subject.name.clone());
         UserPermissions { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
@@ -251,7 +266,7 @@ fn fingerprint(user: Option<&Arc<User>>) -> Fingerprint {
 pub struct UserPermissions {
     epoch: u64,
     is_administrator: bool,
-    rows: Box<[Arc<Vec<Permission>>]>,
+    rows: Box<[Arc<RoleIndex>]>,
     private: Arc<PrivateConfigs>,
     user: Box<str>,
 }
@@ -275,7 +290,7 @@ impl UserPermissions {
 
     /// The permissions that may cover something in this namespace, as they were stored.
     pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&str, PermissionAction)> {
-        let rows = self.rows.iter().flat_map(|rows| rows.iter());
+        let rows = self.rows.iter().flat_map(|role| role.rows().iter());
         let may_cover = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
         rows.filter(may_cover).map(|row| (row.pattern.stored(), row.action))
     }
@@ -298,7 +313,7 @@ impl UserPermissions {
 
 fn decide<'a>(
     is_administrator: bool,
-    rows: impl Iterator<Item = &'a Arc<Vec<Permission>>>,
+    mut roles: impl Iterator<Item = &'a Arc<RoleIndex>>,
     (private, user): (&PrivateConfigs, &str),
     action: Action,
     resource: &Resource<'_>,
@@ -309,12 +324,7 @@ fn decide<'a>(
     if resource.is_for_administrators() || private.hides(resource, Some(user)) {
         return Err(Denial::Forbidden);
     }
-    for rows in rows {
-        if rows.iter().any(|row| row.action.includes(action) && row.pattern.covers(resource)) {
-            return Ok(());
-        }
-    }
-    Err(Denial::Forbidden)
+    if roles.any(|role| role.allows(action, resource)) { Ok(()) } else { Err(Denial::Forbidden) }
 }
 
 /// The table that all cores read. Written by the Raft core.
@@ -336,7 +346,8 @@ impl SharedIdentities {
     pub(crate) fn publish(&self, identities: &Identities) {
         let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());
-        self.0.store(Arc::new(Identities { epoch, private, ..identities.clone() }));
+        let next = Identities { epoch, private, ..identities.clone() };
+        self.0.store(Arc::new(next.with_indexes(&current)));
     }
 
     /// Publishes the configs of private resources with the next epoch.

@@ -44,6 +44,12 @@ const CONSOLE_PREFIX: &str = "console/";
 const ALL: &str = "*";
 
 impl Resource<'_> {
+    /// The namespace, group and name of an item, as patterns match them.
+    pub(super) fn parts(&self) -> Option<[&str; 3]> {
+        let Resource::Item { namespace, group, name, .. } = *self else { return None };
+        Some(with_defaults(namespace, group, name))
+    }
+
     pub fn is_for_administrators(&self) -> bool {
         matches!(self, Resource::Named(name) if name.starts_with(CONSOLE_PREFIX))
     }
@@ -84,9 +90,8 @@ impl Pattern {
         match *resource {
             Resource::Named(name) => glob(self.text.as_bytes(), &Segments::new(&[name])),
             Resource::Item { namespace, group, kind, name } => {
-                let namespace = or_if_blank(namespace, PUBLIC);
-                let (group, kind, name) =
-                    (or_if_blank(group, ALL), kind.text(), or_if_blank(name, ALL));
+                let [namespace, group, name] = with_defaults(namespace, group, name);
+                let kind = kind.text();
                 match self.colons {
                     Some(at) => self.covers_parts(at, [namespace, group, kind, name]),
                     None => {
@@ -115,6 +120,14 @@ impl Pattern {
         }
     }
 
+    /// The texts with which the [parts](Resource::parts) of every covered item start.
+    pub(super) fn literal_prefixes(&self) -> [&str; 3] {
+        let Some((first, second)) = self.colons else { return [""; 3] };
+        let parts = [&self.text[..first], &self.text[first + 1..second], &self.text[second + 1..]];
+        let [namespace, group, rest] = parts.map(|part| part.split('*').next().unwrap_or_default());
+        [namespace, group, rest.split_once('/').map_or("", |(_kind, name)| name)]
+    }
+
     fn covers_parts(&self, (first, second): (usize, usize), parts: [&str; 4]) -> bool {
         let [namespace, group, kind, name] = parts;
         let pattern = self.text.as_bytes();
@@ -122,6 +135,10 @@ impl Pattern {
             && glob(&pattern[first + 1..second], &Segments::new(&[group]))
             && glob(&pattern[second + 1..], &Segments::new(&[kind, "/", name]))
     }
+}
+
+fn with_defaults<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> [&'a str; 3] {
+    [or_if_blank(namespace, PUBLIC), or_if_blank(group, ALL), or_if_blank(name, ALL)]
 }
 
 fn or_if_blank<'a>(text: &'a str, default: &'a str) -> &'a str {

@@ -6,6 +6,7 @@ fn add_role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAc
         .iter()
         .map(|(resource, action)| Permission { pattern: Pattern::new(resource), action: *action });
     identities.permissions.insert(name.into(), Arc::new(rows.collect()));
+    *identities = identities.clone().with_indexes(identities);
 }
 
 fn add_user(identities: &mut Identities, name: &str, roles: &[&str]) {

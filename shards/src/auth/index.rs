@@ -1,0 +1,161 @@
+//! An index over the permissions of one role, so that a decision compares only a few of them.
+//!
+//! Permissions are indexed by the text before the first `*` of their namespace, group and name.
+//! The index only selects candidates, and each is then matched in full, so it cannot grant access.
+
+use super::identities::Permission;
+use super::resource::{Action, Resource};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Up to this many permissions, comparing all of them is faster than a lookup.
+const LINEAR_SEARCH_MAX: usize = 2;
+
+/// Positions of permissions by the prefixes of namespace, group and name.
+type Positions = PrefixMap<PrefixMap<PrefixMap<Vec<usize>>>>;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct RoleIndex {
+    rows: Arc<Vec<Permission>>,
+    positions: Option<Positions>,
+}
+
+impl RoleIndex {
+    pub fn new(rows: Arc<Vec<Permission>>) -> Self {
+        let prefix = |at: usize, part: usize| rows[at].pattern.literal_prefixes()[part];
+        let by_name = |all| PrefixMap::new(all, |at| prefix(at, 2), |all| all);
+        let by_group = |all| PrefixMap::new(all, |at| prefix(at, 1), by_name);
+        let positions = (rows.len() > LINEAR_SEARCH_MAX)
+            .then(|| PrefixMap::new((0..rows.len()).collect(), |at| prefix(at, 0), by_group));
+        Self { rows, positions }
+    }
+
+    pub fn rows(&self) -> &Arc<Vec<Permission>> {
+        &self.rows
+    }
+
+    pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
+        self.any_candidate(resource, |row| {
+            row.action.includes(action) && row.pattern.covers(resource)
+        })
+    }
+
+    /// Whether `accept` is true for one of the permissions that could cover the resource.
+    fn any_candidate(
+        &self,
+        resource: &Resource<'_>,
+        mut accept: impl FnMut(&Permission) -> bool,
+    ) -> bool {
+        let (Some(positions), Some([namespace, group, name])) = (&self.positions, resource.parts())
+        else {
+            return self.rows.iter().any(accept);
+        };
+        positions.matches(namespace).any(|groups| {
+            groups.matches(group).any(|names| {
+                names.matches(name).any(|found| found.iter().any(|at| accept(&self.rows[*at])))
+            })
+        })
+    }
+}
+
+/// Entries sorted by key. A lookup finds all whose keys are prefixes of a text.
+#[derive(Debug, PartialEq, Eq)]
+struct PrefixMap<T>(Vec<Entry<T>>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct Entry<T> {
+    key: Box<str>,
+    /// The entry with the longest key that is a proper prefix of this one.
+    parent: Option<usize>,
+    value: T,
+}
+
+impl<T> PrefixMap<T> {
+    /// Groups positions by `key`, and stores the `value` of each group.
+    fn new<'a>(
+        positions: Vec<usize>,
+        key: impl Fn(usize) -> &'a str,
+        value: impl Fn(Vec<usize>) -> T,
+    ) -> Self {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for position in positions {
+            groups.entry(key(position)).or_default().push(position);
+        }
+        let mut map = Self(Vec::with_capacity(groups.len()));
+        for (key, group) in groups {
+            let parent = map.longest_prefix(key);
+            map.0.push(Entry { key: key.into(), parent, value: value(group) });
+        }
+        map
+    }
+
+    /// Every key between a prefix of `text` and `text` itself starts with that prefix, so the
+    /// prefix is the last key up to `text`, or one of its ancestors.
+    fn longest_prefix(&self, text: &str) -> Option<usize> {
+        let last = self.0.partition_point(|entry| *entry.key <= *text).checked_sub(1);
+        self.ancestry(last).find(|at| text.starts_with(&*self.0[*at].key))
+    }
+
+    fn ancestry(&self, first: Option<usize>) -> impl Iterator<Item = usize> {
+        std::iter::successors(first, |at| self.0[*at].parent)
+    }
+
+    fn matches(&self, text: &str) -> impl Iterator<Item = &T> {
+        self.ancestry(self.longest_prefix(text)).map(|at| &self.0[at].value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::auth::identities::PermissionAction;
+    use crate::auth::resource::{Pattern, ResourceKind};
+    use proptest::prelude::*;
+
+    fn role(patterns: impl IntoIterator<Item = String>) -> RoleIndex {
+        let action = PermissionAction::Read;
+        let row = |text: String| Permission { pattern: Pattern::new(&text), action };
+        RoleIndex::new(Arc::new(patterns.into_iter().map(row).collect()))
+    }
+
+    fn candidates(role: &RoleIndex, resource: &Resource<'_>) -> Vec<Permission> {
+        let mut found = Vec::new();
+        role.any_candidate(resource, |row| {
+            found.push(row.clone());
+            false
+        });
+        found
+    }
+
+    #[test]
+    fn decision_compares_one_of_many_permissions() {
+        let kind = ResourceKind::Config;
+        let resource = Resource::Item { namespace: "n150", group: "g150", kind, name: "a150.yaml" };
+        for shape in ["n#:*:*", "*:g#:*", "n150:*:config/a#*", "n150:g150:config/a#.yaml"] {
+            let role = role((100..300).map(|number| shape.replace('#', &number.to_string())));
+            assert_eq!(candidates(&role, &resource).len(), 1, "{shape}");
+            assert!(role.allows(Action::Read, &resource), "{shape}");
+            assert!(!role.allows(Action::Write, &resource), "{shape}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn every_covering_permission_is_a_candidate(
+            patterns in prop::collection::vec(
+                r"(pub|[aé]{0,2})\*?:?[aé]?\*?:(config/|ai/|con|\*/)?[aé/:]{0,2}\*?a?", 0..60),
+            namespace in "[aé :]{0,2}",
+            group in "[aé :]{0,2}",
+            name in "[aé/: ]{0,3}",
+        ) {
+            let (role, kind) = (role(patterns), ResourceKind::Config);
+            let item = Resource::Item { namespace: &namespace, group: &group, kind, name: &name };
+            for resource in [item, Resource::Named(&name)] {
+                let found = candidates(&role, &resource);
+                for row in role.rows.iter().filter(|row| row.pattern.covers(&resource)) {
+                    prop_assert!(found.contains(row), "{row:?}");
+                }
+            }
+        }
+    }
+}
