@@ -110,6 +110,24 @@ const POLL_GRACE_SECONDS: u16 = 10;
 /// Delay of rejections that some clients would retry immediately.
 const REJECT_DELAY: Duration = Duration::from_millis(REJECTION_DELAY_MS as u64);
 
+/// What the metrics record about a request.
+struct RequestLabels {
+    /// The index of its route.
+    number: usize,
+    series: Option<Series>,
+    method: Method,
+    start_us: u64,
+}
+
+/// The response to a failed call.
+async fn reject(rejection: CallError, version: route::Version) -> Reply {
+    if rejection.reason == ErrorKind::Busy {
+        // As with gRPC, slow down clients that retry immediately.
+        pause(REJECT_DELAY).await;
+    }
+    response::rejection_reply(&rejection, version)
+}
+
 /// The HTTP API of one core; cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Api {
@@ -202,8 +220,7 @@ impl Api {
     }
 
     async fn handle(self: Rc<Self>, conn: ConnectionInfo, request: Request) -> Reply {
-        let (counters, epoch) = &self.metrics;
-        let start_us = epoch.elapsed_us();
+        let start_us = self.metrics.1.elapsed_us();
         let (head, body) = request.into_parts();
         let path = head.uri.path();
         if let Err(reason) = sites::check(&head, self.info.hosts.as_deref()) {
@@ -217,7 +234,7 @@ impl Api {
             return page;
         }
         let (mut number, mut series) = (usize::MAX, None);
-        let reply = match self.routes.find(&head.method, path) {
+        let mut reply = match self.routes.find(&head.method, path) {
             RouteMatch::Route(route) => {
                 (number, series) =
                     (route_index(route), route.operation.histogram.map(Series::Http));
@@ -235,11 +252,24 @@ impl Api {
                 Box::pin(consul::serve(&self, conn, &head, body, &mut number)).await
             }
         };
+        let labels = RequestLabels { number, series, method: head.method, start_us };
+        let encodings = decodable_encodings(&head.headers);
+        let Some(pending) = reply::take_deferred(&mut reply) else {
+            return self.finish(reply, encodings, labels);
+        };
+        let encodings = encodings.map(str::to_owned);
+        reply::deferred(async move { self.finish(pending.await, encodings.as_deref(), labels) })
+    }
+
+    /// Adds the common headers to a response, compresses it and counts it.
+    fn finish(&self, reply: Reply, encodings: Option<&str>, labels: RequestLabels) -> Reply {
+        let (counters, epoch) = &self.metrics;
+        let RequestLabels { number, series, method, start_us } = labels;
         let reply = response::with_security_headers(reply, self.is_console);
         let reply = if self.is_registry { extension::cross_origin(reply) } else { reply };
-        let reply = gzip::compressed(reply, decodable_encodings(&head.headers));
+        let reply = gzip::compressed(reply, encodings);
         let elapsed_us = epoch.elapsed_us().saturating_sub(start_us);
-        counters.record_http(number, head.method.as_str(), reply.status().as_u16(), elapsed_us);
+        counters.record_http(number, method.as_str(), reply.status().as_u16(), elapsed_us);
         if let Some(series) = series {
             counters.latency(series, elapsed_us * 1_000);
         }
@@ -368,16 +398,16 @@ impl Api {
         input: &Input<'_>,
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
-        let reply = match scope(audited.clone(), pin!(self.call(route, input))).await {
+        let mut reply = match scope(audited.clone(), pin!(self.call(route, input))).await {
             Ok(reply) => reply,
-            Err(rejection) => {
-                if rejection.reason == ErrorKind::Busy {
-                    // As with gRPC, slow down clients that retry immediately.
-                    pause(REJECT_DELAY).await;
-                }
-                response::rejection_reply(&rejection, input.version)
-            }
+            Err(rejection) => reject(rejection, input.version).await,
         };
+        // Logs need the request together with the final status.
+        if (audited.is_some() || self.info.limits.monitored.contains(|| Some(input.source)))
+            && let Some(pending) = reply::take_deferred(&mut reply)
+        {
+            reply = pending.await;
+        }
         self.log_if_watched(input, &reply);
         audited.inspect(|audited| audited.finish(reply.status().as_u16()));
         reply

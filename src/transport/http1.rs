@@ -8,6 +8,7 @@
 mod bad_head;
 pub mod body;
 pub mod date;
+mod deferred;
 pub mod form;
 pub mod gzip;
 pub mod limits;

@@ -9,6 +9,7 @@ use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_client::messages::GrpcStream;
 use nacre_proto::typed::config::{GetConfigRequest, GetConfigResponse, Key};
+use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 use serde_json::json;
@@ -201,4 +202,28 @@ fn imports_format_checks_and_a_hung_webhook_fit_in_memory() {
     let archive = zip(&names.iter().map(|name| (&**name, &*content)).collect::<Vec<_>>());
     send_concurrently(4, |_| import(&server, "/nacos/v1/cs/configs?import=true", &archive).status);
     until("the node serves writes", || publish(&server, "b", "c", "x").status == 200);
+}
+
+#[test]
+fn pending_long_poll_frees_its_request_buffers() {
+    const POLLS: usize = 300;
+    let server = Server::start();
+    let poll = || {
+        let mut connection = RawConnection::connect(&server);
+        let headers =
+            "content-type: application/x-www-form-urlencoded\r\nlong-pulling-timeout: 600000\r\n";
+        let body = b"Listening-Configs=absent%02G%02%01";
+        connection.begin("POST", "/nacos/v1/cs/configs/listener", headers, body);
+        connection
+    };
+    let mut polls = Vec::new();
+    // The first half also pays for what the server allocates once.
+    let [before, after] = [POLLS, 2 * POLLS].map(|count| {
+        polls.resize_with(count, poll);
+        until_metric(&server, "nacre_config_long_polls", count as f64);
+        metric(&server, "nacre_memory_used_bytes")
+    });
+    // Each of hyper's two buffers has this size.
+    let bytes = (after - before) / POLLS as f64;
+    assert!(bytes < 8_192.0, "{bytes} bytes per poll");
 }

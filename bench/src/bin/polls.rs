@@ -1,5 +1,5 @@
 //! Long polls over HTTP: the memory of each, and the time until all have a response after the
-//! config has changed. Needs a running server. Budgets: 24 KiB and 1 s.
+//! config has changed. Needs a running server. Budgets: 5 KiB and 1 s.
 //!
 //!     nacre --cores 0 & taskset -c 1 target/dist/polls 127.0.0.1:8848 $! 15000
 

@@ -204,8 +204,12 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Fails for an SDK while this node is isolated from a quorum that may be running elsewhere.
 pub(super) fn check_isolation(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
-    let is_isolated = || api.info.members.health().is_some_and(|health| health.hides_heartbeats);
-    match is_sdk(input.agent) && is_isolated() {
+    if is_sdk(input.agent) { require_quorum(api) } else { Ok(()) }
+}
+
+/// Fails while this node is isolated from the quorum.
+pub(super) fn require_quorum(api: &Api) -> Result<(), CallError> {
+    match api.info.members.health().is_some_and(|health| health.hides_heartbeats) {
         true => Err(CallError::busy("this node has no quorum; use another node")),
         false => Ok(()),
     }

@@ -16,16 +16,20 @@ use std::task::{Context, Poll, ready};
 pub struct Content {
     full: Option<Bytes>,
     chunks: Option<Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>>,
+    /// Set in the placeholder that [`deferred`] returns.
+    deferred: Option<Deferred>,
 }
+
+pub type Deferred = Pin<Box<dyn Future<Output = Reply>>>;
 
 impl Content {
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
-        Self { full: (!bytes.is_empty()).then_some(bytes), chunks: None }
+        Self { full: (!bytes.is_empty()).then_some(bytes), ..Self::default() }
     }
 
     pub fn streamed(chunks: impl Stream<Item = io::Result<Bytes>> + 'static) -> Self {
-        Self { full: None, chunks: Some(Box::pin(chunks)) }
+        Self { chunks: Some(Box::pin(chunks)), ..Self::default() }
     }
 
     pub fn is_streamed(&self) -> bool {
@@ -121,6 +125,17 @@ pub fn streamed(
     chunks: impl Stream<Item = io::Result<Bytes>> + 'static,
 ) -> Reply {
     new_reply(status, content_type, Content::streamed(chunks))
+}
+
+/// A placeholder for a response that takes long. The connection frees its buffers while it waits.
+/// The handler must have read the whole request body, and `reply` must not be deferred again.
+pub fn deferred(reply: impl Future<Output = Reply> + 'static) -> Reply {
+    Response::new(Content { deferred: Some(Box::pin(reply)), ..Content::default() })
+}
+
+/// Takes the pending response out of a [`deferred`] placeholder; `None` for any other response.
+pub fn take_deferred(reply: &mut Reply) -> Option<Deferred> {
+    reply.body_mut().deferred.take()
 }
 
 fn new_reply(status: StatusCode, content_type: &'static str, body: Content) -> Reply {

@@ -1,8 +1,9 @@
 //! Accepts, serves and closes the connections of one core.
 
+use crate::http1::deferred::Persistence;
 use crate::http1::limits::UNCHECKED_CONNECTIONS;
 use crate::http1::readiness::INTEREST;
-use crate::http1::reply::{self, Reply};
+use crate::http1::reply::{self, Deferred, Reply};
 use crate::http1::stream::{Socket, Stream};
 use crate::http1::watch::{ConnectionPermit, ConnectionState, ConnectionTable, Liveness};
 use crate::http1::{ConnectionInfo, Request, bad_head, limits};
@@ -51,6 +52,17 @@ pub struct Counters {
     pub status_2xx: Cell<u64>,
     pub status_4xx: Cell<u64>,
     pub status_5xx: Cell<u64>,
+}
+
+impl Counters {
+    fn record_status(&self, status: StatusCode) {
+        match status.as_u16() {
+            200..300 => increment(&self.status_2xx),
+            400..500 => increment(&self.status_4xx),
+            500.. => increment(&self.status_5xx),
+            _ => {}
+        }
+    }
 }
 
 fn increment(counter: &Cell<u64>) {
@@ -218,27 +230,69 @@ where
     F: Future<Output = Reply>,
 {
     let watch = permit.state();
-    let stream = Stream::new(stream, Rc::clone(watch));
+    let handle = |request| handle(info.clone(), request);
+    let (mut stream, mut completed) = (Stream::new(stream, Rc::clone(watch)), None);
+    // Boxed, so that a suspended connection does not hold the space of hyper's state.
+    while let Some(mut suspended) =
+        Box::pin(serve_requests(stream, completed, &watches.counters, &handle)).await?
+    {
+        let wait = poll_fn(|cx| match watch.liveness(cx.waker()) {
+            Liveness::Expired => Poll::Ready(None),
+            liveness => suspended.reply.as_mut().poll(cx).map(|reply| Some((reply, liveness))),
+        });
+        let Some((reply, liveness)) = wait.await else { break };
+        let is_open = liveness == Liveness::Open;
+        let persistence = if is_open { suspended.persistence } else { Persistence::Close };
+        (stream, completed) = (suspended.stream, Some(Box::new(reply)));
+        stream.prepend(persistence.stand_in_request());
+    }
+    Ok(())
+}
+
+/// A connection that waits for a deferred response without hyper's state.
+struct Suspended {
+    stream: Stream,
+    reply: Deferred,
+    persistence: Persistence,
+}
+
+/// Runs hyper until the connection ends or is suspended. `completed` is the response to a stand-in
+/// request at the start of the input.
+async fn serve_requests<F: Future<Output = Reply>>(
+    stream: Stream,
+    completed: Option<Box<Reply>>,
+    counters: &Counters,
+    handle: &impl Fn(Request) -> F,
+) -> Result<Option<Suspended>, hyper::Error> {
+    let watch = &Rc::clone(stream.state());
+    let is_resumed = completed.is_some();
+    let (completed, deferred) = (&Cell::new(completed), &Cell::new(None));
     let service = service_fn(|request: Request| {
-        increment(&watches.counters.requests);
-        watch.on_request();
-        let reply = has_valid_host(&request).then(|| handle(info.clone(), request));
-        async {
-            let reply = match reply {
-                Some(reply) => reply.await,
+        let completed = completed.take();
+        if completed.is_none() {
+            increment(&counters.requests);
+            watch.on_request();
+        }
+        async move {
+            let persistence = Persistence::from_request(&request);
+            let mut reply = match completed {
+                Some(reply) => *reply,
+                None if has_valid_host(&request) => handle(request).await,
                 None => reply::text(
                     StatusCode::BAD_REQUEST,
                     "the request must have exactly one Host header",
                 ),
             };
-            watch.on_response();
-            let counters = &watches.counters;
-            match reply.status().as_u16() {
-                200..300 => increment(&counters.status_2xx),
-                400..500 => increment(&counters.status_4xx),
-                500.. => increment(&counters.status_5xx),
-                _ => {}
+            match (reply::take_deferred(&mut reply), persistence) {
+                (None, _) => {}
+                (Some(pending), None) => reply = pending.await,
+                (Some(pending), Some(persistence)) => {
+                    deferred.set(Some((pending, persistence)));
+                    future::pending::<()>().await;
+                }
             }
+            watch.on_response();
+            counters.record_status(reply.status());
             Ok::<_, Infallible>(reply)
         }
     });
@@ -249,13 +303,26 @@ where
         // hyper's timers must be `Send`, so `ConnectionTable` enforces deadlines instead.
         .header_read_timeout(None)
         .serve_connection(stream, service);
-    let result = drive(&mut served, watch).await;
-    if let Err(error) = &result
-        && let Some(rejection) = bad_head::send_error(served.into_parts(), error)
-    {
-        rejection.await;
+    // Polled after hyper, which first has to send the responses to earlier requests.
+    let suspend = poll_fn(|_| match watch.is_flushed.get().then(|| deferred.take()).flatten() {
+        Some(deferred) => Poll::Ready(Ok(Some(deferred))),
+        None => Poll::Pending,
+    });
+    let end = async { drive(&mut served, watch, is_resumed).await.map(|()| None) };
+    match future::or(end, suspend).await {
+        Ok(None) => Ok(None),
+        Ok(Some((reply, persistence))) => {
+            let http1::Parts { io: mut stream, read_buf: pipelined, .. } = served.into_parts();
+            stream.prepend(&pipelined);
+            Ok(Some(Suspended { stream, reply, persistence }))
+        }
+        Err(error) => {
+            if let Some(rejection) = bad_head::send_error(served.into_parts(), &error) {
+                rejection.await;
+            }
+            Err(error)
+        }
     }
-    result
 }
 
 /// RFC 9112 3.2: an HTTP/1.1 request must have exactly one Host header.
@@ -269,6 +336,7 @@ fn has_valid_host(request: &Request) -> bool {
 async fn drive<I, S, B>(
     connection: &mut http1::Connection<I, S>,
     watch: &ConnectionState,
+    mut is_resumed: bool,
 ) -> Result<(), hyper::Error>
 where
     I: hyper::rt::Read + hyper::rt::Write + Unpin,
@@ -280,7 +348,10 @@ where
     let mut connection = Pin::new(connection);
     let mut finishing = false;
     poll_fn(|cx| {
-        match watch.liveness(cx.waker()) {
+        let liveness = watch.liveness(cx.waker());
+        // A shutdown would discard the unread stand-in request, which closes the connection itself.
+        finishing |= std::mem::take(&mut is_resumed) && liveness == Liveness::Finish;
+        match liveness {
             Liveness::Expired => return Poll::Ready(Ok(())),
             Liveness::Finish if !finishing => {
                 finishing = true;

@@ -3,12 +3,13 @@
 use crate::http1::limits;
 use crate::http1::watch::ConnectionState;
 use crate::tls;
+use bytes::Bytes;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use std::io::{self, ErrorKind, IoSlice, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 #[derive(Debug)]
 pub(super) enum Socket {
@@ -61,11 +62,18 @@ pub(super) struct Stream {
     has_written_all: bool,
     /// hyper's own response to an invalid head, held back until an error text is added.
     withheld: Option<Vec<u8>>,
+    /// Input that is read before the socket.
+    unread: Bytes,
 }
 
 impl Stream {
     pub(super) fn new(inner: Socket, watch: Rc<ConnectionState>) -> Self {
-        Self { inner, watch, has_written_all: true, withheld: None }
+        Self { inner, watch, has_written_all: true, withheld: None, unread: Bytes::new() }
+    }
+
+    /// Puts a copy of `bytes` in front of the remaining input.
+    pub(super) fn prepend(&mut self, bytes: &[u8]) {
+        self.unread = [bytes, &self.unread].concat().into();
     }
 
     pub(super) fn state(&self) -> &Rc<ConnectionState> {
@@ -114,6 +122,7 @@ impl Stream {
     }
 
     fn poll_write_slices(&mut self, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        self.watch.is_flushed.set(false);
         let first = slices.first().map_or(&[][..], |first| first);
         let bytes = slices.iter().map(|slice| slice.len()).sum();
         if self.has_written_all && first.len() == bytes && is_bare_error(first) {
@@ -162,6 +171,12 @@ impl Read for Stream {
         _cx: &mut Context<'_>,
         mut buf: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let count = self.unread.len().min(buf.remaining());
+            buf.put_slice(&self.unread[..count]);
+            self.unread = self.unread.slice(count..);
+            return Poll::Ready(Ok(()));
+        }
         let read = self.poll_receive(buf.remaining(), |watch, bytes| {
             if !bytes.is_empty() && !watch.on_received(bytes.len()) {
                 return Err(ErrorKind::OutOfMemory.into());
@@ -196,10 +211,12 @@ impl Write for Stream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if !self.inner.waits_to_send() {
-            return Poll::Ready(Ok(()));
+        if self.inner.waits_to_send() {
+            ready!(self.poll_ready(Socket::flush))?;
         }
-        self.poll_ready(Socket::flush)
+        // hyper flushes the stream only after it has written all its buffers.
+        self.watch.is_flushed.set(true);
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {

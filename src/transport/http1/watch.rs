@@ -44,6 +44,8 @@ pub(super) struct ConnectionState {
     liveness: Cell<Liveness>,
     waker: RefCell<Option<Waker>>,
     pub(super) readiness: Readiness,
+    /// Whether the kernel has accepted all output so far.
+    pub(super) is_flushed: Cell<bool>,
     table: Rc<ConnectionTable>,
     id: u64,
 }
@@ -97,6 +99,7 @@ impl ConnectionTable {
             liveness: Cell::new(Liveness::Open),
             waker: RefCell::new(None),
             readiness: Readiness::default(),
+            is_flushed: Cell::new(true),
             table: Rc::clone(self),
             id,
         });

@@ -4,17 +4,18 @@
 //! deadline is extended accordingly. Read permission is checked for each config. A denied poll gets
 //! its response after a second.
 
-use super::{HandlerError, HandlerResult, with_no_cache};
+use super::{HandlerError, HandlerResult, format_rejection, with_no_cache};
 use crate::http_api::input::Input;
-use crate::http_api::instance::check_isolation;
+use crate::http_api::instance::require_quorum;
 use crate::http_api::permissions::origin;
-use crate::http_api::{Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, identity};
+use crate::http_api::{Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, identity, reject};
 use futures_lite::future;
 use futures_util::FutureExt;
 use nacre_node::hooks::encryption;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::State;
 use nacre_proto::long_poll;
+use nacre_proto::quirks::is_sdk;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::auth::{Action, Denial, Subject};
 use nacre_shards::config::switches::PollSwitches;
@@ -63,38 +64,70 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     if hold_ms.is_some() && !api.info.limits.admits(open) {
         return Err(CallError::busy("too many connections and long polls").into());
     }
-    let poll = Poll {
+    let poll = Box::new(Poll {
         items: watched,
         client_ip: input.source.to_string().into(),
         tag: input.header("vipserver-tag")?.map(Into::into),
         hold_ms,
-    };
-    let call = Call::Config(ConfigCall::Poll(Box::new(poll)));
-    let revoked = api.authenticator.revoked(input.claims.as_ref().map(|claims| &claims.user));
-    let revoked = revoked.map(|denial| CallResult::Rejected(identity::denial_rejection(denial)));
-    let pending = api.shard_client.call_cancellable(call, Call::Config(ConfigCall::CancelPoll));
-    let mut changed = match future::or(pending, revoked).await {
-        CallResult::Changed(changed) => changed,
-        CallResult::Rejected(error) => return Err(error.into()),
-        other => return Err(super::super::unexpected_result(&other).into()),
-    };
-    if hold_ms.is_some() && changed.is_empty() {
-        // The quorum may have changes. An error makes the SDK poll its next server.
-        check_isolation(api, input)?;
+    });
+    if hold_ms.is_some() {
+        return Ok(hold(api.clone(), poll, input));
     }
-    if let Some(claims) = &input.claims {
-        // Permissions may have changed while the poll was held. The next poll reports that.
-        changed.retain(|changed| may_read(api, &claims.user, &changed.key));
-    }
+    let user = input.claims.as_ref().map(|claims| &claims.user);
+    let changed = changes(api, poll, user, false).await?;
     let reply = match timeout {
         Some(_) => long_poll_response(&changed),
         None => short_poll_response(&changed, input),
     };
-    Ok(match api.info.readiness.get() {
-        // This node is stopping, so make the client send its next poll to another server.
+    Ok(close_if_stopping(api, reply))
+}
+
+/// Defers the response to a long poll, so that the request's memory is freed while it waits.
+fn hold(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
+    let (claims, version, needs_quorum) =
+        (input.claims.clone(), input.version, is_sdk(input.agent));
+    reply::deferred(async move {
+        let user = claims.as_ref().map(|claims| &claims.user);
+        match changes(&api, poll, user, needs_quorum).await {
+            Ok(changed) => close_if_stopping(&api, long_poll_response(&changed)),
+            Err(error) => reject(format_rejection(error, version), version).await,
+        }
+    })
+}
+
+/// Runs a poll, and returns the changed configs that the user may read.
+async fn changes(
+    api: &Api,
+    poll: Box<Poll>,
+    user: Option<&Subject>,
+    needs_quorum: bool,
+) -> Result<Vec<ChangedConfig>, CallError> {
+    let call = Call::Config(ConfigCall::Poll(poll));
+    let revoked = api.authenticator.revoked(user);
+    let revoked = revoked.map(|denial| CallResult::Rejected(identity::denial_rejection(denial)));
+    let pending = api.shard_client.call_cancellable(call, Call::Config(ConfigCall::CancelPoll));
+    let mut changed = match future::or(pending, revoked).await {
+        CallResult::Changed(changed) => changed,
+        CallResult::Rejected(error) => return Err(error),
+        other => return Err(super::super::unexpected_result(&other)),
+    };
+    if needs_quorum && changed.is_empty() {
+        // The quorum may have changes. An error makes the SDK poll its next server.
+        require_quorum(api)?;
+    }
+    if let Some(user) = user {
+        // Permissions may have changed while the poll was held. The next poll reports that.
+        changed.retain(|changed| may_read(api, user, &changed.key));
+    }
+    Ok(changed)
+}
+
+/// Makes the client of a stopping node send its next poll to another server.
+fn close_if_stopping(api: &Api, reply: Reply) -> Reply {
+    match api.info.readiness.get() {
         State::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
         _ => reply,
-    })
+    }
 }
 
 /// Replaces the MD5s that a client reports for encrypted configs with those of the stored contents.

@@ -8,6 +8,12 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream as Peer};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+mod deferred;
+
+thread_local! {
+    static IS_STOPPING: Cell<bool> = const { Cell::new(false) };
+}
+
 enum Command {
     /// Advance the deadlines by this many seconds.
     Sweep(u16),
@@ -48,6 +54,7 @@ impl TestServer {
             let server = Server::with_limit(limit);
             let stopped = run_commands(server.clone(), commands_in, reports_out);
             server.serve(listener, stopped, handler).await.unwrap();
+            IS_STOPPING.set(true);
             server.close().await;
             assert_eq!(server.connections(), 0);
         })
@@ -112,9 +119,10 @@ async fn run_commands(server: Server, commands: Receiver<Command>, reports: Sync
     }
 }
 
-async fn handler(_: ConnectionInfo, request: Request) -> Reply {
+async fn handler(info: ConnectionInfo, request: Request) -> Reply {
     match request.uri().path() {
         "/large" => reply::text(StatusCode::OK, vec![b'x'; 300_000]),
+        "/poll" => deferred::poll(info, request).await,
         "/slow" => {
             executor::sleep(Duration::from_millis(300)).await;
             reply::text(StatusCode::OK, "slow")

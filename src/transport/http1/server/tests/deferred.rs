@@ -1,0 +1,94 @@
+//! Deferred responses.
+
+use super::*;
+
+const LAST: &str = "GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+
+/// Echoes the body in a deferred response. The body also selects when that completes.
+pub(super) async fn poll(info: ConnectionInfo, request: Request) -> Reply {
+    let body = crate::http1::body::read(request.into_body(), 10).await.unwrap().to_vec();
+    info.deadline.extend_to(100);
+    reply::deferred(async move {
+        match &body[..] {
+            b"never" => future::pending().await,
+            b"stop" => {
+                while !IS_STOPPING.get() {
+                    executor::sleep(Duration::from_millis(1)).await;
+                }
+            }
+            _ => executor::yield_now().await,
+        }
+        reply::text(StatusCode::OK, body)
+    })
+}
+
+fn request(headers: &str, body: &str) -> String {
+    let length = body.len();
+    format!("POST /poll HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {length}\r\n\r\n{body}")
+}
+
+fn bodies(text: &str) -> Vec<&str> {
+    let responses = text.split("HTTP/1.").skip(1);
+    responses.map(|response| response.split_once("\r\n\r\n").unwrap().1).collect()
+}
+
+#[test]
+fn pipelined_requests_keep_their_order() {
+    let core = TestServer::start();
+    // More output than the socket buffers hold, and more input than one read returns.
+    let large = "GET /large HTTP/1.1\r\nHost: x\r\n\r\n";
+    let padding = format!("Padding: {}\r\n", "p".repeat(500));
+    let pairs = (0..40).map(|number| large.to_owned() + &request(&padding, &number.to_string()));
+    let text = exchange(&core, &(pairs.collect::<String>() + LAST));
+    let bodies = bodies(&text);
+    assert_eq!((bodies.len(), core.report().requests), (81, 81));
+    for (number, pair) in bodies.chunks_exact(2).enumerate() {
+        assert_eq!((pair[0].len(), pair[1]), (300_000, &*number.to_string()));
+    }
+    core.stop();
+}
+
+#[test]
+fn connection_persists_as_requested() {
+    let core = TestServer::start();
+    let chunked =
+        "POST /poll HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n";
+    for (first, expected) in [
+        (request("Connection: Keep-Alive\r\n", "a"), &["a", "/last"][..]),
+        (request("Expect: 100-continue\r\n", "a"), &["", "a", "/last"]),
+        (chunked.to_owned(), &["a", "/last"]),
+        (request("Connection: close\r\n", "a"), &["a"]),
+        (request("Connection: te, close\r\n", "a"), &["a"]),
+        (request("", "a").replace("HTTP/1.1", "HTTP/1.0"), &["a"]),
+    ] {
+        assert_eq!(bodies(&exchange(&core, &format!("{first}{LAST}"))), expected, "{first}");
+    }
+    assert_eq!(core.report().protocol_errors, 0);
+    core.stop();
+}
+
+#[test]
+fn wait_ends_at_a_disconnect_or_the_deadline() {
+    let core = TestServer::start();
+    let [leaving, mut staying] = [(); 2].map(|()| core.connect());
+    for mut peer in [&leaving, &staying] {
+        peer.write_all(request("", "never").as_bytes()).unwrap();
+    }
+    core.wait_for_report(|report| report.requests == 2);
+    drop(leaving);
+    core.wait_for_report(|report| report.open == 1);
+    core.sweep(101);
+    assert_eq!(staying.read(&mut [0]).unwrap(), 0);
+    core.stop();
+}
+
+#[test]
+fn stopping_server_sends_the_response_and_closes() {
+    let core = TestServer::start();
+    let mut peer = core.connect();
+    peer.write_all(request("", "stop").as_bytes()).unwrap();
+    core.wait_for_report(|report| report.requests == 1);
+    core.stop();
+    let text = read_to_end(&mut peer);
+    assert!(text.contains("connection: close") && text.ends_with("stop"), "{text}");
+}
