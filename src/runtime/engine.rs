@@ -20,6 +20,7 @@ mod error;
 pub mod limits;
 pub mod listen;
 mod outbox;
+mod pacer;
 mod sends;
 mod sys;
 mod table;
@@ -170,6 +171,12 @@ impl Engine {
     /// Closes the listeners. The kernel resets the connections in their backlog.
     pub fn stop_accepting(&mut self) {
         either!(self, engine => engine.stop_accepting());
+    }
+
+    /// While set, accepts one batch of connections per [`limits::OVERLOADED_ACCEPT_INTERVAL_MS`].
+    /// Clear it before [`Self::wait`], which does not wake up for the next batch.
+    pub fn set_overloaded(&mut self, is_overloaded: bool) {
+        self.sends().pacer.is_overloaded = is_overloaded;
     }
 
     /// One turn: sends what was queued, fetches events, calls the handler. Never blocks. `now_ms`

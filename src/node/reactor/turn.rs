@@ -122,6 +122,8 @@ impl Reactor {
         let all_input_seen = !progress.has_more
             && messages < CORE_MESSAGES_PER_TURN_MAX
             && calls < CALLS_PER_TURN_MAX;
+        // Both conditions also keep the core from sleeping.
+        self.engine.set_overloaded(progress.has_more || self.core_state.handshakes.has_pending());
         let sends = self.engine.sends();
         if all_input_seen {
             // Idle clients are detected only after all their input was handled.

@@ -298,6 +298,9 @@ entries! {
     "nacre_receive_buffers_short", "Receives retried because no buffer was free" {
         ReceiveBuffersShort [] = engine.receive_buffer_misses
     }
+    "nacre_accepts_postponed", "Times that an overloaded core postponed accepting connections" {
+        AcceptsPostponed [] = engine.accepts_postponed
+    }
     "nacre_quick_acks", "Immediate acknowledgements, by outcome" {
         QuickAcks ["outcome" = "asked"] = engine.quick_acks,
         QuickAcksRefused ["outcome" = "refused"] = engine.quick_acks_failed,

@@ -8,6 +8,8 @@ pub struct Counters {
     pub rejected: u64,
     /// Accepts that failed (too many open files, no memory, or the peer gave up).
     pub accept_errors: u64,
+    /// Times that accepting was postponed because the core was overloaded.
+    pub accepts_postponed: u64,
     /// Connections ended, each once; the sum over [`CloseCause`](crate::engine::CloseCause).
     pub closed: u64,
     /// Connections closed because their send backlog exceeded the limit. Included in `closed`.

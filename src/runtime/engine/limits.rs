@@ -4,6 +4,10 @@
 /// address; 64 of them took 100,000 connections in 3.8 s, as fast as multishot.
 pub const ACCEPTS_IN_FLIGHT: usize = 64;
 
+/// Time between two batches of accepts on an overloaded core. It still accepts 2,500 connections
+/// per second, so a full listen backlog drains within the 3 s that SDKs wait.
+pub const OVERLOADED_ACCEPT_INTERVAL_MS: u64 = 25;
+
 /// Slots per ring reserved for accepting and immediately closing connections when all others are in
 /// use, so that no client hangs in the listen backlog.
 pub const REJECT_SLOTS: u32 = 64;

@@ -5,6 +5,7 @@ use super::Handler;
 use super::counters::Counters;
 use super::limits::LINGER_MS;
 use super::outbox::Outboxes;
+use super::pacer::AcceptPacer;
 use super::table::{CloseCause, NO_OUTBOX, Socket, State, Table};
 use crate::heap;
 use std::collections::VecDeque;
@@ -35,6 +36,7 @@ pub struct Sends {
     pub(super) lingering: VecDeque<(u64, Socket)>,
     pub(super) now_ms: u64,
     pub(super) counters: Counters,
+    pub(super) pacer: AcceptPacer,
     backlog_bytes_max: usize,
 }
 
@@ -50,6 +52,7 @@ impl Sends {
             lingering: VecDeque::new(),
             now_ms: 0,
             counters: Counters::default(),
+            pacer: AcceptPacer::default(),
             backlog_bytes_max,
         }
     }
@@ -122,6 +125,11 @@ impl Sends {
 
     pub fn counters(&self) -> &Counters {
         &self.counters
+    }
+
+    /// `source` is the index of a listener, or 0 if a batch covers all listeners.
+    pub(super) fn admit_accepts(&mut self, source: usize) -> bool {
+        self.pacer.admit(source, self.now_ms, &mut self.counters)
     }
 
     /// Ends a connection for the handler. The engine closes the socket by itself.

@@ -20,6 +20,7 @@ macro_rules! on_both_engines {
 
 mod closing;
 mod flow;
+mod pacing;
 mod slots;
 
 use super::*;

@@ -19,6 +19,9 @@ pub(super) fn open_reserve_fd() -> Option<OwnedFd> {
 impl Engine {
     /// Accepts a bounded number of connections. If more are pending, epoll reports it again.
     pub(super) fn accept(&mut self, listener: usize, handler: &mut impl Handler) {
+        if !self.sends.admit_accepts(listener) {
+            return;
+        }
         for _ in 0..ACCEPTS_IN_FLIGHT {
             let Some(listener) = self.listeners.get(listener) else { return };
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;

@@ -23,7 +23,10 @@ impl Engine {
     }
 
     pub(super) fn arm_accepts(&mut self) {
-        if self.listeners.is_empty() || self.sends.now_ms < self.accept_retry_ms {
+        if self.listeners.is_empty()
+            || self.sends.now_ms < self.accept_retry_ms
+            || !self.sends.admit_accepts(0)
+        {
             return;
         }
         self.accepts_due = false;

@@ -1,0 +1,30 @@
+//! Accepts of an overloaded core.
+
+use super::*;
+use crate::engine::limits::{ACCEPTS_IN_FLIGHT, OVERLOADED_ACCEPT_INTERVAL_MS};
+
+on_both_engines!(overloaded_core_accepts_in_paced_batches_and_serves_its_clients);
+
+/// Runs turns with a stopped clock until the condition holds.
+fn run_at(harness: &mut Harness, now_ms: u64, condition: impl Fn(&Counters) -> bool) {
+    let deadline = now() + TIMEOUT;
+    while !condition(harness.engine.sends().counters()) {
+        assert!(now() < deadline, "{:?}", harness.engine.sends().counters());
+        harness.engine.turn(now_ms, &mut harness.record);
+    }
+}
+
+fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: Kind) {
+    const BATCH: u64 = ACCEPTS_IN_FLIGHT as u64;
+    let mut harness = Harness::echo(kind);
+    let mut clients: Vec<_> = (0..3 * BATCH).map(|_| harness.connect()).collect();
+    harness.engine.set_overloaded(true);
+    run_at(&mut harness, 0, |counters| counters.accepts_postponed >= 10);
+    clients[0].write_all(b"ping").unwrap();
+    run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS - 1, |counters| counters.sent_bytes == 4);
+    assert_eq!(harness.engine.connections(), BATCH);
+
+    run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS, |counters| counters.accepted == 2 * BATCH);
+    harness.engine.set_overloaded(false);
+    run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS, |counters| counters.accepted == 3 * BATCH);
+}
