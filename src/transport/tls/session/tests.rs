@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore};
 use std::io::{Read, Write};
 use std::time::Duration;
 
@@ -27,6 +27,10 @@ fn session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -> Sessi
 }
 
 fn client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
+    connect(client_config(ca, cert))
+}
+
+fn client_config(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let pem = ca.certificate.as_bytes();
     roots.add(CertificateDer::from_pem_slice(pem).expect("a certificate")).expect("a root");
@@ -39,8 +43,12 @@ fn client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection 
         }
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
+    Arc::new(config)
+}
+
+fn connect(config: Arc<ClientConfig>) -> ClientConnection {
     let name = ServerName::try_from("localhost").expect("a name");
-    ClientConnection::new(Arc::new(config), name).expect("a client")
+    ClientConnection::new(config, name).expect("a client")
 }
 
 /// Exchanges data in `chunk`-byte pieces until both sides are idle. Returns what the server read.
@@ -100,6 +108,24 @@ fn transfers_data_both_ways_for_any_chunk_size() {
             assert!(out.starts_with(b"before"));
             assert_eq!(client_read(&mut client, &out[6..]).expect("fine records"), [8; 40_000]);
             assert!(client.reader().read(&mut [0]).is_ok(), "the end was announced");
+        }
+    }
+}
+
+#[test]
+fn reconnecting_client_resumes_its_session() {
+    let [ca, cert, _] = generate_certs();
+    for versions in ["TLSv1.2", "TLSv1.3"] {
+        let (identity, clients) = (identity(&cert), ClientAuth::Disabled);
+        let options = ServerOptions { identity, clients, versions, ciphers: "", alpn: "h2" };
+        let server_config = Arc::new(options.config().expect("valid options"));
+        let client_config = client_config(&ca, None);
+        for expected in [HandshakeKind::Full, HandshakeKind::Resumed] {
+            let mut server = Session::new(server_config.clone()).expect("a session");
+            let mut client = connect(client_config.clone());
+            client.writer().write_all(b"hello").expect("to memory");
+            assert_eq!(exchange(&mut server, &mut client, 1_000).expect("a handshake"), b"hello");
+            assert_eq!(client.handshake_kind(), Some(expected), "{versions}");
         }
     }
 }
