@@ -31,6 +31,7 @@ mod uring;
 pub use counters::Counters;
 pub use error::EngineError;
 pub use listen::check_free;
+pub use pacer::AcceptRate;
 pub use sends::{Closing, Sends};
 pub use sys::event_fd;
 pub use table::{CloseCause, Socket};
@@ -173,10 +174,9 @@ impl Engine {
         either!(self, engine => engine.stop_accepting());
     }
 
-    /// While set, accepts one batch of connections per [`limits::OVERLOADED_ACCEPT_INTERVAL_MS`].
-    /// Clear it before [`Self::wait`], which does not wake up for the next batch.
-    pub fn set_overloaded(&mut self, is_overloaded: bool) {
-        self.sends().pacer.is_overloaded = is_overloaded;
+    /// Restore [`AcceptRate::Full`] before [`Self::wait`], which does not wake up for a batch.
+    pub fn set_accept_rate(&mut self, rate: AcceptRate) {
+        self.sends().pacer.rate = rate;
     }
 
     /// One turn: sends what was queued, fetches events, calls the handler. Never blocks. `now_ms`

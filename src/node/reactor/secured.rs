@@ -4,7 +4,7 @@ use super::core_state::CoreState;
 use super::limits::{HANDSHAKES_PER_TURN_MAX, PLAINTEXT_BYTES_KEPT};
 use super::link::conn_key;
 use crate::telemetry::counter::Counter;
-use nacre_runtime::engine::limits::RECEIVE_BUFFER_BYTES;
+use nacre_runtime::engine::limits::{ACCEPTS_IN_FLIGHT, RECEIVE_BUFFER_BYTES};
 use nacre_runtime::engine::{Closing, Sends, Socket};
 use nacre_transport::tls::{ReceiveStatus, Session};
 use std::collections::VecDeque;
@@ -27,6 +27,12 @@ pub struct Handshakes {
 impl Handshakes {
     pub fn has_pending(&self) -> bool {
         !self.new.is_empty() || !self.in_progress.is_empty()
+    }
+
+    /// Whether a whole batch of connections waits. Further ones would only take memory, and use up
+    /// their handshake timeout in the queue.
+    pub fn is_backlogged(&self) -> bool {
+        self.new.len() + self.in_progress.len() >= ACCEPTS_IN_FLIGHT
     }
 
     fn add(&mut self, socket: Socket, has_started: bool) {
@@ -223,9 +229,10 @@ mod tests {
         let mut handshakes = Handshakes::default();
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), true));
         handshakes.add(socket(1_000), false);
+        assert!(handshakes.is_backlogged());
         let first = [handshakes.next(), handshakes.next()];
         assert!(first.contains(&Some(socket(1_000))), "{first:?}");
         assert_eq!(std::iter::from_fn(|| handshakes.next()).count(), 999);
-        assert!(!handshakes.has_pending());
+        assert!(!handshakes.has_pending() && !handshakes.is_backlogged());
     }
 }

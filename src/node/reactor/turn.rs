@@ -13,7 +13,7 @@ use super::report::MetricsReporter;
 use super::turn_timer::TurnTimer;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
-use nacre_runtime::engine::{Engine, EngineError, Progress};
+use nacre_runtime::engine::{AcceptRate, Engine, EngineError, Progress};
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Phase, Stop};
@@ -122,8 +122,12 @@ impl Reactor {
         let all_input_seen = !progress.has_more
             && messages < CORE_MESSAGES_PER_TURN_MAX
             && calls < CALLS_PER_TURN_MAX;
-        // Both conditions also keep the core from sleeping.
-        self.engine.set_overloaded(progress.has_more || self.core_state.handshakes.has_pending());
+        // Either backlog also keeps the core from sleeping.
+        self.engine.set_accept_rate(match progress.has_more {
+            _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
+            true => AcceptRate::Paced,
+            false => AcceptRate::Full,
+        });
         let sends = self.engine.sends();
         if all_input_seen {
             // Idle clients are detected only after all their input was handled.

@@ -6,9 +6,20 @@
 use super::Counters;
 use super::limits::OVERLOADED_ACCEPT_INTERVAL_MS;
 
+/// How fast a core accepts connections. A batch that has started is always completed.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub enum AcceptRate {
+    #[default]
+    Full,
+    /// One batch per [`OVERLOADED_ACCEPT_INTERVAL_MS`], for an overload that may last.
+    Paced,
+    /// None, for an overload that ends by itself without new connections.
+    Paused,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct AcceptPacer {
-    pub is_overloaded: bool,
+    pub rate: AcceptRate,
     /// For each source of connections, so that a storm on one port does not starve another.
     next_batch_ms: Vec<u64>,
 }
@@ -19,7 +30,12 @@ impl AcceptPacer {
         if source >= self.next_batch_ms.len() {
             self.next_batch_ms.resize(source + 1, 0);
         }
-        if self.is_overloaded && now_ms < self.next_batch_ms[source] {
+        let is_due = match self.rate {
+            AcceptRate::Full => true,
+            AcceptRate::Paced => now_ms >= self.next_batch_ms[source],
+            AcceptRate::Paused => false,
+        };
+        if !is_due {
             counters.accepts_postponed += 1;
             return false;
         }

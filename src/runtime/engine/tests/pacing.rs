@@ -18,13 +18,18 @@ fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: Kind) {
     const BATCH: u64 = ACCEPTS_IN_FLIGHT as u64;
     let mut harness = Harness::echo(kind);
     let mut clients: Vec<_> = (0..3 * BATCH).map(|_| harness.connect()).collect();
-    harness.engine.set_overloaded(true);
+    harness.engine.set_accept_rate(AcceptRate::Paced);
     run_at(&mut harness, 0, |counters| counters.accepts_postponed >= 10);
     clients[0].write_all(b"ping").unwrap();
     run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS - 1, |counters| counters.sent_bytes == 4);
     assert_eq!(harness.engine.connections(), BATCH);
 
     run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS, |counters| counters.accepted == 2 * BATCH);
-    harness.engine.set_overloaded(false);
-    run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS, |counters| counters.accepted == 3 * BATCH);
+
+    harness.engine.set_accept_rate(AcceptRate::Paused);
+    let postponed = harness.engine.sends().counters().accepts_postponed;
+    run_at(&mut harness, 1_000, |counters| counters.accepts_postponed >= postponed + 10);
+    assert_eq!(harness.engine.connections(), 2 * BATCH);
+    harness.engine.set_accept_rate(AcceptRate::Full);
+    run_at(&mut harness, 1_000, |counters| counters.accepted == 3 * BATCH);
 }
