@@ -20,6 +20,10 @@ use std::time::{Duration, Instant};
 /// Maximum concurrent connection setups, kept below any listen backlog.
 pub(crate) const CONNECTING_MAX: usize = 256;
 
+/// Maximum concurrent first setups with TLS. Handshakes that run concurrently all finish late,
+/// and servers limit their duration.
+const HANDSHAKES_MAX: usize = 32;
+
 /// The run is aborted if no client completes its setup for this long.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -228,9 +232,10 @@ impl EventLoop {
         }
     }
 
-    /// Starts connecting new clients, up to `until` in total and `CONNECTING_MAX` at a time.
+    /// Starts connecting new clients, up to `until` in total and a limited number at a time.
     pub fn connect_more(&mut self, until: usize) {
-        while self.opened < until && self.connecting < CONNECTING_MAX {
+        let limit = if self.target.tls.is_some() { HANDSHAKES_MAX } else { CONNECTING_MAX };
+        while self.opened < until && self.connecting < limit {
             self.sessions.push(Session::new(&mut self.script));
             let node = self.target.first_node(self.opened);
             self.links.push(SocketState { node, ..SocketState::default() });
@@ -424,13 +429,6 @@ impl EventLoop {
     pub fn is_ready(&self, client: u32) -> bool {
         let at = client as usize;
         at < self.links.len() && !self.links[at].closed && self.sessions[at].is_ready()
-    }
-
-    /// Whether a client is set up, and has neither a call in flight nor unsent output.
-    pub fn is_idle(&self, client: u32) -> bool {
-        self.is_ready(client)
-            && !self.is_sending(client)
-            && self.sessions[client as usize].calls_in_flight() == 0
     }
 
     /// Runs the event loop for `time`, or until Ctrl-C.

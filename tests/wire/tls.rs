@@ -116,7 +116,8 @@ fn production_load_is_served_with_authentication_and_tls() {
     assert!(error.to_string().contains("failed to log in"), "{error}");
     let token = Token::log_in(http, "app", "app-pw").expect("a token");
     let tls = Tls::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
-    let anonymous = Target { tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
+    let target =
+        Target { token: Some(token), tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
     // The first deployment and config change are due immediately, on a host of any speed.
     let plan = production::Plan {
         applications: 40,
@@ -128,8 +129,7 @@ fn production_load_is_served_with_authentication_and_tls() {
         timeout: Duration::from_secs(60),
         run: "production".to_owned(),
     };
-    let report = production::run(&plan, &Target { token: Some(token), ..anonymous });
-    let report = report.expect("a run");
+    let report = production::run(&plan, &target).expect("a run");
     assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("clients_held"), Some(80.0));
     for name in ["naming_restarts", "config_restarts", "change_each_ns_p50", "known_ns_p50"] {

@@ -214,6 +214,9 @@ impl<'a> ConfigClients<'a> {
     pub(super) fn set_up(plan: &'a Plan, drive: &mut EventLoop) -> io::Result<Self> {
         let mut clients = Self::new(plan);
         drive.open(plan.clients, &mut clients)?;
+        if let (lost @ 1.., reasons) = drive.lost() {
+            return Err(io::Error::other(format!("{lost} clients failed to connect: {reasons:?}")));
+        }
         clients.run_for_all_configs("configs published", TAG_PUBLISH, drive)?;
         if let (1.., reason) = clients.checkers[0].wrong() {
             let reason = reason.unwrap_or_default();
@@ -266,7 +269,12 @@ impl<'a> ConfigClients<'a> {
             if self.completed != last_change.0 {
                 last_change = (self.completed, drive.now_ns());
             } else if drive.now_ns() - last_change.1 > self.plan.timeout.as_nanos() as u64 {
-                let reason = format!("{} of {total} {label}, then no progress", self.completed);
+                let reason = format!(
+                    "{} of {total} {label}, then no progress; {} calls failed; lost: {:?}",
+                    self.completed,
+                    self.failed,
+                    drive.lost().1
+                );
                 return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
         }
@@ -352,7 +360,13 @@ impl<'a> ConfigClients<'a> {
             self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
             self.health_check = message;
         }
-        if let Some(client) = self.deployments.restart_due(drive, |_| true) {
+        // A publish that loses its connection would have an unknown outcome.
+        let is_eligible = |client| {
+            self.listeners
+                .unacknowledged()
+                .all(|config| config % self.plan.clients != client as usize)
+        };
+        if let Some(client) = self.deployments.restart_due(drive, is_eligible) {
             self.listeners.reset(client as usize);
             self.steps.retain(|(other, ..)| *other != client);
         }

@@ -48,7 +48,7 @@ impl Deployments {
         self.schedule.due_ns()
     }
 
-    /// If a deployment is due, reconnects an eligible client that has no call in flight. The
+    /// If a deployment is due, reconnects an eligible client, whose calls in flight are lost. The
     /// caller resets that client's state.
     pub(super) fn restart_due(
         &mut self,
@@ -59,7 +59,7 @@ impl Deployments {
         for _ in 0..ATTEMPTS {
             self.last_client = (self.last_client + self.stride) % self.clients;
             let client = self.last_client as u32;
-            if drive.is_idle(client) && is_eligible(client) {
+            if drive.is_ready(client) && !self.is_restarting(client) && is_eligible(client) {
                 drive.disconnect(client);
                 drive.reopen(client, None);
                 self.restarting.insert(client);

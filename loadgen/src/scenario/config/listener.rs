@@ -123,6 +123,11 @@ impl Listeners {
         self.pending.insert(config, pending);
     }
 
+    /// The configs whose publish has no response yet.
+    pub(super) fn unacknowledged(&self) -> impl Iterator<Item = usize> {
+        self.pending.iter().filter(|(_, change)| !change.acked).map(|(config, _)| *config)
+    }
+
     /// Records the response to the publish.
     pub(super) fn on_published(&mut self, config: usize) {
         if let Some(pending) = self.pending.get_mut(&config) {

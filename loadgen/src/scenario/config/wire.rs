@@ -5,7 +5,9 @@ use nacre_proto::client::{Map, NamedMessage};
 use serde::{Deserialize, Serialize};
 
 const GROUP: &str = "DEFAULT_GROUP";
-const TENANT: &str = "public";
+
+/// The default namespace. Nacos 2 does not recognize its other name, `public`, in listen requests.
+const TENANT: &str = "";
 
 /// Number of digits of a config's number in its name.
 const NUMBER_DIGITS: usize = 7;
@@ -154,7 +156,7 @@ mod tests {
         let key = |value: &mut Value| {
             value["dataId"] = "r-0000007".into();
             value["group"] = "DEFAULT_GROUP".into();
-            value["tenant"] = "public".into();
+            value["tenant"] = "".into();
         };
         let mut expected = json!({"headers": {}, "content": "x", "module": "config",
             "additionMap": {"encryptedDataKey": "", "type": "text"}});
