@@ -304,7 +304,11 @@ impl<'a> ConfigClients<'a> {
         let second = Duration::from_secs(1);
         self.publishes = Schedule::new(second, plan.publish_rate, now_ns);
         self.queries = Schedule::new(second, plan.query_rate, now_ns);
-        self.keepalives = Schedule::new(plan.keepalive, plan.clients, now_ns);
+        self.start_keepalives(drive);
+    }
+
+    pub(super) fn start_keepalives(&mut self, drive: &EventLoop) {
+        self.keepalives = Schedule::new(self.plan.keepalive, self.plan.clients, drive.now_ns());
     }
 
     pub(super) fn start_measurement(&mut self, drive: &mut EventLoop) {

@@ -1,7 +1,8 @@
 //! `production`: many mostly idle applications, with deployments and config changes.
 //!
 //! Each application has a naming and a config connection, which run on separate threads. All
-//! threads pass two barriers: when their clients are set up, and when they have reported.
+//! threads pass three barriers: the config clients are set up; the naming clients are set up; all
+//! have reported.
 
 use super::clients::{ClientGroup, GroupSettings};
 use super::config::{self, ConfigClients};
@@ -89,6 +90,7 @@ fn run_naming(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         run: plan.run.clone(),
     };
     let mut group = ClientGroup::with_fan_out(settings, SUBSCRIPTIONS / REGISTRATIONS);
+    group.barrier(&target.team, drive)?;
     group.connect_up_to(plan.applications, drive)?;
     group.wait_for_convergence(drive)?;
     group.barrier(&target.team, drive)?;
@@ -129,6 +131,8 @@ fn run_config(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         run: plan.run.clone(),
     };
     let mut clients = ConfigClients::set_up(&settings, drive)?;
+    clients.start_keepalives(drive);
+    clients.barrier(&target.team, drive)?;
     clients.barrier(&target.team, drive)?;
     clients.start_load(drive);
     clients.deployments.start(plan.deploy_rate, drive.now_ns());
