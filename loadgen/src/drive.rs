@@ -20,6 +20,10 @@ use std::time::{Duration, Instant};
 /// Maximum concurrent connection setups, kept below any listen backlog.
 pub(crate) const CONNECTING_MAX: usize = 256;
 
+/// Maximum concurrent first setups with TLS. Handshakes that run concurrently all finish late,
+/// and servers limit their duration.
+const HANDSHAKES_MAX: usize = 32;
+
 /// The run is aborted if no client completes its setup for this long.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -108,7 +112,8 @@ impl EventLoop {
         let all_clients = clients * target.team.size();
         Ok(Self {
             engine: Engine::new(clients)?,
-            script: Script::new(&target.address.to_string(), module),
+            script: Script::new(&target.address.to_string(), module)
+                .with_token(target.token.clone()),
             sessions: Vec::with_capacity(clients),
             tls: TlsLayer::new(target.tls.clone(), clients),
             links: Vec::with_capacity(clients),
@@ -227,9 +232,10 @@ impl EventLoop {
         }
     }
 
-    /// Starts connecting new clients, up to `until` in total and `CONNECTING_MAX` at a time.
+    /// Starts connecting new clients, up to `until` in total and a limited number at a time.
     pub fn connect_more(&mut self, until: usize) {
-        while self.opened < until && self.connecting < CONNECTING_MAX {
+        let limit = if self.target.tls.is_some() { HANDSHAKES_MAX } else { CONNECTING_MAX };
+        while self.opened < until && self.connecting < limit {
             self.sessions.push(Session::new(&mut self.script));
             let node = self.target.first_node(self.opened);
             self.links.push(SocketState { node, ..SocketState::default() });

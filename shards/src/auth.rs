@@ -7,6 +7,7 @@ pub mod api_token;
 pub mod credential;
 pub mod denial;
 pub mod identities;
+mod index;
 pub mod private;
 pub mod request;
 pub mod resource;

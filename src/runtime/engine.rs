@@ -20,6 +20,7 @@ mod error;
 pub mod limits;
 pub mod listen;
 mod outbox;
+mod pacer;
 mod sends;
 mod sys;
 mod table;
@@ -30,6 +31,7 @@ mod uring;
 pub use counters::Counters;
 pub use error::EngineError;
 pub use listen::check_free;
+pub use pacer::AcceptRate;
 pub use sends::{Closing, Sends};
 pub use sys::event_fd;
 pub use table::{CloseCause, Socket};
@@ -170,6 +172,11 @@ impl Engine {
     /// Closes the listeners. The kernel resets the connections in their backlog.
     pub fn stop_accepting(&mut self) {
         either!(self, engine => engine.stop_accepting());
+    }
+
+    /// Restore [`AcceptRate::Full`] before [`Self::wait`], which does not wake up for a batch.
+    pub fn set_accept_rate(&mut self, rate: AcceptRate) {
+        self.sends().pacer.rate = rate;
     }
 
     /// One turn: sends what was queued, fetches events, calls the handler. Never blocks. `now_ms`

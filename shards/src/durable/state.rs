@@ -72,9 +72,11 @@ impl ReplicatedState {
 
     fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
         let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
-let guard = Guard { rules: &sharing.rules, namespaces, changes: &configs.changes.table };
-if let Err(rejection) = guard.check(command) { return rejection; }
-match (self.kinds.apply(command, &mut self.cx), command) {
+        let guard = Guard { rules: &sharing.rules, namespaces, changes: &configs.changes.table };
+        if let Err(rejection) = guard.check(command) {
+            return rejection;
+        }
+        match (self.kinds.apply(command, &mut self.cx), command) {
             (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
                 self.kinds.configs.remove_approver(command, &mut self.cx);
                 self.cx.done()

@@ -7,8 +7,8 @@
 
 mod linked;
 
-use crate::config::sharing::Sharing;
 use crate::auth::private::may_be_private;
+use crate::config::sharing::Sharing;
 use crate::key::{ConnKey, Core, Home, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
 use crate::message::CoreReply;

@@ -242,7 +242,7 @@ impl ServiceTable {
         let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
             // The publishers are the same, so the cleanup of an empty service is not postponed.
-self.changes.revise(now, id, service);
+            self.changes.revise(now, id, service);
         }
     }
 
