@@ -372,7 +372,7 @@ impl OwnerState {
         self.catch_up(now);
         self.directory.tick(now);
         self.services.tick(now);
-        self.heartbeats.expire_moving(&mut context!(self, now));
+        self.heartbeats.expire_tombstones(now.tick_ms);
         self.retention.expire_retained(&mut context!(self, now));
         self.services.events().tick(now.tick_ms);
         self.list_readers.tick(now.tick_ms);

@@ -34,8 +34,9 @@ pub enum Cause {
     SuddenLoss,
     /// An HTTP client that can use other nodes has stopped sending heartbeats.
     HeartbeatTimeout { timeout_ms: u64 },
-    /// An HTTP client was dropped by its node, so another node may have taken it over.
-    Handover,
+    /// An HTTP client was dropped by its node, so another node may have taken it over. If that
+    /// node is unreachable, the client turns to the quorum within its heartbeat timeout.
+    Handover { timeout_ms: u64 },
 }
 
 /// The inputs of [`decide`] that describe one publication.
@@ -75,13 +76,13 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::Departure => DISTRO_EXPIRY_MS.max(returning_ms),
         Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(returning_ms) + DISTRO_EXPIRY_MS,
         Cause::HeartbeatTimeout { timeout_ms } => timeout_ms,
-        Cause::Handover => HANDOVER_MS,
+        Cause::Handover { .. } => HANDOVER_MS,
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
         // An isolated node rejects heartbeats, so their clients turn to the quorum.
         (Visibility::Complete, _)
         | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
-        (Visibility::MemberUnreachable, Cause::Handover) => DISTRO_EXPIRY_MS,
+        (Visibility::MemberUnreachable, Cause::Handover { timeout_ms }) => timeout_ms,
         (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
         (Visibility::Isolated, _) => u64::MAX,
     };

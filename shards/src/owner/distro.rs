@@ -280,7 +280,7 @@ pub(super) fn apply_items(
             }
             ReplicatedChange::Removed { service, client } => {
                 if let Some(id) = cx.services.find(&service) {
-                    heartbeats.on_peer_removal(cx, id, remote_key(peer, client));
+                    retention.on_peer_removal(cx, id, remote_key(peer, client));
                 }
             }
             ReplicatedChange::Ended { service, ip, port, end } => {
@@ -311,13 +311,12 @@ pub(super) fn apply_items(
         }
     }
     if !full.is_empty() {
-        drop_missing(cx, heartbeats, retention, peer, &full);
+        drop_missing(cx, retention, peer, &full);
     }
 }
 
 fn drop_missing(
     cx: &mut Context<'_>,
-    heartbeats: &mut Heartbeats,
     retention: &mut Retention,
     peer: Peer,
     full: &BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>>,
@@ -334,7 +333,7 @@ fn drop_missing(
     }
     for (id, client) in missing {
         if !retention.retain_as_orphan(cx, id, client) {
-            heartbeats.on_peer_removal(cx, id, client);
+            retention.on_peer_removal(cx, id, client);
         }
     }
 }

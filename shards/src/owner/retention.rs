@@ -7,11 +7,13 @@
 
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RETURN_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
+use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::{
-    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, REPLACEMENT_SCAN_MAX, SLOW_RECONNECT_MS,
+    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, HEARTBEATS_PER_CORE_MAX, REPLACEMENT_SCAN_MAX,
+    SLOW_RECONNECT_MS,
 };
 use crate::message::RetainReason;
 use crate::message::event::Cause;
@@ -21,6 +23,10 @@ use crate::naming::version::Flags;
 use crate::owner::context::Context;
 use crate::owner::environment::Environment;
 use std::collections::{BTreeMap, HashMap, HashSet};
+
+/// With this many deadlines, an HTTP client that its node drops is removed immediately. Otherwise a
+/// client that keeps registering on nodes that then stop would exhaust memory.
+pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_PER_CORE_MAX };
 
 /// The deadlines of retained publications on one owner core.
 #[derive(Debug, Default)]
@@ -42,7 +48,7 @@ struct MovingPublication {
     client: ClientKey,
     /// The running time at which the publication was retained.
     since_ms: u64,
-    grace_ms: u64,
+    cause: retention::Cause,
 }
 
 impl Retention {
@@ -143,10 +149,8 @@ impl Retention {
         cx.services.set_flags(id, client, Flags::from_version(before) | added);
         if reason == RetainReason::Disconnected {
             let (since_ms, grace_ms) = (cx.run_time_ms(), cx.env.rules.redirect_grace_ms);
-            self.expire_at(
-                since_ms + grace_ms,
-                MovingPublication { id, client, since_ms, grace_ms },
-            );
+            let cause = retention::Cause::Redirect { grace_ms };
+            self.expire_at(since_ms + grace_ms, MovingPublication { id, client, since_ms, cause });
         }
     }
 
@@ -176,12 +180,43 @@ impl Retention {
     fn add_orphan(&mut self, cx: &mut Context<'_>, id: ServiceId, grace_ms: u64) -> ClientKey {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
-        let moving = MovingPublication { id, client, since_ms, grace_ms };
-        self.expire_at(since_ms + grace_ms, moving);
+        let cause = retention::Cause::Redirect { grace_ms };
+        self.expire_at(since_ms + grace_ms, MovingPublication { id, client, since_ms, cause });
         client
     }
 
-    /// Removes the publications of redirected clients that have not registered again in time.
+    /// Handles a peer's removal of an instance. Without a tombstone, an HTTP client has moved, so
+    /// its instance stays listed until its new node reports it.
+    pub(super) fn on_peer_removal(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: ServiceId,
+        client: ClientKey,
+    ) {
+        let Some(service) = cx.services.peek(id) else { return };
+        let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
+            (client, Registration::from_client(client))
+        else {
+            return cx.remove_publication(id, client, Cause::Node);
+        };
+        let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
+        let Some((version, publication)) = service.publishers.get_with_version(client) else {
+            return;
+        };
+        // Large services are not searched, so a retained instance could never be replaced.
+        let is_large = service.publishers.len() > REPLACEMENT_SCAN_MAX;
+        let has_capacity = cx.services.exchange().is_some() && self.deadlines.len() < HANDOVERS_MAX;
+        if is_large || !has_capacity || service.publishers.get(moving).is_some() {
+            return cx.remove_publication(id, client, Cause::Node);
+        }
+        let cause = retention::Cause::Handover { timeout_ms: timeout_ms(cx.env, publication) };
+        let since_ms = cx.run_time_ms();
+        let retained = MovingPublication { id, client: moving, since_ms, cause };
+        self.expire_at(since_ms + HANDOVER_MS, retained);
+        cx.services.rename_remote(id, client, moving, version);
+    }
+
+    /// Removes the publications of moving clients that have not registered again in time.
     pub(super) fn expire_retained(&mut self, cx: &mut Context<'_>) {
         let run_time_ms = cx.run_time_ms();
         self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
@@ -195,7 +230,7 @@ impl Retention {
             && let Some(first) = self.deadlines.first_entry()
             && first.key().0 <= run_time_ms
         {
-            let moving @ MovingPublication { id, client, since_ms, grace_ms } = first.remove();
+            let moving @ MovingPublication { id, client, since_ms, cause } = first.remove();
             let service = cx.services.peek(id);
             let Some((version, _)) = service
                 .and_then(|service_record| service_record.publishers.get_with_version(client))
@@ -204,7 +239,7 @@ impl Retention {
             };
             left -= 1;
             let retained = Retained {
-                cause: retention::Cause::Redirect { grace_ms },
+                cause,
                 is_slow_sdk: is_slow_sdk(client, version),
                 returning_ms,
                 elapsed_ms: run_time_ms.saturating_sub(since_ms),
@@ -404,16 +439,20 @@ impl Retention {
         publication: &Publication,
         idle_ms: u64,
     ) -> bool {
-        let is_late = |host: &Host| {
-            let times = env.timeouts(host.heartbeat_times());
-            let timeout = if env.rules.expire_instance { times.timeout } else { times.delete };
-            let cause = retention::Cause::HeartbeatTimeout { timeout_ms: timeout.into() };
-            Retained::new(cause, idle_ms).has_expired(env.reachability.conditions)
-        };
+        let cause = retention::Cause::HeartbeatTimeout { timeout_ms: timeout_ms(env, publication) };
         self.is_departed(client)
             && env.is_health_check_enabled()
-            && publication.hosts().iter().all(is_late)
+            && Retained::new(cause, idle_ms).has_expired(env.reachability.conditions)
     }
+}
+
+/// The time without heartbeats after which an HTTP client that no node checks is removed.
+fn timeout_ms(env: &Environment, publication: &Publication) -> u64 {
+    let timeouts = publication.hosts().iter().map(|host| {
+        let times = env.timeouts(host.heartbeat_times());
+        if env.rules.expire_instance { times.timeout.min(times.delete) } else { times.delete }
+    });
+    timeouts.max().map_or(0, u64::from)
 }
 
 fn has_address(publication: &Publication, host: &Host) -> bool {

@@ -10,6 +10,7 @@ use crate::message::event::Cause;
 use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
+use crate::owner::retention::HANDOVERS_MAX;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
 
@@ -327,6 +328,45 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
         local.retention.expire_retained(&mut context!(local, now(63_000)));
         assert_eq!(ports(&local, 1), [0; 0]);
     }
+}
+
+/// Returns a node whose peer has dropped these HTTP clients without tombstones.
+fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
+    let (mut local, mut remote) = (node(), node());
+    for port in 1..=clients as i64 {
+        let timeout = timeout_ms.to_string();
+        let metadata = [("preserved.heart.beat.timeout", &*timeout)].into_iter().collect();
+        let instance =
+            Instance { ip: Some("10.0.0.1".into()), port, metadata, ..Instance::default() };
+        let host = Host::new(&instance, &service(1), &mut IdGenerator::new(Core(0)), now(0));
+        let timeouts = host.heartbeat_times();
+        let register = CheckedCall::Register { service: service(1), host, timeouts };
+        assert_eq!(local.execute(now(0), register), CallResult::Done);
+    }
+    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, (vec![(service(1).slot() as u16, item::full_slot(0).into())], None));
+    remote
+}
+
+#[test]
+fn handover_waits_for_the_heartbeat_timeout_while_a_member_is_unreachable() {
+    for (timeout_ms, expected_ms) in [(3_000, 8_000), (15_000, 15_000), (25_000, 25_000)] {
+        let mut owner = node_after_handover(1, timeout_ms);
+        let conditions =
+            Conditions { visibility: Visibility::MemberUnreachable, retention_ms: 180_000 };
+        let reachability = Reachability { conditions, ..Reachability::default() };
+        execute(&mut owner, Request::Reachability(reachability));
+        let removed_ms = (0..60_000).step_by(500).find(|ms| {
+            owner.tick(now(*ms));
+            ports(&owner, 1).is_empty()
+        });
+        assert_eq!(removed_ms, Some(expected_ms));
+    }
+}
+
+#[test]
+fn handovers_beyond_the_limit_are_removed_immediately() {
+    assert_eq!(ports(&node_after_handover(HANDOVERS_MAX + 1, 15_000), 1).len(), HANDOVERS_MAX);
 }
 
 #[test]

@@ -3,7 +3,6 @@
 //! others consider that node down.
 
 use crate::distro::registration::Registration;
-use crate::distro::retention::{self, Retained};
 use crate::distro::{Route, address_hash};
 use crate::key::{ClientKey, Peer, ServiceKey};
 use crate::limits::REPLACEMENT_SCAN_MAX;
@@ -237,39 +236,8 @@ impl Heartbeats {
         }
     }
 
-    /// Handles a peer's removal of an instance. Without a tombstone, an HTTP client has moved, so
-    /// its instance stays listed until its new node reports it.
-    pub fn on_peer_removal(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(service) = cx.services.peek(id) else { return };
-        let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
-            (client, Registration::from_client(client))
-        else {
-            return cx.remove_publication(id, client, Cause::Node);
-        };
-        let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
-        let Some((version, _)) = service.publishers.get_with_version(client) else { return };
-        // Large services are not searched, so a retained instance could never be replaced.
-        let is_large = service.publishers.len() > REPLACEMENT_SCAN_MAX;
-        let has_room = cx.services.exchange().is_some() && self.tombstones.has_capacity();
-        if is_large || !has_room || service.publishers.get(moving).is_some() {
-            return cx.remove_publication(id, client, Cause::Node);
-        }
-        self.tombstones.add_moving(cx.now.tick_ms, service.key.clone(), moving);
-        cx.services.rename_remote(id, client, moving, version);
-    }
-
-    /// Removes moving instances that no node has reported in time.
-    pub fn expire_moving(&mut self, cx: &mut Context<'_>) {
-        let (now, conditions) = (cx.now, cx.env.reachability.conditions);
-        let has_expired = |since_ms| {
-            let elapsed_ms = now.tick_ms.saturating_sub(since_ms);
-            Retained::new(retention::Cause::Handover, elapsed_ms).has_expired(conditions)
-        };
-        while let Some((service, client)) = self.tombstones.next_due(cx.now.tick_ms, has_expired) {
-            if let Some(id) = cx.services.find(&service) {
-                cx.remove_publication(id, client, Cause::Node);
-            }
-        }
+    pub fn expire_tombstones(&mut self, now_ms: u64) {
+        self.tombstones.expire(now_ms);
     }
 
     /// Removes a local instance that another node has taken over.
