@@ -23,7 +23,7 @@ pub mod retention;
 mod returns;
 
 use crate::distro::item::Items;
-use crate::distro::link::{LinkReply, LinkReport, LinkRequest};
+use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
 use crate::distro::retention::{Conditions, Visibility};
 pub use crate::key::Peer;
 use crate::key::mix;
@@ -83,6 +83,8 @@ pub enum PurgeScope {
     WithinLossLimit,
     /// All instances except those with [`crate::naming::version::Flags::SLOW_REDO`].
     PromptRedo,
+    /// All instances in these slots, whose core link stays down.
+    Slots(SlotRange),
     All,
 }
 
@@ -204,7 +206,8 @@ impl Reachability {
     /// Returns true if the heartbeats of this node's HTTP clients go to other nodes, whose
     /// instances may not arrive here. A missed heartbeat then does not show that a client is dead.
     pub fn misses_heartbeats(&self) -> bool {
-        self.is_excluded || self.conditions.visibility == Visibility::Isolated
+        self.is_excluded
+            || matches!(self.conditions.visibility, Visibility::Fragmented | Visibility::Isolated)
     }
 }
 

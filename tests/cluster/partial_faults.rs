@@ -8,7 +8,7 @@ use nacre_proto::typed::naming::{
 };
 use nacre_testkit::http::{Client as HttpClient, Response};
 use nacre_testkit::server::binary;
-use nacre_testkit::testbed::firewall::Rule;
+use nacre_testkit::testbed::firewall::{ConnectionKind, Rule};
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, assert_throughout, wait_until};
 use std::process::Command;
 use std::time::Duration;
@@ -192,4 +192,31 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     assert_eq!(poll.join().expect("a response"), 503, "the listener moves to another node");
     assert!(bed[2].endpoint().is_ready());
     assert!(provider.query(&ServiceName::public("live"), "", false).is_ok());
+}
+
+/// Applies `rule` in one direction between each pair of nodes, so that no node is complete.
+fn check_dead_providers_expire_in_a_ring(rule: Rule) {
+    let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
+    let providers = ALL.map(|node| register_provider(&bed, node, &format!("dead-{node}")));
+    let _live = register_provider(&bed, 0, "live");
+    for service in ["dead-0", "dead-1", "dead-2", "live"] {
+        wait_listed(&bed, &ALL, service, 1);
+    }
+    ALL.into_iter().for_each(|node| bed.network.add_rule(rule.from(node).to((node + 1) % 3)));
+    drop(providers);
+    for service in ["dead-0", "dead-1", "dead-2"] {
+        wait_listed(&bed, &ALL, service, 0);
+    }
+    bed.network.heal();
+    wait_listed(&bed, &ALL, "live", 1);
+}
+
+#[test]
+fn dead_providers_expire_with_one_way_cuts_in_a_ring() {
+    check_dead_providers_expire_in_a_ring(Rule::DROP);
+}
+
+#[test]
+fn dead_providers_expire_with_failing_core_links_in_a_ring() {
+    check_dead_providers_expire_in_a_ring(Rule::DROP.kind(ConnectionKind::CoreLink));
 }

@@ -130,8 +130,8 @@ struct Timers {
     missing: Option<Streak>,
     /// Whether this node has had no missing member at any time since it began to serve.
     was_complete: bool,
-    isolation: Option<Streak>,
-    isolated_until_ms: u64,
+    fragmentation: Outage,
+    isolation: Outage,
     better_leader_since_ms: Option<u64>,
     /// The period during which another voter has reported complete lists.
     replacement: Option<Streak>,
@@ -160,6 +160,23 @@ impl Streak {
     }
 }
 
+/// A loss of connectivity and the grace period after it, in which links recover one by one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Outage {
+    streak: Option<Streak>,
+    grace_end_ms: u64,
+}
+
+impl Outage {
+    fn next(self, now_ms: u64, holds: bool) -> Self {
+        let streak = Streak::next(self.streak, now_ms, holds);
+        let grace_end_ms = streak.map_or(0, |streak| {
+            streak.last_ms + (streak.duration_ms() * RECONNECT_GRACE_FACTOR).min(RECONNECT_GRACE_MS)
+        });
+        Self { streak, grace_end_ms: grace_end_ms.max(self.grace_end_ms) }
+    }
+}
+
 impl Voter<'_> {
     fn report(&self) -> Option<&AssessmentReport> {
         self.response?.report
@@ -176,6 +193,12 @@ impl Voter<'_> {
     /// Whether instances and requests flow in both directions.
     fn is_connected(&self) -> bool {
         self.response.is_some() && matches!(self.inbound, Inbound::Synced | Inbound::Syncing)
+    }
+
+    /// Whether a connection works, whichever node has opened it.
+    fn is_in_contact(&self) -> bool {
+        self.response.is_some()
+            || !matches!(self.inbound, Inbound::Disconnected | Inbound::ShutDown)
     }
 
     fn presence(&self, voters: &[Voter<'_>]) -> Presence {
@@ -223,12 +246,28 @@ impl AssessmentInputs<'_> {
         self.leader.is_some_and(|leader| leader == self.node || responds(leader))
     }
 
+    /// Whether this node and the selected voters are a majority.
+    fn is_majority(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> bool {
+        (self.nodes(is_selected).len() + 1) * 2 > self.voters.len() + 1
+    }
+
     /// Whether this node exchanges instances with a quorum, or with every voter that may have some.
     fn is_connected(&self) -> bool {
-        let connected = self.voters.iter().filter(|voter| voter.is_connected()).count();
         let is_idle = |voter: &Voter<'_>| voter.presence(self.voters) == Presence::Idle;
-        (connected + 1) * 2 > self.voters.len() + 1
+        self.is_majority(|voter| voter.is_connected())
             || self.voters.iter().all(|voter| voter.is_connected() || is_idle(voter))
+    }
+
+    /// Whether neither this node nor a responding voter has the instances of a quorum.
+    fn is_fragmented(&self) -> bool {
+        !self.is_connected() && !self.any_reports(ListState::Complete)
+    }
+
+    /// Whether this node is on the minority side of a partition. Only then is retention unlimited.
+    fn is_isolated(&self) -> bool {
+        self.is_fragmented()
+            && !self.has_quorum()
+            && !self.is_majority(|voter| voter.is_in_contact())
     }
 
     /// The voter with the most links, if it has more than this node's `links`.
@@ -263,9 +302,14 @@ impl AssessmentInputs<'_> {
         self.nodes(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
-    /// The visibility of a node that is not isolated.
-    fn visibility(&self, has_unreachable: bool) -> Visibility {
+    fn visibility(&self, now_ms: u64, timers: &Timers, has_unreachable: bool) -> Visibility {
         match has_unreachable {
+            _ if self.is_isolated() || now_ms < timers.isolation.grace_end_ms => {
+                Visibility::Isolated
+            }
+            _ if self.is_fragmented() || now_ms < timers.fragmentation.grace_end_ms => {
+                Visibility::Fragmented
+            }
             _ if self.any_has_presence(Presence::Missing)
                 || self.any_has_presence(Presence::Syncing) =>
             {
@@ -300,15 +344,13 @@ impl Assessment {
     /// condition has held.
     pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
-        let (has_quorum, is_connected) = (inputs.has_quorum(), inputs.is_connected());
+        let has_quorum = inputs.has_quorum();
         let missing = inputs.nodes(|voter| presence(voter) == Presence::Missing);
         let complete = inputs.nodes(|voter| voter.reports(ListState::Complete));
         let (links, is_leader) = (inputs.links(), inputs.leader == Some(inputs.node));
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
-        // A node that sees a working quorum is not isolated, or it would retain instances forever.
-        let is_isolated = !is_connected && complete.is_empty();
 
-        let timers = self.timers.next(now_ms, inputs, is_isolated, better_leader.is_some());
+        let timers = self.timers.next(now_ms, inputs, better_leader.is_some());
         // A node whose lists were never complete has no clients to lose, so it skips the delay.
         let has_held = |streak: Option<Streak>, ms| {
             streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
@@ -334,10 +376,7 @@ impl Assessment {
         Self {
             has_quorum,
             is_in_minority: !has_quorum && inputs.voters.iter().any(may_have_quorum),
-            visibility: match is_isolated || now_ms < timers.isolated_until_ms {
-                true => Visibility::Isolated,
-                false => inputs.visibility(!unreachable.is_empty()),
-            },
+            visibility: inputs.visibility(now_ms, &timers, !unreachable.is_empty()),
             missing: if is_unready { non_empty_or(missing, &self.missing) } else { Vec::new() },
             unreachable,
             replacements: match is_unready && is_replaced {
@@ -367,13 +406,7 @@ fn non_empty_or(nodes: Vec<u64>, previous: &[u64]) -> Vec<u64> {
 }
 
 impl Timers {
-    fn next(
-        &self,
-        now_ms: u64,
-        inputs: &AssessmentInputs<'_>,
-        is_isolated: bool,
-        has_better_leader: bool,
-    ) -> Self {
+    fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>, has_better_leader: bool) -> Self {
         let since = |last: Option<u64>, holds: bool| holds.then(|| last.unwrap_or(now_ms));
         let absent_since = |voter: &Voter<'_>| {
             let presence = voter.presence(inputs.voters);
@@ -384,11 +417,6 @@ impl Timers {
         // A link that keeps reconnecting must not restart the timer.
         let is_repairing = self.missing.is_some() && inputs.any_has_presence(Presence::Syncing);
         let is_resolved = !is_missing && !is_repairing && !inputs.any_has_presence(Presence::Lost);
-        let isolation = Streak::next(self.isolation, now_ms, is_isolated && inputs.is_serving);
-        let grace_end_ms = |isolation: Streak| {
-            let grace_ms = isolation.duration_ms() * RECONNECT_GRACE_FACTOR;
-            isolation.last_ms + grace_ms.min(RECONNECT_GRACE_MS)
-        };
         let absent_since_ms: BTreeMap<_, _> =
             inputs.voters.iter().filter_map(absent_since).collect();
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
@@ -404,9 +432,10 @@ impl Timers {
             missing: Streak::next(self.missing, now_ms, is_missing || is_repairing)
                 .filter(|_| !is_resolved),
             was_complete: self.was_complete || inputs.is_serving && !is_missing,
-            // Add a grace period, because links recover one by one when a partition heals.
-            isolated_until_ms: isolation.map_or(0, grace_end_ms).max(self.isolated_until_ms),
-            isolation,
+            fragmentation: self
+                .fragmentation
+                .next(now_ms, inputs.is_serving && inputs.is_fragmented()),
+            isolation: self.isolation.next(now_ms, inputs.is_serving && inputs.is_isolated()),
             replacement: Streak::next(
                 self.replacement,
                 now_ms,

@@ -19,7 +19,9 @@ pub enum Visibility {
     MemberUnreachable,
     /// The instances of a running member do not arrive, or are being repaired.
     Incomplete,
-    /// This node does not exchange instances with a quorum.
+    /// This node is in contact with a quorum, but does not exchange instances with one.
+    Fragmented,
+    /// This node has no contact with a quorum, in either direction.
     Isolated,
 }
 
@@ -28,7 +30,7 @@ pub enum Visibility {
 pub enum Cause {
     /// The client was redirected and has disconnected.
     Redirect { grace_ms: u64 },
-    /// The client's node has stopped, restarted or become unreachable.
+    /// The client's node has stopped or restarted, or its instances no longer arrive.
     Departure,
     /// Like `Departure`, but the service would lose more than `nacre.naming.sudden-loss`.
     SuddenLoss,
@@ -83,7 +85,9 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         (Visibility::Complete, _)
         | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
         (Visibility::MemberUnreachable, Cause::Handover { timeout_ms }) => timeout_ms,
-        (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
+        (Visibility::MemberUnreachable | Visibility::Incomplete | Visibility::Fragmented, _) => {
+            conditions.retention_ms
+        }
         (Visibility::Isolated, _) => u64::MAX,
     };
     let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
@@ -243,6 +247,7 @@ impl Departure {
             (PurgeScope::Idle { .. }, _) => {
                 self.idle_sweep_ms = (kept > 0).then_some(elapsed_ms + IDLE_SWEEP_MS);
             }
+            (PurgeScope::Slots(_), _) => {}
         }
         false
     }

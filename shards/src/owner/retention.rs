@@ -402,6 +402,7 @@ impl Retention {
                     PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
                         !is_slow_sdk(client, version)
                     }
+                    PurgeScope::Slots(slots) => slots.contains(service.key.slot() as u16),
                     PurgeScope::All => true,
                 };
                 kept += u32::from(!is_in_scope);

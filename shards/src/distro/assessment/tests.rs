@@ -279,3 +279,56 @@ fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
     cluster.run_for(STEP_MS);
     assert_eq!(cluster.readiness(), [true, false, true]);
 }
+
+#[test]
+fn one_way_cuts_in_a_ring_end_isolation_after_the_grace_period() {
+    let mut cluster = Cluster::new(3);
+    (0..3).for_each(|node| cluster.isolate(node));
+    cluster.run_for(RECONNECT_GRACE_MS);
+    for (blocked, during_grace, afterwards) in [
+        (vec![(0, 1), (1, 2), (2, 0)], Visibility::Isolated, Visibility::Fragmented),
+        (vec![], Visibility::Fragmented, Visibility::Complete),
+    ] {
+        cluster.blocked = blocked;
+        cluster.run_for(RECONNECT_GRACE_MS - STEP_MS);
+        assert_eq!(cluster.per_node(|node| node.visibility), [during_grace; 3]);
+        cluster.run_for(STEP_MS);
+        assert_eq!(cluster.per_node(|node| node.visibility), [afterwards; 3]);
+        assert_eq!(cluster.readiness(), [true; 3]);
+    }
+}
+
+/// Covers every combination of working, blocked and failing links between three nodes.
+#[test]
+fn only_a_node_without_any_connection_retains_instances_without_limit() {
+    let links = [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)];
+    for combination in 0..3_u32.pow(6) {
+        let in_state = |state| {
+            let all = (0..).zip(links);
+            let selected = all.filter(|(digit, _)| combination / 3_u32.pow(*digit) % 3 == state);
+            selected.map(|(_, link)| link).collect::<Vec<_>>()
+        };
+        let mut cluster = Cluster::new(3);
+        (cluster.blocked, cluster.failing_links) = (in_state(1), in_state(2));
+        cluster.run_for(RECONNECT_GRACE_MS);
+        for (node, assessment) in (0..).zip(&cluster.nodes) {
+            let cuts = cluster.blocked.iter().filter(|(from, to)| node == *from || node == *to);
+            assert_eq!(
+                assessment.visibility == Visibility::Isolated,
+                cuts.count() == 4,
+                "node {node}, blocked {:?}, failing {:?}",
+                cluster.blocked,
+                cluster.failing_links
+            );
+        }
+    }
+}
+
+#[test]
+fn follower_that_reaches_only_an_incomplete_leader_is_not_isolated() {
+    let mut cluster = Cluster::new(5);
+    cluster.blocked = (2..5).flat_map(|node| [(1, node), (node, 1)]).collect();
+    cluster.failing_links = vec![(2, 0)];
+    cluster.run_for(RECONNECT_GRACE_MS);
+    assert_eq!(cluster.nodes[1].visibility, Visibility::Fragmented);
+}

@@ -1,10 +1,10 @@
 //! Supplies the assessment with the state of each member's links, and removes the publications of
-//! departed nodes when their [`Departure`](crate::distro::retention::Departure) is due.
+//! departed nodes and of links that stay down when their retention ends.
 
 use super::job::JobKind;
 use super::{PeerAction, Peers};
 use crate::distro::assessment::{Assessment, Inbound};
-use crate::distro::limits::{LINKS_DOWN_REPORT_MS, LINKS_OPEN_MS};
+use crate::distro::limits::LINKS_OPEN_MS;
 use crate::distro::link::LinkRequest;
 use crate::distro::retention::{Conditions, Visibility};
 use crate::distro::{PurgeScope, Reachability, Request, Route};
@@ -25,8 +25,7 @@ impl Peers {
 
     /// The addresses of connected members whose links have been down or failing for a while.
     pub fn links_down(&self) -> Vec<String> {
-        let is_overdue = |since_ms| self.last_tick_ms >= since_ms + LINKS_DOWN_REPORT_MS;
-        let down = self.senders.values().filter(|peer| peer.links_down_ms.is_some_and(is_overdue));
+        let down = self.senders.values().filter(|peer| peer.has_links_down(self.last_tick_ms));
         down.map(|sender| sender.address.clone()).collect()
     }
 
@@ -41,7 +40,6 @@ impl Peers {
             });
             return if is_stopped { Inbound::ShutDown } else { Inbound::Disconnected };
         };
-        let is_overdue = |since_ms| self.last_tick_ms >= since_ms + LINKS_DOWN_REPORT_MS;
         let is_opening =
             sender.links_since_ms.is_some_and(|at| self.last_tick_ms < at + LINKS_OPEN_MS);
         match sender.is_in_contact(self.last_tick_ms) {
@@ -49,7 +47,7 @@ impl Peers {
             _ if sender.lacks_links() && is_opening => Inbound::Syncing,
             _ if sender.lacks_links() => Inbound::Failing,
             true => Inbound::Synced,
-            false if sender.links_down_ms.is_some_and(is_overdue) => Inbound::Failing,
+            false if sender.has_links_down(self.last_tick_ms) => Inbound::Failing,
             false => Inbound::Syncing,
         }
     }
@@ -102,7 +100,7 @@ impl Peers {
         }
     }
 
-    /// Starts the due purges of departed nodes' publications.
+    /// Starts the due purges of departed nodes' publications, and of slots without a link.
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
         let conditions = match () {
             () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),
@@ -120,6 +118,8 @@ impl Peers {
                 sender.is_dropped = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. });
                 due.push((*peer, scope));
             }
+            let slots = sender.take_expired_slots(now_ms, self.reachability.conditions);
+            due.extend(slots.map(|slots| (*peer, PurgeScope::Slots(slots))));
         }
         self.revoke_links(|sender| sender.is_dropped);
         for (peer, scope) in due {
@@ -169,6 +169,7 @@ impl Peers {
                 sender.is_dropped = false;
                 self.actions.push_back(PeerAction::Dropped { node, services });
             }
+            PurgeScope::Slots(_) => self.actions.push_back(PeerAction::Dropped { node, services }),
             PurgeScope::All => {
                 self.senders.remove(&peer);
                 self.actions.push_back(PeerAction::Dropped { node, services });

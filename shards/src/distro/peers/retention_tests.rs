@@ -19,6 +19,9 @@ struct Node {
     assessment: Assessment,
     /// When the publications of each node were first dropped.
     dropped_ms: BTreeMap<u64, u64>,
+    /// The number of slots, from the first one, whose digests arrive.
+    compared_slots: usize,
+    purged_slots: Vec<SlotRange>,
 }
 
 fn first_run(node: u64) -> Run {
@@ -31,8 +34,16 @@ impl Node {
         peers.start(1);
         peers.set_addresses(0, &["2".to_owned(), "3".to_owned()]);
         let live = live.iter().copied().map(first_run).collect();
-        let (assessment, dropped_ms) = Default::default();
-        Self { peers, now_ms: 0, live, assessment, dropped_ms }
+        let (assessment, dropped_ms, purged_slots) = Default::default();
+        Self {
+            peers,
+            now_ms: 0,
+            live,
+            assessment,
+            dropped_ms,
+            compared_slots: SLOTS as usize,
+            purged_slots,
+        }
     }
 
     /// A serving node whose last message from both peers arrived at `TICK_MS`.
@@ -52,7 +63,7 @@ impl Node {
 
     fn run_for(&mut self, ms: u64) {
         let digests =
-            [EncodedDigests::new(&Digests { first: 0, digests: vec![0; SLOTS as usize] })];
+            [EncodedDigests::new(&Digests { first: 0, digests: vec![0; self.compared_slots] })];
         for step in 0..ms / TICK_MS {
             self.now_ms += TICK_MS;
             for run in self.live.clone().into_iter().filter(|_| step % 30 == 0) {
@@ -92,7 +103,10 @@ impl Node {
         while let Some(action) = self.peers.next_action() {
             match action {
                 PeerAction::Request { request: Request::Changes, .. } => {}
-                PeerAction::Request { job, core, request: Request::Purge { .. } } => {
+                PeerAction::Request { job, core, request: Request::Purge { scope, .. } } => {
+                    if let PurgeScope::Slots(slots) = scope {
+                        self.purged_slots.push(slots);
+                    }
                     let reply = Reply::Purged { next: None, over_limit: 0, kept: 0 };
                     self.peers.on_reply(self.now_ms, job, core, reply)
                 }
@@ -198,17 +212,20 @@ impl Node {
 }
 
 #[test]
-fn nothing_expires_while_a_core_link_of_the_only_other_voter_is_down() {
+fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
     let mut node = Node::serving();
     node.open_links(&[0, 1]);
     node.peers.on_link_report(node.now_ms, link::LinkReport::Ended { connection: 11 });
     node.make_unreachable(3);
-    node.run_for(2 * UNREACHABLE_RETENTION_MS);
+    node.compared_slots = 2_048;
+    node.run_for(UNREACHABLE_RETENTION_MS - TICK_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
     assert_eq!(node.peers.links_down(), ["2"]);
     assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
-    node.open_links(&[1]);
-    assert!(node.expiry_ms().is_some());
+    node.run_for(TICK_MS);
+    assert_eq!(node.dropped_ms, BTreeMap::from([(2, node.now_ms), (3, node.now_ms)]));
+    node.run_for(UNREACHABLE_RETENTION_MS);
+    assert_eq!(node.purged_slots, [SlotRange { first: 2_048, end: 4_096 }]);
 }
 
 #[test]

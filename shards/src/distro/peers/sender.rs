@@ -3,8 +3,9 @@
 use crate::distro::Digests;
 use crate::distro::control::{Expiry, RetainedEnd};
 use crate::distro::item::Run;
+use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::SlotRange;
-use crate::distro::retention::Departure;
+use crate::distro::retention::{Cause, Conditions, Departure, Retained};
 use crate::key::SLOTS;
 use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
 
@@ -25,6 +26,8 @@ pub struct Sender {
     connection: u64,
     /// For each slot, whether the digests of both nodes are equal.
     is_slot_synced: Vec<bool>,
+    /// For each slot, when its digest last arrived; `None` once its publications have expired.
+    compared_ms: Vec<Option<u64>>,
     /// All slots have matched at least once since `contact_since_ms`.
     was_synced: bool,
     /// The node has sent the publications that it retains for departed nodes.
@@ -57,6 +60,7 @@ impl Sender {
             contact_since_ms: now_ms,
             connection: 0,
             is_slot_synced: vec![false; SLOTS as usize],
+            compared_ms: vec![Some(now_ms); SLOTS as usize],
             was_synced: false,
             has_sent_retained: false,
             retained_end: None,
@@ -125,6 +129,26 @@ impl Sender {
         self.links_since_ms.is_some() && covered() < SLOTS as usize
     }
 
+    /// Whether the node is connected, but its links have been down or failing for a while.
+    pub fn has_links_down(&self, now_ms: u64) -> bool {
+        self.links_down_ms.is_some_and(|since_ms| now_ms >= since_ms + LINKS_DOWN_REPORT_MS)
+    }
+
+    /// Returns, once, a range of slots whose publications have expired because their link is down.
+    pub fn take_expired_slots(&mut self, now_ms: u64, conditions: Conditions) -> Option<SlotRange> {
+        if !self.has_links_down(now_ms) {
+            return None;
+        }
+        let has_expired = |compared_ms: &Option<u64>| {
+            let elapsed_ms = compared_ms.map(|at_ms| now_ms.saturating_sub(at_ms));
+            elapsed_ms.is_some_and(|ms| Retained::new(Cause::Departure, ms).has_expired(conditions))
+        };
+        let first = self.compared_ms.iter().position(has_expired)?;
+        let end = first + self.compared_ms[first..].iter().take_while(|at| has_expired(at)).count();
+        self.compared_ms[first..end].fill(None);
+        Some(SlotRange { first: first as u16, end: end as u16 })
+    }
+
     /// Records which slots of a link differ, if the connection is one of its links.
     pub fn on_verified(&mut self, connection: u64, mismatched: &[u16]) {
         if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
@@ -135,6 +159,7 @@ impl Sender {
     pub fn discount_stall(&mut self, gap_ms: u64) {
         self.last_seen_ms += gap_ms;
         self.contact_since_ms += gap_ms;
+        self.compared_ms.iter_mut().flatten().for_each(|at_ms| *at_ms += gap_ms);
     }
 
     /// Whether the node has neither timed out nor begun to stop, so it still owns its HTTP clients.
@@ -164,6 +189,7 @@ impl Sender {
 
     fn record_comparison(&mut self, first: u16, count: usize, mismatched: &[u16]) {
         self.is_slot_synced[usize::from(first)..][..count].fill(true);
+        self.compared_ms[usize::from(first)..][..count].fill(Some(self.last_seen_ms));
         for slot in mismatched {
             self.is_slot_synced[usize::from(*slot)] = false;
         }

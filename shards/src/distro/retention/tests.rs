@@ -2,10 +2,11 @@ use super::*;
 
 const NEVER_S: u64 = u64::MAX / 1_000;
 
-const VISIBILITIES: [Visibility; 4] = [
+const VISIBILITIES: [Visibility; 5] = [
     Visibility::Complete,
     Visibility::MemberUnreachable,
     Visibility::Incomplete,
+    Visibility::Fragmented,
     Visibility::Isolated,
 ];
 
@@ -19,17 +20,17 @@ fn retention_time_depends_on_cause_and_visibility() {
     let redirect = Cause::Redirect { grace_ms: 30_000 };
     let heartbeats = Cause::HeartbeatTimeout { timeout_ms: 15_000 };
     for (cause, is_slow_sdk, returning_ms, expected) in [
-        (redirect, false, 0, [30, 180, 180, NEVER_S]),
-        (Cause::Departure, false, 0, [15, 180, 180, NEVER_S]),
-        (Cause::SuddenLoss, false, 0, [30, 180, 180, NEVER_S]),
-        (heartbeats, false, 0, [15, 15, 180, NEVER_S]),
-        (Cause::Handover { timeout_ms: 3_000 }, false, 0, [8, 8, 180, NEVER_S]),
-        (Cause::Handover { timeout_ms: 15_000 }, false, 0, [8, 15, 180, NEVER_S]),
-        (Cause::Handover { timeout_ms: 60_000 }, false, 0, [8, 60, 180, NEVER_S]),
-        (redirect, true, 0, [120, 180, 180, NEVER_S]),
-        (Cause::Departure, true, 0, [120, 180, 180, NEVER_S]),
-        (redirect, false, 300_000, [300, 300, 300, NEVER_S]),
-        (Cause::SuddenLoss, false, 300_000, [315, 315, 315, NEVER_S]),
+        (redirect, false, 0, [30, 180, 180, 180, NEVER_S]),
+        (Cause::Departure, false, 0, [15, 180, 180, 180, NEVER_S]),
+        (Cause::SuddenLoss, false, 0, [30, 180, 180, 180, NEVER_S]),
+        (heartbeats, false, 0, [15, 15, 180, 180, NEVER_S]),
+        (Cause::Handover { timeout_ms: 3_000 }, false, 0, [8, 8, 180, 180, NEVER_S]),
+        (Cause::Handover { timeout_ms: 15_000 }, false, 0, [8, 15, 180, 180, NEVER_S]),
+        (Cause::Handover { timeout_ms: 60_000 }, false, 0, [8, 60, 180, 180, NEVER_S]),
+        (redirect, true, 0, [120, 180, 180, 180, NEVER_S]),
+        (Cause::Departure, true, 0, [120, 180, 180, 180, NEVER_S]),
+        (redirect, false, 300_000, [300, 300, 300, 300, NEVER_S]),
+        (Cause::SuddenLoss, false, 300_000, [315, 315, 315, 315, NEVER_S]),
     ] {
         for (visibility, seconds) in VISIBILITIES.into_iter().zip(expected) {
             let at = |elapsed_ms| {

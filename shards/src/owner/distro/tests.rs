@@ -1,4 +1,5 @@
 use super::*;
+use crate::distro::link::SlotRange;
 use crate::distro::retention::{Conditions, Visibility};
 use crate::distro::{Members, PurgeScope, Reachability};
 use crate::distro::{Request, Route};
@@ -309,8 +310,11 @@ fn idle_http_clients_of_departed_node_expire_unless_direct() {
 
 #[test]
 fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
-    for (visibility, is_excluded) in [(Visibility::Isolated, false), (Visibility::Incomplete, true)]
-    {
+    for (visibility, is_excluded) in [
+        (Visibility::Isolated, false),
+        (Visibility::Fragmented, false),
+        (Visibility::Incomplete, true),
+    ] {
         let (mut local, mut quorum) = (node(), node());
         let conditions = Conditions { visibility, retention_ms: 180_000 };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
@@ -328,6 +332,20 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
         local.retention.expire_retained(&mut context!(local, now(63_000)));
         assert_eq!(ports(&local, 1), [0; 0]);
     }
+}
+
+#[test]
+fn purged_slots_lose_only_the_peers_instances_and_need_a_repair() {
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
+    publish(&mut local, 2, 1, 81);
+    publish(&mut remote, 1, 1, 82);
+    apply(&mut remote, changes(&mut local));
+    let slot = service(1).slot() as u16;
+    let scope = PurgeScope::Slots(SlotRange { first: slot, end: slot + 1 });
+    execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope });
+    assert_eq!([ports(&remote, 1), ports(&remote, 2)], [[82], [81]]);
+    assert_eq!(apply(&mut remote, changes(&mut local)), [slot]);
 }
 
 /// Returns a node whose peer has dropped these HTTP clients without tombstones.
