@@ -60,9 +60,8 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
 
 /// Sends some clients to the least loaded node if this one has many more than the others.
 async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
-    // Skip recently started nodes, to which clients may still be reconnecting.
-    let settled = peers.filter(|hello| hello.is_settled);
-    let others: Vec<_> = settled.map(|hello| (hello.address.clone(), hello.clients)).collect();
+    let targets = peers.filter(|hello| hello.is_balancing_target());
+    let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();
     let Some((count, to)) = surplus(node.me.clients.get(), &others, ROUND_SECONDS) else { return };
     let cores = u64::from(node.shared.cores);
     let share =

@@ -179,6 +179,13 @@ impl Hello {
         if self.version == 1 { self.is_serving } else { self.view.is_ready }
     }
 
+    /// Whether rebalancing may send clients to the node. One that has just started is still
+    /// gaining clients, and one without a quorum or complete lists is shedding them.
+    pub fn is_balancing_target(&self) -> bool {
+        let report = self.view.report.as_ref();
+        self.is_settled && report.is_none_or(|report| report.lists == ListState::Complete)
+    }
+
     pub fn encode(&self, channel: PeerChannel) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_u32_le(MAGIC);
@@ -408,6 +415,21 @@ pub(super) mod tests {
             ..ClusterView::default()
         };
         assert_eq!(hello.view, expected);
+    }
+
+    #[test]
+    fn only_a_settled_node_with_complete_lists_is_a_balancing_target() {
+        for (is_settled, lists, expected) in [
+            (true, None, true),
+            (true, Some(ListState::Complete), true),
+            (true, Some(ListState::Isolated), false),
+            (true, Some(ListState::Unknown), false),
+            (false, Some(ListState::Complete), false),
+        ] {
+            let mut hello = Hello { is_settled, ..member("a:1", 1, 2) };
+            hello.view.report = lists.map(|lists| AssessmentReport { lists, ..Default::default() });
+            assert_eq!(hello.is_balancing_target(), expected, "{is_settled}, {lists:?}");
+        }
     }
 
     #[test]
