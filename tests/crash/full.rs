@@ -8,15 +8,16 @@ use nacre_testkit::server::Server;
 use std::fs;
 
 const DISK_BYTES: u64 = 64 << 20;
-/// Size of a file that first fills the disk and is later removed.
-const BALLAST_BYTES: usize = 36 << 20;
+/// Space next to the ballast file, unless a test needs less.
+const FREE_BYTES: u64 = 28 << 20;
 /// More publishes than fit next to the ballast file.
 const PUBLISHES_MAX: usize = 1_000;
 
-/// Mounts a disk that a ballast file fills more than halfway.
-fn mount_with_ballast() -> Option<Mount> {
+/// Mounts a disk that a ballast file fills except for `free_bytes`.
+fn mount_with_ballast(free_bytes: u64) -> Option<Mount> {
     let mount = Mount::memory(DISK_BYTES)?;
-    fs::write(mount.data().join("ballast"), vec![1; BALLAST_BYTES]).expect("ballast");
+    let ballast = vec![1; (DISK_BYTES - free_bytes) as usize];
+    fs::write(mount.data().join("ballast"), ballast).expect("ballast");
     Some(mount)
 }
 
@@ -29,44 +30,42 @@ fn start(mount: &Mount, reserve_bytes: u64) -> Server {
     Server::start_in(mount.home(), &["-D", &reserve], &[])
 }
 
-fn check_rejects_until_space_is_freed(mount: &Mount, reserve_bytes: u64) -> Server {
-    let mut server = start(mount, reserve_bytes);
+/// Writes resume with `resume_bytes` free. The ballast file leaves less than that, so the space
+/// that a checkpoint frees cannot end the rejections early.
+fn check_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
+    let Some(mount) = mount_with_ballast(resume_bytes - 1) else { return };
+    let mut server = start(&mount, reserve_bytes);
     let client = connect(server.grpc_address()).expect("connect");
-    let mut published = PublishedConfigs::default();
+    let mut published = PublishedConfigs::with_size(50_000);
     assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
     assert!(published.acknowledged() > 10, "there was some space");
     until("the gauge", || metric(&server, "nacre_store_read_only") == 1.0);
     assert_eq!(metric(&server, "nacre_store_latched"), 0.0);
     assert_still_serves(&server, &published);
     assert_eq!(published.publish_next(&client), Outcome::Rejected(FULL.to_owned()));
-    remove_ballast(mount);
+    remove_ballast(&mount);
     until("writes come back", || published.publish_next(&client) == Outcome::Done);
     until("the gauge", || metric(&server, "nacre_store_read_only") == 0.0);
     assert_still_serves(&server, &published);
     server.kill();
     server.start_again();
     assert_still_serves(&server, &published);
-    server
 }
 
 #[test]
 fn full_disk_rejects_writes_until_space_is_freed() {
-    let Some(mount) = mount_with_ballast() else { return };
-    let server = check_rejects_until_space_is_freed(&mount, 0);
-    drop(server);
+    check_rejects_until_space_is_freed(0, 8 << 20);
 }
 
 #[test]
 fn writes_are_rejected_below_the_reserve_until_space_is_freed() {
-    let Some(mount) = mount_with_ballast() else { return };
-    let server = check_rejects_until_space_is_freed(&mount, 8 << 20);
-    drop(server);
+    check_rejects_until_space_is_freed(24 << 20, 30 << 20);
 }
 
 /// The disk stays full across the restart, so startup must not need to write.
 #[test]
 fn server_restarts_and_serves_reads_on_a_full_disk() {
-    let Some(mount) = mount_with_ballast() else { return };
+    let Some(mount) = mount_with_ballast(FREE_BYTES) else { return };
     let mut server = start(&mount, 0);
     let mut published = PublishedConfigs::default();
     let client = connect(server.grpc_address()).expect("connect");
@@ -86,7 +85,7 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
 #[test]
 fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
-    let Some(mount) = mount_with_ballast() else { return };
+    let Some(mount) = mount_with_ballast(FREE_BYTES) else { return };
     let mut server = start(&mount, 0);
     until("the first snapshot", || metric(&server, SNAPSHOTS) == 1.0);
     let full = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);
