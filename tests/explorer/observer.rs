@@ -11,7 +11,7 @@ use nacre_testkit::testbed::endpoint::Endpoint;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, moved_port, port};
+use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, final_port, moved_port, port};
 
 /// Shortens the metadata cleanup period, so that a wrong cleanup shows within seconds.
 pub const SETTINGS: [&str; 2] = [
@@ -48,9 +48,19 @@ impl View {
         &self.lists[service as usize]
     }
 
+    /// Whether the node has applied the move at the start of the fault, or a later one.
+    fn has_first_move(&self, providers: &[usize]) -> bool {
+        let lists = |port| self.list(Service::Moved).contains(&port);
+        providers
+            .iter()
+            .all(|&at| (lists(moved_port(at)) || lists(final_port(at))) && !lists(port(at)))
+    }
+
     fn is_complete(&self, providers: &[usize]) -> bool {
-        let moved = self.list(Service::Moved);
-        providers.iter().all(|&at| moved.contains(&moved_port(at)) && !moved.contains(&port(at)))
+        let lists = |port| self.list(Service::Moved).contains(&port);
+        providers
+            .iter()
+            .all(|&at| lists(final_port(at)) && !lists(moved_port(at)) && !lists(port(at)))
     }
 }
 
@@ -94,6 +104,9 @@ impl Observer {
 
     /// Runs all checks once. `has_majority`: a majority of the members reach each other.
     pub fn check(&mut self, has_majority: bool) {
+        if let Err(error) = self.workload.move_again_if_due() {
+            self.report_once(Invariant::Availability, &error);
+        }
         let views: Vec<View> = (0..self.nodes.len()).filter_map(|at| self.view(at)).collect();
         // Read after the lists: a node that is not ready closes the connections of its clients.
         let providers = self.workload.connected_providers();
@@ -174,10 +187,22 @@ impl Observer {
     }
 
     fn check_readiness(&mut self, views: &[View], providers: &[usize]) {
-        let Some(complete) = views.iter().find(|view| view.is_complete(providers)) else { return };
-        for view in views.iter().filter(|view| !view.is_complete(providers)) {
+        if !views.iter().any(|view| view.has_first_move(providers)) {
+            return;
+        }
+        // The first move races with the closing links, so it does not show that a node is complete.
+        let complete = views.iter().find(|view| view.is_complete(providers));
+        let is_behind = |view: &View| match complete {
+            Some(_) => !view.is_complete(providers),
+            None => !view.has_first_move(providers),
+        };
+        for view in views {
+            if !is_behind(view) {
+                self.incomplete_since[view.member] = None;
+                continue;
+            }
             let since = self.incomplete_since[view.member].get_or_insert_with(Instant::now);
-            if since.elapsed() > INCOMPLETE_MAX + SLACK {
+            if let Some(complete) = complete.filter(|_| since.elapsed() > INCOMPLETE_MAX + SLACK) {
                 let [own, all] = [view, complete].map(|view| view.list(Service::Moved));
                 let node = self.nodes[complete.member];
                 let problem = format!("lists the ports {own:?}, but node {node} lists {all:?}");

@@ -15,13 +15,15 @@ const NEW_CONTENT: &str = "v2";
 pub const DEAD_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(500);
+/// Time of the second move. By then, the core links of a blocked control connection are closed.
+const SECOND_MOVE_DELAY: Duration = Duration::from_secs(7);
 const INSTANCE_NOT_FOUND: i64 = 20_404;
 
 #[derive(Debug, Clone, Copy)]
 pub enum Service {
     /// Registered before the fault.
     Live,
-    /// Registered before the fault, and replaced by another port during it.
+    /// Registered before the fault, and replaced by another port twice during it.
     Moved,
     /// Registered and disabled before the fault.
     Disabled,
@@ -44,6 +46,10 @@ pub fn port(member: usize) -> u16 {
 
 pub fn moved_port(member: usize) -> u16 {
     9_000 + member as u16
+}
+
+pub fn final_port(member: usize) -> u16 {
+    10_000 + member as u16
 }
 
 /// The progress of the client threads, indexed by member.
@@ -71,6 +77,7 @@ pub struct Workload {
     pub requests: Requests,
     providers: Vec<Client>,
     pub fault_at: Instant,
+    has_moved_twice: bool,
 }
 
 impl Workload {
@@ -87,7 +94,8 @@ impl Workload {
         };
         let servers = servers.iter().map(|server| server.with_timeout(REQUEST_TIMEOUT)).collect();
         let requests = Requests { name, servers, progress: Arc::new(Mutex::new(progress)) };
-        let workload = Self { requests, providers, fault_at: Instant::now() };
+        let workload =
+            Self { requests, providers, fault_at: Instant::now(), has_moved_twice: false };
         for service in [Service::Live, Service::Moved, Service::Disabled] {
             workload.register(service, port)?;
         }
@@ -128,6 +136,15 @@ impl Workload {
         self.register(Service::DisabledLater, port)?;
         self.spawn(Requests::run_writer);
         Ok(())
+    }
+
+    /// Moves the providers to their final ports once the fault has taken full effect.
+    pub fn move_again_if_due(&mut self) -> Result<(), String> {
+        if self.has_moved_twice || self.fault_at.elapsed() < SECOND_MOVE_DELAY {
+            return Ok(());
+        }
+        self.has_moved_twice = true;
+        self.register(Service::Moved, final_port)
     }
 
     /// The members whose gRPC provider still has its connection.
