@@ -233,7 +233,11 @@ impl Requests {
         let count = self.servers.len();
         while !self.progress().has_fault && !self.progress().is_stopped {
             let is_accepted = |server| {
-                let heartbeat = |service| self.heartbeat(server, member, service).is_ok();
+                // A slow round must not keep the dead providers alive after the fault has begun.
+                let heartbeat = |service| {
+                    let has_fault = self.progress().has_fault;
+                    !has_fault && self.heartbeat(server, member, service).is_ok()
+                };
                 [Service::Dead, Service::Beating].into_iter().all(heartbeat)
             };
             let has_used_every_node = (0..count).all(is_accepted);
