@@ -19,7 +19,9 @@ pub enum Visibility {
     MemberUnreachable,
     /// The instances of a running member do not arrive, or are being repaired.
     Incomplete,
-    /// This node does not exchange instances with a quorum.
+    /// This node is in contact with a quorum, but does not exchange instances with one.
+    Fragmented,
+    /// This node has no contact with a quorum, in either direction.
     Isolated,
 }
 
@@ -28,14 +30,15 @@ pub enum Visibility {
 pub enum Cause {
     /// The client was redirected and has disconnected.
     Redirect { grace_ms: u64 },
-    /// The client's node has stopped, restarted or become unreachable.
+    /// The client's node has stopped or restarted, or its instances no longer arrive.
     Departure,
     /// Like `Departure`, but the service would lose more than `nacre.naming.sudden-loss`.
     SuddenLoss,
     /// An HTTP client that can use other nodes has stopped sending heartbeats.
     HeartbeatTimeout { timeout_ms: u64 },
-    /// An HTTP client was dropped by its node, so another node may have taken it over.
-    Handover,
+    /// An HTTP client was dropped by its node, so another node may have taken it over. If that
+    /// node is unreachable, the client turns to the quorum within its heartbeat timeout.
+    Handover { timeout_ms: u64 },
 }
 
 /// The inputs of [`decide`] that describe one publication.
@@ -75,14 +78,16 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::Departure => DISTRO_EXPIRY_MS.max(returning_ms),
         Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(returning_ms) + DISTRO_EXPIRY_MS,
         Cause::HeartbeatTimeout { timeout_ms } => timeout_ms,
-        Cause::Handover => HANDOVER_MS,
+        Cause::Handover { .. } => HANDOVER_MS,
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
         // An isolated node rejects heartbeats, so their clients turn to the quorum.
         (Visibility::Complete, _)
         | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
-        (Visibility::MemberUnreachable, Cause::Handover) => DISTRO_EXPIRY_MS,
-        (Visibility::MemberUnreachable | Visibility::Incomplete, _) => conditions.retention_ms,
+        (Visibility::MemberUnreachable, Cause::Handover { timeout_ms }) => timeout_ms,
+        (Visibility::MemberUnreachable | Visibility::Incomplete | Visibility::Fragmented, _) => {
+            conditions.retention_ms
+        }
         (Visibility::Isolated, _) => u64::MAX,
     };
     let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
@@ -242,6 +247,7 @@ impl Departure {
             (PurgeScope::Idle { .. }, _) => {
                 self.idle_sweep_ms = (kept > 0).then_some(elapsed_ms + IDLE_SWEEP_MS);
             }
+            (PurgeScope::Slots(_), _) => {}
         }
         false
     }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::distro::link::SlotRange;
 use crate::distro::retention::{Conditions, Visibility};
 use crate::distro::{Members, PurgeScope, Reachability};
 use crate::distro::{Request, Route};
@@ -10,6 +11,7 @@ use crate::message::event::Cause;
 use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
+use crate::owner::retention::HANDOVERS_MAX;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
 
@@ -308,8 +310,11 @@ fn idle_http_clients_of_departed_node_expire_unless_direct() {
 
 #[test]
 fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
-    for (visibility, is_excluded) in [(Visibility::Isolated, false), (Visibility::Incomplete, true)]
-    {
+    for (visibility, is_excluded) in [
+        (Visibility::Isolated, false),
+        (Visibility::Fragmented, false),
+        (Visibility::Incomplete, true),
+    ] {
         let (mut local, mut quorum) = (node(), node());
         let conditions = Conditions { visibility, retention_ms: 180_000 };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
@@ -327,6 +332,59 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
         local.retention.expire_retained(&mut context!(local, now(63_000)));
         assert_eq!(ports(&local, 1), [0; 0]);
     }
+}
+
+#[test]
+fn purged_slots_lose_only_the_peers_instances_and_need_a_repair() {
+    let (mut local, mut remote) = (node(), node());
+    publish(&mut local, 1, 1, 80);
+    publish(&mut local, 2, 1, 81);
+    publish(&mut remote, 1, 1, 82);
+    apply(&mut remote, changes(&mut local));
+    let slot = service(1).slot() as u16;
+    let scope = PurgeScope::Slots(SlotRange { first: slot, end: slot + 1 });
+    execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope });
+    assert_eq!([ports(&remote, 1), ports(&remote, 2)], [[82], [81]]);
+    assert_eq!(apply(&mut remote, changes(&mut local)), [slot]);
+}
+
+/// Returns a node whose peer has dropped these HTTP clients without tombstones.
+fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
+    let (mut local, mut remote) = (node(), node());
+    for port in 1..=clients as i64 {
+        let timeout = timeout_ms.to_string();
+        let metadata = [("preserved.heart.beat.timeout", &*timeout)].into_iter().collect();
+        let instance =
+            Instance { ip: Some("10.0.0.1".into()), port, metadata, ..Instance::default() };
+        let host = Host::new(&instance, &service(1), &mut IdGenerator::new(Core(0)), now(0));
+        let timeouts = host.heartbeat_times();
+        let register = CheckedCall::Register { service: service(1), host, timeouts };
+        assert_eq!(local.execute(now(0), register), CallResult::Done);
+    }
+    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, (vec![(service(1).slot() as u16, item::full_slot(0).into())], None));
+    remote
+}
+
+#[test]
+fn handover_waits_for_the_heartbeat_timeout_while_a_member_is_unreachable() {
+    for (timeout_ms, expected_ms) in [(3_000, 8_000), (15_000, 15_000), (25_000, 25_000)] {
+        let mut owner = node_after_handover(1, timeout_ms);
+        let conditions =
+            Conditions { visibility: Visibility::MemberUnreachable, retention_ms: 180_000 };
+        let reachability = Reachability { conditions, ..Reachability::default() };
+        execute(&mut owner, Request::Reachability(reachability));
+        let removed_ms = (0..60_000).step_by(500).find(|ms| {
+            owner.tick(now(*ms));
+            ports(&owner, 1).is_empty()
+        });
+        assert_eq!(removed_ms, Some(expected_ms));
+    }
+}
+
+#[test]
+fn handovers_beyond_the_limit_are_removed_immediately() {
+    assert_eq!(ports(&node_after_handover(HANDOVERS_MAX + 1, 15_000), 1).len(), HANDOVERS_MAX);
 }
 
 #[test]
