@@ -367,9 +367,15 @@ impl RowFilter {
 }
 
 fn is_degraded(service: &Service) -> bool {
-    let InstanceCounts { instances, healthy, any_enabled } = service.counts();
+    let InstanceCounts { instances, healthy, .. } = service.counts();
     let is_watched = !service.subscribed_cores.is_empty() || service.pollers.is_some();
-    if instances == 0 { is_watched } else { healthy < instances || !any_enabled }
+    if instances == 0 { is_watched } else { healthy < instances || !any_available(service) }
+}
+
+fn any_available(service: &Service) -> bool {
+    // The cached counts avoid a scan of a large service that is down.
+    let InstanceCounts { healthy, any_enabled, .. } = service.counts();
+    healthy > 0 && any_enabled && service.hosts().any(|host| host.is_available())
 }
 
 fn service_row(service: &Service) -> ServiceRow {
@@ -380,6 +386,7 @@ fn service_row(service: &Service) -> ServiceRow {
         instances,
         healthy,
         any_enabled,
+        any_available: any_available(service),
         publishers: service.publishers.len() as u32,
         revision: service.revision,
         persistent: service.persistent,

@@ -183,7 +183,7 @@ fn has_own_resource(path: &str) -> bool {
 
 /// Routes that the console needs for every user, regardless of permissions.
 fn needs_only_login(path: &str) -> bool {
-    const CONSOLE_PATHS: [&str; 11] = [
+    const CONSOLE_PATHS: [&str; 12] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
@@ -192,6 +192,7 @@ fn needs_only_login(path: &str) -> bool {
         "nacre/alerts",
         "nacre/find",
         "nacre/me",
+        "nacre/services",
         "nacre/troubles",
         "nacre/locks",
         "nacre/clients",

@@ -197,7 +197,8 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
         return input == BadInput::IllegalChars;
     }
     let is_search = ends(&["/list", "/services", "/search", "/listener", "/listener/ip"])
-        || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"]);
+        || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"])
+        || ends(&["/nacre/configs"]);
     // Any address maps to a responsible node, any load factor is valid, and there are no other
     // nodes to move clients to.
     if ends(&["/distro/client", "/client/distro", "/smartReloadCluster"]) {

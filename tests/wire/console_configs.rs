@@ -355,3 +355,41 @@ fn ignoring_case_does_not_widen_a_permission() {
         );
     }
 }
+
+#[test]
+fn readable_configs_are_sorted_compared_and_exported() {
+    let auth = AuthServer::start();
+    for config in [
+        "groupName=team-b&dataId=own-2&type=json&appName=z",
+        "groupName=team-a&dataId=own-3&type=yaml&appName=y",
+        "groupName=TEAM-A&dataId=foreign",
+        "groupName=team-c&dataId=own-1&type=text&appName=x",
+    ] {
+        auth.admin_ok("POST", "/nacos/v3/console/cs/config", &format!("{config}&content=1"));
+    }
+    let reader = auth.user("reader", "p*:team-*:*", "r");
+    let get = |target: &str| auth.send("GET", &format!("{ROUTE_PREFIX}/{target}"), "", &reader);
+    for (query, expected) in [
+        ("groupName=TEAM*&ignoreCase=true", "231"),
+        ("sort=dataId", "123"),
+        ("sort=groupName", "321"),
+        ("sort=type", "213"),
+        ("sort=appName", "132"),
+        ("sort=dataId&descending=true&pageSize=2&pageNo=2", "1"),
+    ] {
+        let page = get(&format!("configs?{query}")).json()["data"].take();
+        let order = config_names(&page["pageItems"]).concat().replace("public/own-", "");
+        assert_eq!((&*order, &page["totalCount"]), (expected, &json!(3)), "{query}");
+    }
+    let by_time = get("configs?sort=modifyTime").json();
+    let rows = by_time["data"]["pageItems"].as_array().expect("rows");
+    assert!(rows.is_sorted_by_key(|row| row["modifyTime"].as_u64().expect("a time")));
+    assert_eq!(get("configs?sort=content").status, 400);
+    assert_eq!(get("configs?namespaceId=other").status, 403);
+
+    for target in ["configs/export", "configs/export?ids=1,2,3,4,5", "compare?with=prod"] {
+        let body = get(target).body;
+        let is_included = |name| String::from_utf8_lossy(&body).contains(name);
+        assert_eq!(["own-1", "own-3", "foreign"].map(is_included), [true, true, false], "{target}");
+    }
+}

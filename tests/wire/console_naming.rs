@@ -156,7 +156,8 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
         let rows = page["rows"].as_array().expect("rows");
         let found: Value = rows.iter().map(|row| row["port"].clone()).collect();
         assert_eq!((&page["totalCount"], found), (&json!(total), json!(ports)), "{query}");
-        let counts = json!({"all": 300, "healthy": 300, "disabled": 1, "available": 299});
+        let counts =
+            json!({"all": 300, "healthy": 300, "disabled": 1, "available": 299, "drained": 0});
         assert_eq!(page["counts"], counts);
     }
 
@@ -202,6 +203,40 @@ fn fully_disabled_service_is_flagged_and_found_ignoring_case() {
         console_data(&server, "find?text=orderquery")["services"][0]["serviceName"],
         "OrderQuery"
     );
+}
+
+#[test]
+fn service_whose_weights_are_all_zero_is_unavailable() {
+    let server = Server::start();
+    let provider = client(&server);
+    provider.register(&service("drained"), &instance("10.0.0.1", 80, &[])).expect("register");
+    let address = encoded(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
+    let path = format!("/v3/console/nacre/instances?serviceName=drained&{address}&weight=0");
+    send_ok(&server, "PUT", &path);
+
+    let listed = console_data(&server, "services?hasUnhealthy=true");
+    assert_eq!(listed["pageItems"][0]["availableInstanceCount"], 0);
+    assert_eq!(
+        console_data(&server, "health?serviceName=drained&withInstances=true")["counts"],
+        json!({"all": 1, "healthy": 1, "disabled": 0, "available": 0, "drained": 1})
+    );
+    assert_eq!(console_data(&server, "troubles")["rows"][0]["trouble"], "down");
+}
+
+#[test]
+fn group_scoped_user_lists_only_readable_services() {
+    let auth = AuthServer::start();
+    for (group, name) in [("other", "pay-0"), ("team-a", "pay-1"), ("team-b", "pay-2")] {
+        let service = format!("groupName={group}&serviceName={name}");
+        auth.admin_ok("POST", "/nacos/v3/console/ns/service", &service);
+    }
+    let reader = auth.user("reader", "public:team-*:*", "r");
+    for name in ["", "PAY", "p.y"] {
+        let query = format!("serviceNameParam={name}&ignoreCase=true&pageSize=1&pageNo=2");
+        let target = format!("/nacos/v3/console/nacre/services?{query}");
+        let page = auth.send("GET", &target, "", &reader).json()["data"].take();
+        assert_eq!(json!([page["totalCount"], page["pageItems"][0]["name"]]), json!([2, "pay-2"]));
+    }
 }
 
 #[test]

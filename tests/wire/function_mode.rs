@@ -39,8 +39,11 @@ fn other_routes(disabled: &str) -> &'static [&'static str] {
             "/v3/console/nacre/changes",
             "/v3/console/nacre/troubles",
             "/v3/console/nacre/instances",
+            "/v3/console/nacre/services",
         ],
-        _ => &["/v3/console/nacre/review", "/v3/console/nacre/compare"],
+        _ => {
+            &["/v3/console/nacre/review", "/v3/console/nacre/compare", "/v3/console/nacre/configs"]
+        }
     }
 }
 

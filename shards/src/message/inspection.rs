@@ -233,6 +233,8 @@ pub struct ServiceRow {
     pub healthy: u32,
     /// At least one instance is enabled.
     pub any_enabled: bool,
+    /// At least one instance is healthy and enabled, with a weight above 0.
+    pub any_available: bool,
     pub publishers: u32,
     pub revision: u64,
     pub persistent: bool,

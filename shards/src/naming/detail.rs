@@ -20,7 +20,7 @@ pub struct ServiceDetail {
     pub instances: usize,
     pub healthy: usize,
     pub disabled: usize,
-    /// Instances that are both healthy and enabled.
+    /// Instances that are healthy and enabled, with a weight above 0.
     pub available: usize,
     /// The instances, if they were requested.
     pub hosts: Vec<Host>,
@@ -40,7 +40,7 @@ impl ServiceDetail {
             instances += 1;
             healthy += usize::from(host.healthy());
             disabled += usize::from(!host.enabled());
-            available += usize::from(host.healthy() && host.enabled());
+            available += usize::from(host.is_available());
             if !names.contains(host.cluster()) {
                 names.insert(host.cluster().to_owned());
             }

@@ -303,6 +303,11 @@ impl Host {
         f64::from_bits(self.weight_bits)
     }
 
+    /// Whether clients send traffic to the instance: it is healthy, enabled and has a weight.
+    pub fn is_available(&self) -> bool {
+        self.healthy() && self.enabled() && self.weight() > 0.0
+    }
+
     fn id_text(&self) -> &str {
         let start = usize::from(self.ip_bytes) + usize::from(self.cluster_bytes);
         &self.text[start..start + self.id_bytes as usize]

@@ -13,6 +13,9 @@ use super::{Api, CallError, Outcome};
 use super::{memory, response};
 use bytes::Bytes;
 use nacre_proto::json;
+use nacre_runtime::executor::for_each;
+use nacre_shards::auth::Action;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{Call, Case, MustExist, Name, Page};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
@@ -24,6 +27,20 @@ const PAGE_SIZE_MAX: i64 = 500;
 
 /// Handles `/catalog/services` and v3's service list.
 pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
+    list_services(api, input, false).await
+}
+
+/// Handles `/v3/console/nacre/services`, which omits the services that the caller may not read.
+pub(super) async fn readable_services(api: &Api, input: &Input<'_>) -> Outcome {
+    list_services(api, input, true).await
+}
+
+/// The number of matching services, and the requested page of them.
+async fn find_services(
+    api: &Api,
+    input: &Input<'_>,
+    readable_only: bool,
+) -> Result<(usize, Vec<ServiceKey>), CallError> {
     let version = input.version;
     let mut name = Name {
         namespace: input.text("namespaceId"),
@@ -31,7 +48,6 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
         service: input.text("serviceNameParam"),
     };
     let (page_no, page_size) = input.page(20, PAGE_SIZE_MAX)?;
-    let with_instances = input.flag("withInstances")?.unwrap_or(false);
     let skip_param = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
     let skips_empty = input.flag(skip_param)?.unwrap_or(false);
     let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
@@ -42,28 +58,42 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
     let pattern = ServicePattern::take(&mut name, case);
     // The search also validates the names, so it runs even if its result is replaced below.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
-    let (mut count, mut services) = match api.call_shard(search).await? {
+    let unfiltered = match api.call_shard(search).await? {
         CallResult::Services { count, services } => (count, services),
         other => return Err(super::unexpected_result(&other)),
     };
-    if skips_empty || has_unhealthy || pattern.is_some() {
-        let size = usize::try_from(page_size).unwrap_or_default();
-        let from =
-            usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
-        (count, services) = match pattern {
-            None => list_by_health(api, &name, case, has_unhealthy, (from, size)).await?,
-            Some(pattern) => {
-                let _searching = api.searches.acquire()?;
-                let candidates = match skips_empty || has_unhealthy {
-                    true => {
-                        list_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1
-                    }
-                    false => service_pattern::candidates(api, &name).await?,
-                };
-                pattern.page(candidates, from, size).await?
-            }
+    let size = usize::try_from(page_size).unwrap_or_default();
+    let from = usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
+    let by_health = skips_empty || has_unhealthy;
+    if pattern.is_none() && !readable_only {
+        return match by_health {
+            true => list_by_health(api, &name, case, has_unhealthy, (from, size)).await,
+            false => Ok(unfiltered),
         };
     }
+    let _searching = api.searches.acquire()?;
+    let candidates = match by_health {
+        true => list_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
+        false => service_pattern::candidates(api, &name, case).await?,
+    };
+    let mut listed = Vec::new();
+    for_each(candidates, |service| {
+        if !readable_only || api.is_allowed(input, Action::Read, &for_service(&service)) {
+            listed.push(service);
+        }
+    })
+    .await;
+    match pattern {
+        Some(pattern) => pattern.page(listed, from, size).await,
+        None => Ok((listed.len(), listed.into_iter().skip(from).take(size).collect())),
+    }
+}
+
+async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Outcome {
+    let version = input.version;
+    let (page_no, page_size) = input.page(20, PAGE_SIZE_MAX)?;
+    let with_instances = input.flag("withInstances")?.unwrap_or(false);
+    let (mut count, mut services) = find_services(api, input, readable_only).await?;
     let form = match (with_instances, version) {
         (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleSummary,
         (false, _) => ServiceForm::Summary,
@@ -96,7 +126,7 @@ pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Returns the count and one page of the non-empty services whose group and name contain the
 /// strings in `name`, in search order. With `unhealthy`, lists only services with an unhealthy
-/// instance or no enabled one, starting with those that cannot serve traffic. Queries all owner
+/// instance or no available one, starting with those that cannot serve traffic. Queries all owner
 /// cores, because the directory has no instance data.
 async fn list_by_health(
     api: &Api,
@@ -131,7 +161,7 @@ async fn list_by_health(
             });
             for row in matches {
                 count += 1;
-                top.push((unhealthy && row.healthy > 0 && row.any_enabled, ByName(row.service)));
+                top.push((unhealthy && row.any_available, ByName(row.service)));
             }
         }
     }

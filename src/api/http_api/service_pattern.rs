@@ -68,10 +68,10 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
 }
 
 /// All services that a search for `name` finds.
-pub async fn candidates(api: &Api, name: &Name) -> Result<Vec<ServiceKey>, CallError> {
+pub async fn candidates(api: &Api, name: &Name, case: Case) -> Result<Vec<ServiceKey>, CallError> {
     let mut all = Vec::new();
     for page_no in 1.. {
-        let (name, case) = (name.clone(), Case::Sensitive);
+        let name = name.clone();
         match api.call_shard(Call::Search { name, case, page_no, page_size: PAGE_NAMES }).await? {
             CallResult::Services { services, .. } if services.is_empty() => break,
             CallResult::Services { services, .. } => all.extend(services),

@@ -3,14 +3,14 @@
 //! Both namespaces are scanned in name order, on the core's helper thread. One response covers a
 //! bounded range; `next` is the cursor for the following request.
 
+use super::HandlerResult;
 use super::reader::ReadAccess;
 use super::search::{namespace, page_params};
-use super::{HandlerError, HandlerResult};
 use crate::http_api::input::Input;
-use crate::http_api::{Api, CallError, identity, response};
+use crate::http_api::{Api, CallError, response};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
-use nacre_shards::auth::{Denial, ResourceKind};
+use nacre_shards::auth::ResourceKind;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::names::{Names, Scan};
 use nacre_shards::config::table::Tables;
@@ -33,7 +33,10 @@ struct Comparison {
 
 /// Returns one page of a comparison: configs that are only `here`, only `there`, or different.
 pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let reader = ReadAccess::new(api, input);
+    reader.require_namespace(input, namespace(input))?;
     let namespaces = [namespace(input).to_owned(), input.required("with")?.trim().to_owned()];
+    reader.require_namespace(input, &namespaces[1])?;
     let (_, rows_max) = page_params(input)?;
     let from = input.get("from").map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
@@ -46,13 +49,6 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     });
     let from = from.transpose()?;
     check_ready(&api.tables)?;
-    let reader = ReadAccess::new(api, input);
-    if !namespaces.iter().all(|namespace| reader.may_read_in(namespace)) {
-        return Err(HandlerError::Response(Box::new(identity::denied(
-            Denial::Forbidden,
-            input.path,
-        ))));
-    }
     let group = input.get("groupName").map(|group| group.trim().to_owned());
     let _searching = api.searches.acquire()?;
     let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };

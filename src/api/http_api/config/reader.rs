@@ -1,9 +1,10 @@
 //! The caller's read permissions, for lists that cover several namespaces. Usable from any thread.
 
-use crate::http_api::Api;
+use super::HandlerError;
 use crate::http_api::input::Input;
+use crate::http_api::{Api, identity};
 use nacre_auth::ext_authz::NamespaceAccess;
-use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind, UserPermissions};
 use nacre_shards::key::ConfigKey;
 
 pub struct ReadAccess {
@@ -22,6 +23,18 @@ impl ReadAccess {
     pub fn may_read_in(&self, namespace: &str) -> bool {
         self.namespaces.may_read_in(namespace)
             && self.granted.as_ref().is_none_or(|granted| granted.may_read_in(namespace))
+    }
+
+    /// Denies the request if nothing in the namespace is readable.
+    pub fn require_namespace(
+        &self,
+        input: &Input<'_>,
+        namespace: &str,
+    ) -> Result<(), HandlerError> {
+        if self.may_read_in(namespace) {
+            return Ok(());
+        }
+        Err(HandlerError::Response(Box::new(identity::denied(Denial::Forbidden, input.path))))
     }
 
     pub fn may_read_config(&self, key: &ConfigKey) -> bool {

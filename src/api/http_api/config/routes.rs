@@ -15,6 +15,7 @@ use nacre_transport::http1::reply::{self, Reply};
 const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 const CONFIG: &str = "dataId! 12/group! 3/groupName! 1/tenant 23/namespaceId";
+const FILTER: &str = "namespaceId dataId groupName appName configTags type ignoreCase:b";
 const SCOPE_PARAMS: &str = "1/group 1/tenant 3/groupName 3/namespaceId";
 
 /// An administrative operation that reads this node's copy of the configs.
@@ -254,11 +255,19 @@ pub static OPERATIONS: &[Operation] = &[
         .reads_configs()
         .takes(&["text! namespaceId contents:b from pageSize:i"])
         .route(Get, "/v3/console/nacre/find", READ_CONSOLE),
-    reader!(compare::compare).takes(&["namespaceId with! groupName from pageSize:i"]).route(
-        Get,
-        "/v3/console/nacre/compare",
-        READ_CONSOLE,
-    ),
+    reader!(search::readable::list)
+        .authenticated()
+        .takes(&[FILTER, "configDetail sort descending:b", PAGES])
+        .route(Get, "/v3/console/nacre/configs", READ_CONSOLE),
+    reader!(search::readable::export)
+        .authenticated()
+        .format(Format::Zip)
+        .takes(&[FILTER, "ids"])
+        .route(Get, "/v3/console/nacre/configs/export", READ_CONSOLE),
+    reader!(compare::compare)
+        .authenticated()
+        .takes(&["namespaceId with! groupName from pageSize:i"])
+        .route(Get, "/v3/console/nacre/compare", READ_CONSOLE),
     reader!(capacity::get_quota)
         .on("/v1/cs/capacity")
         .v1_format(Format::RestResult)

@@ -7,6 +7,8 @@
 //! Results are sorted by row id, as in Nacos, up to [`SORT_BY_ID_MAX`]. Permissions are checked for
 //! each row that is selected by id.
 
+pub mod readable;
+
 use super::reader::ReadAccess;
 use super::write::send_remove;
 use super::{HandlerError, HandlerResult, NameParams, bulk_author, render, required};
@@ -160,6 +162,11 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
         return Ok(page_json(all.len(), number, size, items).into_outcome(input)?);
     }
     let (total, page) = page(api, parse_filter(api, input, exact)?, from, size).await?;
+    page_reply(input, total, page)
+}
+
+fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> HandlerResult {
+    let (number, size) = page_params(input)?;
     let with_content = input.version != Version::V3;
     let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
     if with_content && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {

@@ -74,9 +74,17 @@ impl ConflictPolicy {
 /// export limit applies until the client has read it, the search limit only during the search.
 pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
     let filter = export_filter(api, input)?;
+    export_matching(api, input, form, move |entry| filter.matches(entry)).await
+}
+
+pub async fn export_matching(
+    api: &Api,
+    input: &Input<'_>,
+    form: MetadataFormat,
+    matches: impl Fn(&Entry) -> bool + Send + 'static,
+) -> HandlerResult {
     let permit = api.exports.acquire()?;
-    let matched =
-        scan_all(api, move |entry| filter.matches(entry) && entry.class().is_user()).await?;
+    let matched = scan_all(api, move |entry| matches(entry) && entry.class().is_user()).await?;
     let items = ExportItems { entries: matched.into(), next: 0 };
     let (first, rest) = write_chunk(ArchiveWriter::new(items, form)).await?;
     let (second, rest) = write_chunk(rest).await?;

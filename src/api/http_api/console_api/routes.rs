@@ -2,6 +2,7 @@
 //! user may access.
 
 use super::{alerts, changes, clients, edit_instances, health, locks, me, rules, service_problems};
+use crate::http_api::catalog;
 use crate::http_api::operation::prelude::*;
 
 pub static OPERATIONS: &[Operation] =
@@ -38,6 +39,15 @@ pub static OPERATIONS: &[Operation] =
             .exceeds_target()
             .takes(&["namespaceId"])
             .route(Get, "/v3/console/nacre/troubles", READ_CONSOLE),
+        naming!(catalog::readable_services)
+            .authenticated()
+            .exceeds_target()
+            .takes(&[
+                "namespaceId serviceNameParam groupNameParam",
+                PAGES,
+                "ignoreEmptyService:b hasUnhealthy:b ignoreCase:b",
+            ])
+            .route(Get, "/v3/console/nacre/services", READ_CONSOLE),
         naming!(edit_instances)
             .exceeds_target()
             .takes(&[SERVICE, "instances! weight:n enabled:b metadata removeMetadata"])

@@ -74,7 +74,7 @@ async fn cached_scan(
 /// A service's health problem, ordered from most to least severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ProblemKind {
-    /// The service has no healthy instance.
+    /// The service has no available instance.
     Down,
     /// All instances are disabled, so clients get an empty list.
     Disabled,
@@ -103,6 +103,7 @@ impl ProblemKind {
             (0, _) => Some(ProblemKind::Missing),
             (_, 0) => Some(ProblemKind::Down),
             _ if !row.any_enabled => Some(ProblemKind::Disabled),
+            _ if !row.any_available => Some(ProblemKind::Down),
             (all, healthy) if all == healthy => None,
             _ if share <= row.protect_threshold => Some(ProblemKind::Protected),
             _ => Some(ProblemKind::Degraded),

@@ -29,6 +29,8 @@ pub struct Counts {
     healthy: usize,
     disabled: usize,
     available: usize,
+    /// Healthy and enabled, but with a weight of 0.
+    drained: usize,
 }
 
 struct Filter {
@@ -110,7 +112,8 @@ fn build_listing(
         all: hosts().count(),
         healthy: count(Host::healthy),
         disabled: count(|host| !host.enabled()),
-        available: count(|host| host.healthy() && host.enabled()),
+        available: count(Host::is_available),
+        drained: count(|host| host.healthy() && host.enabled() && !host.is_available()),
     };
     let matches: Vec<&Host> = hosts().filter(|host| filter.matches(host)).collect();
     let grouped = GroupedName::new(&service.key);
