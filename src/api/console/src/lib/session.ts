@@ -2,6 +2,8 @@
 // authorizes every request.
 
 import { ME_URL, api, send } from "./api";
+import { matchesPattern } from "./pattern";
+import type { ResourceKey } from "./router";
 import { Store, useStore } from "./store";
 
 export const MODULES = ["services", "configs", "ai"] as const;
@@ -15,6 +17,8 @@ export interface NamespaceAccess {
   services: string;
   configs: string;
   ai: string;
+  /** A policy covers some of its configurations. */
+  protected?: boolean;
   /** Permissions for a part of the namespace. */
   some: { resource: string; action: string }[];
 }
@@ -30,10 +34,38 @@ interface MeResponse {
   namespaces: NamespaceAccess[];
 }
 
+const RESOURCE_KINDS = { services: "naming", configs: "config", ai: "ai" };
+
+/** The patterns for the group and for `kind/name`, if a permission has all three parts. */
+const partsOf = (resource: string) => /^[^:]*:([^:]*):(.*)$/.exec(resource)?.slice(1) ?? [];
+
+function covers(resource: string, { namespace, group, name }: ResourceKey, kind: Module) {
+  const [groups, names] = partsOf(resource);
+  const path = `${RESOURCE_KINDS[kind]}/${name}`;
+  return groups === undefined || names === undefined
+    ? matchesPattern(resource.replace(/^:/, "public:"), `${namespace}:${group}:${path}`)
+    : matchesPattern(groups, group) && matchesPattern(names, path);
+}
+
+function mayCoverKind(resource: string, kind: Module) {
+  const prefix = partsOf(resource)[1]?.split(/[*/]/)[0] ?? "";
+  return RESOURCE_KINDS[kind].startsWith(prefix);
+}
+
 function withHelpers(me: MeResponse) {
   const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
   const isEnabled = (kind: Module) =>
     kind === "ai" ? me.aiEnabled : me.functionMode !== (kind === "services" ? "config" : "naming");
+  function writes(namespace: string, kind: Module, accepts: (resource: string) => boolean) {
+    if (!isEnabled(kind)) return false;
+    if (me.administrator) return true;
+    const access = find(namespace);
+    if (!access) return false;
+    return (
+      access[kind].includes("w") ||
+      access.some.some(({ resource, action }) => action.includes("w") && accepts(resource))
+    );
+  }
   return {
     ...me,
     isEnabled,
@@ -43,19 +75,13 @@ function withHelpers(me: MeResponse) {
       const access = find(namespace);
       return !me.administrator && !!access && !access[kind].includes("r") && access.some.length > 0;
     },
-    /** The groups that the user's partial permissions name. */
-    groupsIn(namespace: string): string[] {
-      const groups = find(namespace)?.some.map(({ resource }) => resource.split(":")[1] ?? "");
-      return [...new Set(groups)].filter((group) => group && group !== "*");
-    },
-    /** Also true with write permission for only a part of the namespace. */
-    canWrite(namespace: string, kind: Module): boolean {
-      if (!isEnabled(kind)) return false;
-      if (me.administrator) return true;
-      const access = find(namespace);
-      if (!access) return false;
-      return access[kind].includes("w") || access.some.some(({ action }) => action.includes("w"));
-    },
+    isProtected: (namespace: string) => find(namespace)?.protected ?? false,
+    /** Whether the user may write anything of this kind in the namespace. */
+    canWriteIn: (namespace: string, kind: Module) =>
+      writes(namespace, kind, (resource) => mayCoverKind(resource, kind)),
+    /** A group or name of `*` stands for all. */
+    canWrite: (key: ResourceKey, kind: Module) =>
+      writes(key.namespace, kind, (resource) => covers(resource, key, kind)),
   };
 }
 

@@ -44,6 +44,11 @@ export const common = defineTexts(
     staleData: "The data below may be out of date.",
     loadFailed: "This part of the console could not be loaded.",
     reload: "Reload page",
+    protected: "Protected",
+    showSecrets: "Show secrets",
+    hideSecrets: "Hide secrets",
+    hiddenSecret: "Hidden secret",
+    maskHint: "Masking is not access control: every reader can reveal or copy the values.",
   },
   {
     actions: "操作",
@@ -87,5 +92,10 @@ export const common = defineTexts(
     staleData: "以下数据可能已过期。",
     loadFailed: "无法加载控制台的这一部分。",
     reload: "重新加载页面",
+    protected: "受保护",
+    showSecrets: "显示敏感值",
+    hideSecrets: "隐藏敏感值",
+    hiddenSecret: "已隐藏的敏感值",
+    maskHint: "遮盖不是访问控制：有读权限的用户都可以显示或复制这些值。",
   },
 );

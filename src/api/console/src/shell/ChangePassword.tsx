@@ -19,6 +19,7 @@ export function ChangePassword({ username, close }: { username: string; close: (
   }
   return (
     <FormDialog
+      namespaces={[]}
       title={t.changePassword}
       submitLabel={t.changePassword}
       onSubmit={submit}

@@ -6,6 +6,7 @@ import MenuIcon from "~icons/menu";
 import Pause from "~icons/pause";
 import Play from "~icons/play";
 import Search from "~icons/search";
+import Shield from "~icons/shield";
 import { openPalette } from "@/areas/search/Palette";
 import { unreachableSince } from "@/lib/api";
 import { formatClock } from "@/lib/format";
@@ -15,6 +16,7 @@ import { useShortcut } from "@/lib/shortcuts";
 import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Badge, Button, Menu, SelectField, openDialog } from "@/ui";
+import { classes } from "@/ui/classes";
 import { lastUsername, logOut } from "./auth";
 import { ChangePassword } from "./ChangePassword";
 import { MOD, openShortcuts } from "./Shortcuts";
@@ -83,14 +85,15 @@ export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
   // A namespace in the URL is listed even if it does not exist or is not readable.
   const ids = new Set([...me.namespaces.map((each) => each.namespace), namespace]);
   const options = [...ids].map((id) => ({ value: id, label: me.namespaceName(id) }));
-  const isReadOnly = !MODULES.some((module) => me.canWrite(namespace, module));
+  const isReadOnly = !MODULES.some((module) => me.canWriteIn(namespace, module));
+  const isProtected = me.isProtected(namespace);
   return (
-    <header class="topbar">
+    <header class={classes("topbar", isProtected && "topbar-protected")}>
       <span class="topbar-menu">
         <Button variant="ghost" icon={MenuIcon} label={t.menu} onClick={onMenu} />
       </span>
       <div class="namespace-picker">
-        <Layers size={15} />
+        {isProtected ? <Shield size={15} /> : <Layers size={15} />}
         <SelectField
           inline
           label={common.namespace}
@@ -99,6 +102,7 @@ export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
           onChange={onNamespace}
         />
       </div>
+      {isProtected && <strong class="topbar-protection">{common.protected}</strong>}
       {isReadOnly && <Badge>{t.readOnly}</Badge>}
       <button type="button" class="topbar-search" aria-keyshortcuts="Control+K" onClick={search}>
         <Search size={15} />

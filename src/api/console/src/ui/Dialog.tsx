@@ -2,13 +2,14 @@ import { type ComponentChildren, Fragment } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import X from "~icons/x";
 import { toError } from "@/lib/errors";
-import { currentHash, parseHash } from "@/lib/router";
+import { currentHash, matchPath, parseHash } from "@/lib/router";
 import { Store, useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Button } from "./Button";
 import { classes } from "./classes";
 import { TextField } from "./fields";
 import { ErrorAlert } from "./states";
+import { NamespaceBadge } from "./text";
 
 interface ModalProps {
   class?: string;
@@ -66,6 +67,8 @@ export function Modal({ onClose, children, ...props }: ModalProps) {
 export interface DialogProps {
   title: string;
   onClose?: () => void;
+  /** The namespaces that the dialog affects. For a form, the default is that of the page. */
+  namespaces?: string[];
   wide?: boolean;
   footer?: ComponentChildren;
   children?: ComponentChildren;
@@ -73,6 +76,7 @@ export interface DialogProps {
 
 export function Dialog({
   title,
+  namespaces,
   onClose,
   wide,
   footer,
@@ -88,7 +92,12 @@ export function Dialog({
     <Modal class={classes("dialog", wide && "dialog-wide")} labelledBy={id} onClose={onClose}>
       <form onSubmit={submit}>
         <div class="dialog-header">
-          <h2 id={id}>{title}</h2>
+          <div class="row">
+            <h2 id={id}>{title}</h2>
+            {namespaces?.map((namespace) => (
+              <NamespaceBadge key={namespace} namespace={namespace} />
+            ))}
+          </div>
           {onClose && (
             <Button small variant="ghost" icon={X} label={common.close} onClick={onClose} />
           )}
@@ -107,6 +116,11 @@ export interface FormDialogProps extends DialogProps {
   submitLabel?: string;
   submitDisabled?: boolean;
   danger?: boolean;
+}
+
+function pageNamespaces(): string[] {
+  const namespace = matchPath("ns/:namespace/:rest*", parseHash(location.hash).path)?.namespace;
+  return namespace ? [namespace] : [];
 }
 
 /** A form that stays open, with its input and the error, if submitting fails. */
@@ -144,6 +158,7 @@ export function FormDialog({ onSubmit, onClose, children, footer, ...props }: Fo
   return (
     <Dialog
       title={props.title}
+      namespaces={props.namespaces ?? pageNamespaces()}
       wide={props.wide}
       onClose={() => busy || onClose()}
       onSubmit={submit}
@@ -194,8 +209,7 @@ export function Dialogs() {
   );
 }
 
-export interface Confirmation {
-  title: string;
+export interface Confirmation extends Pick<DialogProps, "title" | "namespaces"> {
   /** What the action affects, and whether it can be undone. */
   reach: ComponentChildren;
   /** The label of the confirming button. */
@@ -214,6 +228,7 @@ function ConfirmDialog(
   return (
     <FormDialog
       title={props.title}
+      namespaces={props.namespaces}
       submitLabel={props.action}
       danger={props.danger}
       submitDisabled={typeToConfirm !== undefined && typed !== typeToConfirm}

@@ -1,5 +1,8 @@
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
+import ArrowDown from "~icons/arrow-down";
+import ArrowUp from "~icons/arrow-up";
+import ArrowUpDown from "~icons/arrow-up-down";
 import { selectionCount } from "@/lib/query";
 import { common } from "@/lib/texts";
 import { Button } from "./Button";
@@ -13,6 +16,8 @@ export interface Column<T> {
   width?: string;
   /** Hidden on narrow screens. */
   secondary?: boolean;
+  /** Makes the header a button. The caller sorts the rows. */
+  sort?: { order?: "ascending" | "descending"; onToggle: () => void };
 }
 
 export interface Selection<T> {
@@ -57,6 +62,18 @@ function useStableRows<T>(rows: readonly T[], rowKey: (row: T) => string) {
     setRenders((count) => count + 1);
   };
   return { element, displayed, current, added, removed, recheck, release };
+}
+
+function Header<T>({ column: { header, kind, sort } }: { column: Column<T> }) {
+  if (kind === "actions" || !header) return <span class="sr-only">{header || common.actions}</span>;
+  if (!sort) return <>{header}</>;
+  const Icon = sort.order ? { ascending: ArrowUp, descending: ArrowDown }[sort.order] : ArrowUpDown;
+  return (
+    <button type="button" class="table-sort" onClick={sort.onToggle}>
+      {header}
+      <Icon size={13} />
+    </button>
+  );
 }
 
 export function Table<T>({
@@ -115,14 +132,11 @@ export function Table<T>({
                 <th
                   key={index}
                   scope="col"
+                  aria-sort={column.sort?.order}
                   class={cellClass(column)}
                   style={{ width: column.width }}
                 >
-                  {column.kind === "actions" || !column.header ? (
-                    <span class="sr-only">{column.header || common.actions}</span>
-                  ) : (
-                    column.header
-                  )}
+                  <Header column={column} />
                 </th>
               ))}
             </tr>

@@ -5,6 +5,7 @@ export * from "./layout";
 export * from "./lazy";
 export * from "./Menu";
 export * from "./Pagination";
+export * from "./secrets";
 export * from "./states";
 export * from "./Table";
 export * from "./text";

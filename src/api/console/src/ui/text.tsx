@@ -1,5 +1,8 @@
 import type { ComponentChildren } from "preact";
+import Layers from "~icons/layers";
+import Shield from "~icons/shield";
 import { formatDuration, formatTime } from "@/lib/format";
+import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { classes } from "./classes";
 import type { Tone } from "./types";
@@ -21,6 +24,21 @@ export function Badge({
   return (
     <span class={classes("badge", `tone-${tone}`, dot && "badge-dot")} title={title}>
       {children}
+    </span>
+  );
+}
+
+export function NamespaceBadge({ namespace }: { namespace: string }) {
+  const me = useMe();
+  const isProtected = me.isProtected(namespace);
+  return (
+    <span
+      class={`badge badge-wrap tone-${isProtected ? "warning" : "neutral"}`}
+      title={common.namespace}
+    >
+      {isProtected ? <Shield size={13} /> : <Layers size={13} />}
+      {me.namespaceName(namespace)}
+      {isProtected && ` · ${common.protected}`}
     </span>
   );
 }

@@ -128,7 +128,7 @@ export function DetailPage({ namespace, params, query }: PageProps) {
     resource?.versions.find(({ version }) => version === wanted);
   const selected =
     find(query.get("version")) ?? find(resource?.labels?.latest) ?? resource?.versions[0];
-  const canWrite = me.canWrite(namespace, "ai") && resource?.writable !== false;
+  const canWrite = me.canWriteIn(namespace, "ai") && resource?.writable !== false;
   const badges = resource && (
     <>
       {resource.scope && <Badge>{t.scopes[resource.scope]}</Badge>}

@@ -102,7 +102,7 @@ export function ListPage({ namespace, params, query }: PageProps) {
       {texts.hint}
     </Empty>
   );
-  const actions = me.canWrite(namespace, "ai") && (
+  const actions = me.canWriteIn(namespace, "ai") && (
     <>
       {kind.hasArchive && (
         <Button icon={Upload} onClick={() => upload(kind, namespace)}>

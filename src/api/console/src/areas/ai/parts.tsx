@@ -1,4 +1,4 @@
-import { Badge, Name, type Tone } from "@/ui";
+import { Badge, MaskedBlock, Name, type Tone } from "@/ui";
 import type { Status } from "./model";
 import { t } from "./texts";
 
@@ -22,6 +22,6 @@ export const Collapsed = ({ title, text }: { title: string; text: string }) => (
     <summary>
       <Name>{title}</Name>
     </summary>
-    <pre class="code-block">{text}</pre>
+    <MaskedBlock text={text} />
   </details>
 );

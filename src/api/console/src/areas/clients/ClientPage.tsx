@@ -75,6 +75,7 @@ async function setEnabled({ clientId, ip, publishes }: Client, enabled: boolean)
   const names = [...new Set(publishes.map(({ serviceName }) => serviceName))];
   await confirm({
     title: enabled ? t.enableNamed(ip) : t.disableNamed(ip),
+    namespaces: [...new Set(publishes.map(({ namespaceId }) => namespaceId))],
     reach: (
       <>
         <p>{(enabled ? t.enableReach : t.disableReach)(publishes.length, names.length)}</p>
@@ -165,7 +166,9 @@ export function ClientPage({ params, query }: PageProps) {
   const me = useMe();
   const loaded = useQuery((signal) => getClient(id, signal), [id], { live: true });
   const { data, error } = loaded;
-  const canWrite = data?.publishes.some(({ namespaceId }) => me.canWrite(namespaceId, "services"));
+  const canWrite = data?.publishes.some(({ namespaceId, groupName, serviceName }) =>
+    me.canWrite({ namespace: namespaceId, group: groupName, name: serviceName }, "services"),
+  );
   return (
     <Page
       title={data?.ip ?? t.client}

@@ -143,7 +143,7 @@ function Differences({
   const copyButton = (row: Difference, source: string, target: string) => {
     const targetName = me.namespaceName(target);
     return (
-      me.canWrite(target, "configs") && (
+      me.canWriteIn(target, "configs") && (
         <Button
           small
           label={`${t.copyTo(targetName)}: ${row.dataId}`}

@@ -1,3 +1,6 @@
+import { useId, useMemo } from "preact/hooks";
+import { findSecrets, rangesWithin } from "@/lib/secrets";
+import { Masked, SecretsToggle } from "@/ui";
 import type { MergePiece } from "./api";
 import { t } from "./texts";
 
@@ -19,6 +22,14 @@ export function resolve(pieces: MergePiece[], choices: Choices = {}): string | n
   return texts.includes(undefined) ? null : texts.join("");
 }
 
+/** The secrets of each piece in one side's whole content: a key may be in an earlier piece. */
+function secretsOf(pieces: MergePiece[], side: "mine" | "theirs") {
+  const texts = pieces.map((piece) => ("text" in piece ? piece.text : piece[side]));
+  const all = findSecrets(texts.join(""));
+  let end = 0;
+  return texts.map(({ length }) => rangesWithin(all, (end += length) - length, length));
+}
+
 interface Props {
   pieces: MergePiece[];
   labels: Record<Choice, string>;
@@ -27,27 +38,42 @@ interface Props {
 }
 
 export function Conflicts({ pieces, labels, choices, onChange }: Props) {
+  const id = useId();
+  const secrets = useMemo(
+    () => ({ mine: secretsOf(pieces, "mine"), theirs: secretsOf(pieces, "theirs") }),
+    [pieces],
+  );
+  /** The last line of a piece, up to its first secret. */
+  function lastLine(index: number) {
+    const piece = pieces[index];
+    const text = piece && "text" in piece ? piece.text.trimEnd() : "";
+    const start = text.lastIndexOf("\n") + 1;
+    const secret = secrets.mine[index]?.find(([from]) => from >= start);
+    return (secret ? `${text.slice(start, secret[0])}…` : text.slice(start)).trim();
+  }
   const option = (index: number, choice: Choice, label: string, text?: string) => (
     <label class={`config-choice config-choice-${choice}`}>
       <span class="checkbox">
         <input
           type="radio"
-          name={`conflict-${index}`}
+          name={`${id}-${index}`}
           checked={choices[index] === choice}
           onChange={() => onChange({ ...choices, [index]: choice })}
         />
         {label}
       </span>
-      {text !== undefined && <pre class="code-block">{text || t.empty}</pre>}
+      {choice !== "both" && (
+        <pre class="code-block">
+          {text ? <Masked text={text} secrets={secrets[choice][index]} /> : t.empty}
+        </pre>
+      )}
     </label>
   );
   return (
     <>
       {pieces.map((piece, index) => {
         if ("text" in piece) return null;
-        const previous = pieces[index - 1];
-        const line =
-          previous && "text" in previous ? previous.text.trimEnd().split("\n").at(-1)?.trim() : "";
+        const line = lastLine(index - 1);
         return (
           <fieldset key={index} class="config-conflict">
             <legend>{line ? t.afterLine(line) : t.atStart}</legend>
@@ -57,6 +83,7 @@ export function Conflicts({ pieces, labels, choices, onChange }: Props) {
           </fieldset>
         );
       })}
+      {Object.values(secrets).flat(2).length > 0 && <SecretsToggle />}
     </>
   );
 }

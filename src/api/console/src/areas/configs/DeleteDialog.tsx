@@ -57,9 +57,10 @@ function DeleteDialog({
       for (const { key, grayNames } of items)
         for (const name of grayNames) await stopGray(key, name);
       const ids = rows.map((row) => row.id).join(",");
-      // A batch needs the permission for the whole namespace.
-      if (single) await api.delete("console/cs/config", paramsOf(keyOfRow(namespace, single)));
-      else await api.delete("console/cs/config/batchDelete", { namespaceId: namespace, ids });
+      // A batch is authorized by the name in its parameters, and then for each configuration.
+      const first = items[0] && paramsOf(items[0].key);
+      if (single) await api.delete("console/cs/config", first);
+      else await api.delete("console/cs/config/batchDelete", { ...first, ids });
       toast.success(t.deletedCount(rows.length));
     } finally {
       refreshAll();

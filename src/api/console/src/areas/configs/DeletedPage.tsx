@@ -53,18 +53,19 @@ export function DeletedPage({ namespace, query }: PageProps) {
     { header: common.group, width: "170px", cell: (row) => <Name>{row.groupName}</Name> },
     { header: t.deletedAt, cell: (row) => <Time value={row.modifyTime} /> },
     { header: t.user, cell: authorOf },
-    me.canWrite(namespace, "configs") && {
+    me.canWriteIn(namespace, "configs") && {
       header: common.actions,
       kind: "actions",
-      cell: (row) => (
-        <Button
-          small
-          label={`${t.restore} ${row.dataId}`}
-          onClick={() => undoChange(keyOfRow(namespace, row), row.id)}
-        >
-          {t.restore}
-        </Button>
-      ),
+      cell: (row) =>
+        me.canWrite(keyOfRow(namespace, row), "configs") && (
+          <Button
+            small
+            label={`${t.restore} ${row.dataId}`}
+            onClick={() => undoChange(keyOfRow(namespace, row), row.id)}
+          >
+            {t.restore}
+          </Button>
+        ),
     },
   ];
   const empty = name ? (

@@ -165,8 +165,8 @@ export function DetailPage(props: PageProps) {
   const key = keyOfPage(props);
   const url = configUrl(key);
   const me = useMe();
-  const canWrite = me.canWrite(key.namespace, "configs");
-  const canClone = me.namespaces.some((each) => me.canWrite(each.namespace, "configs"));
+  const canWrite = me.canWrite(key, "configs");
+  const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
   const query = useQuery((signal) => load(key, signal), [url], { live: true });
   const config = query.data?.config;
   useShortcut("e", config && canWrite ? () => navigate(`${url}/edit`) : undefined);

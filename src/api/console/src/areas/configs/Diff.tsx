@@ -2,23 +2,29 @@ import { Fragment } from "preact";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { common } from "@/lib/texts";
-import { Alert, Async } from "@/ui";
+import { Alert, Async, Masked, SecretsToggle } from "@/ui";
 import { type Changes, type Details, type DiffLine, review } from "./api";
 import { t } from "./texts";
 
 const LINE_CLASSES = { "+": "diff-added", "-": "diff-removed", " ": undefined };
 
-function Line({ kind, before, after, parts, isOpen }: DiffLine) {
+function Line({ kind, before, after, parts, isOpen, secrets = [] }: DiffLine) {
+  function render(from: number, to: number) {
+    let start = 0;
+    return parts.map((part, index) => {
+      const visible = part.slice(Math.max(from - start, 0), Math.max(to - start, 0));
+      const text = visible.replaceAll("\r", kind === " " ? "" : "␍");
+      start += part.length;
+      return index % 2 && text ? <mark key={index}>{text}</mark> : text;
+    });
+  }
   return (
     <tr class={LINE_CLASSES[kind]}>
       <td class="diff-number">{before}</td>
       <td class="diff-number">{after}</td>
       <td class="diff-sign">{kind}</td>
       <td>
-        {parts.map((part, index) => {
-          const text = part.replaceAll("\r", kind === " " ? "" : "␍");
-          return index % 2 ? <mark key={index}>{text}</mark> : text;
-        })}
+        <Masked text={parts.join("")} secrets={secrets} render={render} />
         {isOpen && kind !== " " && <span class="diff-note">{t.noNewline}</span>}
       </td>
     </tr>
@@ -48,6 +54,7 @@ export function Diff({ changes }: { changes: Changes | null }) {
         </tbody>
       </table>
       {!changes.isWhole && <p class="diff-summary">{t.diffTruncated}</p>}
+      {changes.hunks.flat().some((line) => line.secrets) && <SecretsToggle />}
     </div>
   );
 }

@@ -51,7 +51,7 @@ interface VersionProps {
 }
 
 function VersionCard({ configKey: key, id, current, tab }: VersionProps) {
-  const canWrite = useMe().canWrite(key.namespace, "configs");
+  const canWrite = useMe().canWrite(key, "configs");
   const query = useQuery((signal) => getChange(key, id, signal), [id]);
   const change = query.data;
   if (!change)
@@ -124,7 +124,7 @@ export function HistoryPage(props: PageProps) {
   const { query } = props;
   const key = keyOfPage(props);
   const url = configUrl(key);
-  const canWrite = useMe().canWrite(key.namespace, "configs");
+  const canWrite = useMe().canWrite(key, "configs");
   const { page, pageSize } = usePaging(query, PAGE_SIZE);
   const history = useQuery(
     (signal) => Promise.all([getHistory(key, page, pageSize, signal), getConfig(key, signal)]),

@@ -8,7 +8,7 @@ import Upload from "~icons/upload";
 import { type Paged, api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
 import { type PageProps, configUrl, listUrl, navigate, setQuery, usePaging } from "@/lib/router";
-import { useMe } from "@/lib/session";
+import { currentUser, useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
   Alert,
@@ -56,11 +56,8 @@ const ORPHANS_SHOWN = 10;
 
 type Filter = ReturnType<typeof filterOf>;
 
-/**
- * The server authorizes a list by its group, so with a partial permission that must be exact. A
- * breadcrumb sets `exact`, because `PROD` must not select the configurations of `PREPROD`.
- */
-function filterOf(namespaceId: string, query: URLSearchParams, isGroupExact: boolean) {
+/** A breadcrumb sets `exact`, because `PROD` must not select the configurations of `PREPROD`. */
+function filterOf(namespaceId: string, query: URLSearchParams) {
   const value = (name: string) => query.get(name)?.trim() || undefined;
   const containing = (name: string) => value(name) && `*${value(name)}*`;
   return {
@@ -68,16 +65,34 @@ function filterOf(namespaceId: string, query: URLSearchParams, isGroupExact: boo
     search: "blur",
     ignoreCase: !query.has("exact"),
     dataId: containing("name"),
-    groupName: isGroupExact || query.has("exact") ? value("group") : containing("group"),
+    groupName: query.has("exact") ? value("group") : containing("group"),
     configDetail: containing("text"),
     appName: value("app"),
     configTags: value("tag"),
     type: value("type"),
+    sort: value("sort"),
+    descending: value("descending"),
   };
 }
 
+/** Nacos' routes use the name index, but cannot sort, and need the whole namespace to be readable. */
+const pathsOf = ({ namespaceId, sort }: Filter) =>
+  sort || currentUser.get()?.readsPartly(namespaceId, "configs")
+    ? { list: "console/nacre/configs", export: "console/nacre/configs/export" }
+    : { list: "console/cs/config/list", export: "console/cs/config/export2" };
+
 const listConfigs = (filter: Filter, pageNo: number, pageSize: number, signal?: AbortSignal) =>
-  api.get<Paged<ConfigRow>>("console/cs/config/list", { ...filter, pageNo, pageSize }, { signal });
+  api.get<Paged<ConfigRow>>(pathsOf(filter).list, { ...filter, pageNo, pageSize }, { signal });
+
+/** The first click sorts times newest first, and texts in ascending order. */
+function sortBy(field: keyof ConfigRow, { sort, descending }: Filter): Column<ConfigRow>["sort"] {
+  const isActive = sort === field;
+  const next = isActive ? !descending : field === "modifyTime";
+  return {
+    order: isActive ? (descending ? "descending" : "ascending") : undefined,
+    onToggle: () => setQuery({ sort: field, descending: next, page: null }, { replace: true }),
+  };
+}
 
 /** Exports the given rows, or else all that match the filter. */
 async function exportConfigs(fileName: string, filter: Filter, rows?: ConfigRow[]) {
@@ -93,7 +108,7 @@ async function exportConfigs(fileName: string, filter: Filter, rows?: ConfigRow[
     : filter;
   download(
     fileName,
-    await api.file("console/cs/config/export2", query, { timeoutMs: EXPORT_TIMEOUT_MS }),
+    await api.file(pathsOf(filter).export, query, { timeoutMs: EXPORT_TIMEOUT_MS }),
   );
 }
 
@@ -117,26 +132,6 @@ function Filters({ query }: { query: URLSearchParams }) {
       ))}
       <SelectField inline label={t.format} options={formats} {...bind("type")} />
     </div>
-  );
-}
-
-function OwnGroups({ namespace }: { namespace: string }) {
-  return (
-    <Alert title={t.enterGroup}>
-      <span class="row">
-        {useMe()
-          .groupsIn(namespace)
-          .map((group) => (
-            <a
-              key={group}
-              class="config-link"
-              href={`${listUrl(namespace, "configs")}?${new URLSearchParams({ group })}`}
-            >
-              <Name>{group}</Name>
-            </a>
-          ))}
-      </span>
-    </Alert>
   );
 }
 
@@ -180,11 +175,14 @@ function Orphans({ namespace }: { namespace: string }) {
 
 export function ListPage({ namespace, query }: PageProps) {
   const me = useMe();
-  const canWrite = me.canWrite(namespace, "configs");
-  const canClone = me.namespaces.some((each) => me.canWrite(each.namespace, "configs"));
+  const canWrite = me.canWriteIn(namespace, "configs");
+  const canEdit = (row: ConfigRow) => me.canWrite(keyOfRow(namespace, row), "configs");
+  const everything = { namespace, group: "*", name: "*" };
+  const canImport = me.canWrite(everything, "configs");
+  const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
   const { page, pageSize } = usePaging(query);
   const readsPartly = me.readsPartly(namespace, "configs");
-  const filter = filterOf(namespace, query, readsPartly);
+  const filter = filterOf(namespace, query);
   const view = JSON.stringify([filter, page, pageSize]);
   // A content filter reads every configuration, which is too expensive to repeat.
   const list = useQuery((signal) => listConfigs(filter, page, pageSize, signal), [view], {
@@ -205,10 +203,10 @@ export function ListPage({ namespace, query }: PageProps) {
   const rowActions = (row: ConfigRow) => {
     const url = configUrl(keyOfRow(namespace, row));
     const items = [
-      canWrite && { label: common.edit, onSelect: () => navigate(`${url}/edit`) },
+      canEdit(row) && { label: common.edit, onSelect: () => navigate(`${url}/edit`) },
       { label: t.history, onSelect: () => navigate(`${url}/versions`) },
       canClone && { label: t.clone, onSelect: () => openClone(namespace, [row]) },
-      canWrite && {
+      canEdit(row) && {
         label: common.delete,
         danger: true,
         onSelect: () => confirmDelete(namespace, [row]),
@@ -219,6 +217,7 @@ export function ListPage({ namespace, query }: PageProps) {
   const columns: Column<ConfigRow>[] = [
     {
       header: t.dataId,
+      sort: sortBy("dataId", filter),
       kind: "name",
       cell: (row) => (
         <>
@@ -229,10 +228,31 @@ export function ListPage({ namespace, query }: PageProps) {
         </>
       ),
     },
-    { header: common.group, width: "170px", cell: (row) => <Name>{row.groupName}</Name> },
-    { header: t.format, secondary: true, cell: (row) => <Badge>{row.type}</Badge> },
-    { header: t.application, width: "150px", secondary: true, cell: (row) => row.appName },
-    { header: t.modified, secondary: true, cell: (row) => <Time value={row.modifyTime} /> },
+    {
+      header: common.group,
+      sort: sortBy("groupName", filter),
+      width: "170px",
+      cell: (row) => <Name>{row.groupName}</Name>,
+    },
+    {
+      header: t.format,
+      sort: sortBy("type", filter),
+      secondary: true,
+      cell: (row) => <Badge>{row.type}</Badge>,
+    },
+    {
+      header: t.application,
+      sort: sortBy("appName", filter),
+      width: "150px",
+      secondary: true,
+      cell: (row) => row.appName,
+    },
+    {
+      header: t.modified,
+      sort: sortBy("modifyTime", filter),
+      secondary: true,
+      cell: (row) => <Time value={row.modifyTime} />,
+    },
     { header: common.actions, kind: "actions", cell: rowActions },
   ];
   const empty = isFiltered ? (
@@ -244,7 +264,7 @@ export function ListPage({ namespace, query }: PageProps) {
   );
   const actions = (
     <>
-      {canWrite && (
+      {canImport && (
         <Button icon={Upload} onClick={() => openImport(namespace)}>
           {t.import}
         </Button>
@@ -270,7 +290,7 @@ export function ListPage({ namespace, query }: PageProps) {
       <TransferReport />
       <Card flush>
         <Filters query={query} />
-        {readsPartly && <OwnGroups namespace={namespace} />}
+        {readsPartly && <Alert>{t.partialList}</Alert>}
         <Async query={list}>
           {({ totalCount, pageItems }) => (
             <>
@@ -305,7 +325,7 @@ export function ListPage({ namespace, query }: PageProps) {
                 {t.cloneSelected}
               </Button>
             )}
-            {canWrite && (
+            {rows.every(canEdit) && (
               <Button
                 small
                 icon={Trash}

@@ -117,6 +117,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
     <FormDialog
       wide
       title={props.title}
+      namespaces={[target.namespace]}
       submitLabel={props.action}
       danger={isDangerous}
       submitDisabled={!query.data?.reviewed || query.loading || isCommentTooLong(comment)}

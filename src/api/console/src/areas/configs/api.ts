@@ -2,6 +2,7 @@
 
 import { ApiError, type Paged, api } from "@/lib/api";
 import type { PageProps, ResourceKey } from "@/lib/router";
+import { type Range, secretsByLine } from "@/lib/secrets";
 import { t } from "./texts";
 
 /** As the expected MD5 of a publish, it creates the configuration and never replaces one. */
@@ -91,6 +92,8 @@ export interface DiffLine {
   parts: string[];
   /** The content ends here without a newline. */
   isOpen: boolean;
+  /** Added by `review`. */
+  secrets?: Range[];
 }
 
 export interface Changes {
@@ -201,6 +204,13 @@ export const publishConfig = (
 /** The format to check a content against. Ciphertext has none. */
 export const formatToCheck = (type: string, dataKey?: string) => (dataKey ? "text" : type);
 
+/** Searches the whole contents, because the key of a multi-line secret may be outside the hunk. */
+function markSecrets({ hunks }: Changes, before: string, after: string): void {
+  const [inBefore, inAfter] = [secretsByLine(before), secretsByLine(after)];
+  for (const line of hunks.flat())
+    line.secrets = inAfter.get(line.after ?? 0) ?? inBefore.get(line.before ?? 0);
+}
+
 /**
  * Checks `content` and compares it with `before`. With `baseMd5`, or the `grayName` of the release
  * that has this content, also merges the two.
@@ -214,7 +224,14 @@ export async function review(
     (text) => new Blob([text]).size > REVIEW_BYTES_MAX,
   );
   if (isTooLarge) return { problems: [], changes: null, merge: null, now: null };
-  return api.post<Review>("console/nacre/review", { ...paramsOf(key), ...request }, { signal });
+  const result = await api.post<Review>(
+    "console/nacre/review",
+    { ...paramsOf(key), ...request },
+    { signal },
+  );
+  if (result.changes && request.before !== undefined)
+    markSecrets(result.changes, request.before, request.content);
+  return result;
 }
 
 export const getHistory = (

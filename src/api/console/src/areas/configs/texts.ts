@@ -19,7 +19,8 @@ export const t = defineTexts(
     noConfigs: "No configurations",
     noConfigsHint: "Create one, or import a ZIP file.",
     filterHint: "Application and tag must match in full.",
-    enterGroup: "Your permissions cover only a part of this namespace. Filter by an exact group.",
+    partialList: "Only the configurations that you may read are listed.",
+    notWritable: "You do not have write permission for this group and data ID.",
     unknownNamespace: (id: string) =>
       `No namespace has the ID ${id}. It may have been deleted, or the URL may contain its name instead.`,
     searchEverywhere: "Search all namespaces",
@@ -320,7 +321,8 @@ export const t = defineTexts(
     noConfigs: "暂无配置",
     noConfigsHint: "可以创建配置，或导入 ZIP 文件。",
     filterHint: "归属应用和标签需完整匹配。",
-    enterGroup: "你的权限仅覆盖此命名空间的一部分，请按完整的分组名筛选。",
+    partialList: "仅列出您有权读取的配置。",
+    notWritable: "您没有此分组和 Data ID 的写权限。",
     unknownNamespace: (id) =>
       `不存在 ID 为 ${id} 的命名空间。它可能已被删除，或 URL 中填写的是名称。`,
     searchEverywhere: "在所有命名空间中搜索",

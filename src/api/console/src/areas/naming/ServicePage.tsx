@@ -103,7 +103,7 @@ function Summary({
 export function ServicePage({ namespace, params, query }: PageProps) {
   const key = { namespace, group: params.group ?? "", name: params.name ?? "" };
   const me = useMe();
-  const canWrite = me.canWrite(namespace, "services");
+  const canWrite = me.canWrite(key, "services");
   const tab = TABS.find((each) => each === query.get("tab")) ?? "instances";
   const loaded = useService(key, tab === "instances" ? query : new URLSearchParams());
   const { data } = loaded;

@@ -9,7 +9,6 @@ import { navigate, type PageProps, serviceUrl, setQuery, usePaging } from "@/lib
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
-  Alert,
   Async,
   Button,
   Card,
@@ -52,7 +51,6 @@ function Availability({ service }: { service: ServiceSummary }) {
 
 export function ServicesPage({ namespace, query }: PageProps) {
   const me = useMe();
-  const canWrite = me.canWrite(namespace, "services");
   const { page, pageSize } = usePaging(query);
   const [name, group] = [query.get("name") ?? "", query.get("group") ?? ""];
   const [unhealthy, hideEmpty] = [query.has("unhealthy"), query.has("hideEmpty")];
@@ -80,6 +78,7 @@ export function ServicesPage({ namespace, query }: PageProps) {
     group: service.groupName,
     name: service.name,
   });
+  const canWrite = (service: ServiceSummary) => me.canWrite(keyOf(service), "services");
   const columns: Column<ServiceSummary>[] = [
     {
       header: t.service,
@@ -121,12 +120,12 @@ export function ServicesPage({ namespace, query }: PageProps) {
               icon: Workflow,
               onSelect: () => navigate(`${serviceUrl(keyOf(service))}?tab=dependencies`),
             },
-            canWrite && {
+            canWrite(service) && {
               label: common.edit,
               icon: Pencil,
               onSelect: () => editService(keyOf(service)),
             },
-            canWrite && {
+            canWrite(service) && {
               label: common.delete,
               icon: Trash,
               danger: true,
@@ -147,24 +146,13 @@ export function ServicesPage({ namespace, query }: PageProps) {
         {t.noServicesHint}
       </Empty>
     );
-  const create = canWrite && (
+  const create = me.canWriteIn(namespace, "services") && (
     <Button variant="primary" icon={Plus} onClick={() => void createService(namespace)}>
       {t.createService}
     </Button>
   );
   return (
     <Page title={t.services} subtitle={t.servicesIn(me.namespaceName(namespace))} actions={create}>
-      {me.readsPartly(namespace, "services") && (
-        <Alert
-          action={
-            <Button small href="#/find">
-              {common.search}
-            </Button>
-          }
-        >
-          {t.listNeedsNamespace}
-        </Alert>
-      )}
       <Card flush>
         <Toolbar>
           <SearchField label={t.serviceName} value={name} onChange={(name) => filter({ name })} />

@@ -3,6 +3,7 @@
 import { api, ApiError, type Paged, type Values } from "@/lib/api";
 import { WATCH_TIMEOUT_MS } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
+import { currentUser } from "@/lib/session";
 
 export type Metadata = Record<string, string>;
 
@@ -10,8 +11,10 @@ export interface Counts {
   all: number;
   healthy: number;
   disabled: number;
-  /** Healthy and enabled. */
+  /** Healthy and enabled, with a weight above 0. */
   available: number;
+  /** Healthy and enabled, with a weight of 0. The list of services does not report it. */
+  drained?: number;
 }
 
 export interface ServiceSummary {
@@ -128,7 +131,9 @@ export const instanceKey = (instance: Instance) => `${addressOf(instance)} ${ins
 
 export const listServices = (namespace: string, query: Values, signal: AbortSignal) =>
   api.get<Paged<ServiceSummary>>(
-    `${SERVICE_PATH}/list`,
+    currentUser.get()?.readsPartly(namespace, "services")
+      ? "console/nacre/services"
+      : `${SERVICE_PATH}/list`,
     { namespaceId: namespace, ignoreCase: true, ...query },
     { signal },
   );

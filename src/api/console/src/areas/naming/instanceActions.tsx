@@ -36,7 +36,8 @@ function nameOf(target: Target): string {
 
 /** How many available instances are not among the target's. */
 const othersAvailable = ({ counts, instances }: Target) =>
-  counts.available - instances.filter(({ healthy, enabled }) => healthy && enabled).length;
+  counts.available -
+  instances.filter(({ healthy, enabled, weight }) => healthy && enabled && weight > 0).length;
 
 function Addresses({ instances }: Target) {
   if (instances.length === 1) return null;

@@ -2,7 +2,9 @@
 
 import Plus from "~icons/plus";
 import X from "~icons/x";
-import { Button, Name, TextField } from "@/ui";
+import { secretsOfValue, secretsRevealed } from "@/lib/secrets";
+import { useStore } from "@/lib/store";
+import { Button, Masked, Name, SecretsToggle, TextField } from "@/ui";
 import type { Metadata } from "./api";
 import { t } from "./texts";
 
@@ -16,6 +18,8 @@ let lastId = 0;
 
 const sorted = (metadata: Metadata | null) =>
   Object.entries(metadata ?? {}).sort(([one], [other]) => one.localeCompare(other));
+
+const hasSecret = (key: string, value: string) => secretsOfValue(key, value).length > 0;
 
 export const newEntry = (key = "", value = ""): Entry => ({ id: ++lastId, key, value });
 
@@ -59,6 +63,7 @@ export function MetadataEditor({
   entries: Entry[];
   onChange: (entries: Entry[]) => void;
 }) {
+  const isMasked = !useStore(secretsRevealed);
   const update = (id: number, change: Partial<Entry>) =>
     onChange(entries.map((entry) => (entry.id === id ? { ...entry, ...change } : entry)));
   return (
@@ -79,6 +84,7 @@ export function MetadataEditor({
             mono
             label={t.valueFor(key || String(index + 1))}
             placeholder={t.value}
+            data-masked={isMasked && hasSecret(key, value)}
             value={value}
             onChange={(value) => update(id, { value })}
           />
@@ -94,6 +100,7 @@ export function MetadataEditor({
       <Button small icon={Plus} onClick={() => onChange([...entries, newEntry()])}>
         {t.addKey}
       </Button>
+      {entries.some(({ key, value }) => hasSecret(key, value)) && <SecretsToggle />}
     </fieldset>
   );
 }
@@ -102,18 +109,25 @@ export function MetadataList({ metadata }: { metadata: Metadata | null }) {
   const entries = sorted(metadata);
   if (entries.length === 0) return <span class="muted">{t.noMetadata}</span>;
   return (
-    <dl class="naming-pairs mono">
-      {entries.map(([key, value]) => (
-        <div key={key}>
-          <dt>
-            <Name>{key}</Name>
-          </dt>
-          <dd>
-            <Name>{value}</Name>
-          </dd>
-        </div>
-      ))}
-    </dl>
+    <>
+      <dl class="naming-pairs mono">
+        {entries.map(([key, value]) => (
+          <div key={key}>
+            <dt>
+              <Name>{key}</Name>
+            </dt>
+            <dd>
+              <Masked
+                text={value}
+                secrets={secretsOfValue(key, value)}
+                render={(from, to) => <Name>{value.slice(from, to)}</Name>}
+              />
+            </dd>
+          </div>
+        ))}
+      </dl>
+      {entries.some((entry) => hasSecret(...entry)) && <SecretsToggle />}
+    </>
   );
 }
 
@@ -141,7 +155,9 @@ export function MetadataSummary({
     <button type="button" class="naming-chips" title={t.viewMetadata} onClick={onOpen}>
       <span class="sr-only">{t.metadataOf(owner)}</span>
       {entries.slice(0, SHOWN_KEYS).map(([key, value]) => (
-        <span key={key} class="naming-chip mono">{`${key}=${value}`}</span>
+        <span key={key} class="naming-chip mono">
+          {key}=<Masked text={value} secrets={secretsOfValue(key, value)} />
+        </span>
       ))}
       {hidden > 0 && <span class="naming-more">+{hidden}</span>}
     </button>

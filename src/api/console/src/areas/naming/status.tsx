@@ -26,9 +26,12 @@ export function ServiceStatus({ counts }: { counts: Counts }) {
 }
 
 /** Whether clients are sent unhealthy instances too, because too few are healthy. */
-export function isProtected({ all, disabled, available }: Counts, threshold: number): boolean {
-  const enabled = all - disabled;
-  return threshold > 0 && available < enabled && available / enabled <= threshold;
+export function isProtected(
+  { all, disabled, available, drained = 0 }: Counts,
+  threshold: number,
+): boolean {
+  const [enabled, healthy] = [all - disabled, available + drained];
+  return threshold > 0 && healthy < enabled && healthy / enabled <= threshold;
 }
 
 function explain({ healthy, livesBy, reason, unhealthySince }: Instance): string {
@@ -60,6 +63,7 @@ export function InstanceHealth({ instance }: { instance: Instance }) {
             {t.healthy}
           </Badge>
         )}
+        {enabled && instance.weight === 0 && <Badge tone="warning">{t.zeroWeight}</Badge>}
       </span>
       <span class="muted small">{isPending ? t.notCheckedYet : explain(instance)}</span>
     </div>

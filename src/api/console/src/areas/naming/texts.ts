@@ -31,10 +31,8 @@ export const t = defineTexts(
     allDisabled: "All disabled",
     partlyDisabled: "Partly disabled",
     noInstances: "No instances",
-    listNeedsNamespace:
-      "The list needs read permission for the whole namespace. A search finds the services that you may read.",
     availableInstances: "Available instances",
-    availableHint: "Healthy and enabled",
+    availableHint: "Healthy, enabled, weight above 0",
     unhealthyHint: "Failed check or no heartbeat",
     disabledHint: "Not sent to subscribers",
     protectionActive: "Protect threshold reached",
@@ -218,6 +216,7 @@ export const t = defineTexts(
     inspectMore: "Inspect more clients",
     asOf: (time: string) => `As of ${time}`,
     refresh: "Refresh",
+    zeroWeight: "Weight 0",
   },
   {
     services: "服务列表",
@@ -243,9 +242,8 @@ export const t = defineTexts(
     allDisabled: "全部下线",
     partlyDisabled: "部分下线",
     noInstances: "无实例",
-    listNeedsNamespace: "查看列表需要整个命名空间的读权限。可通过搜索查找你有权读取的服务。",
     availableInstances: "可用实例",
-    availableHint: "健康且已上线",
+    availableHint: "健康、已上线且权重大于 0",
     unhealthyHint: "检查失败或心跳超时",
     disabledHint: "不会推送给订阅者",
     protectionActive: "已触发保护阈值",
@@ -416,5 +414,6 @@ export const t = defineTexts(
     inspectMore: "分析更多客户端",
     asOf: (time) => `更新于 ${time}`,
     refresh: "刷新",
+    zeroWeight: "权重为 0",
   },
 );

@@ -13,9 +13,15 @@ const SHOWN = 8;
 
 function TroubleBadge({ trouble, healthy, instances }: Trouble) {
   const counted = instances === 0 ? t.noProviders : t.healthy(healthy, instances);
+  const labels: Record<string, string> = {
+    disabled: t.allDisabled,
+    protected: t.protected,
+    // Its healthy instances are disabled or have a weight of 0.
+    down: healthy > 0 ? t.unavailable : counted,
+  };
   return (
     <Badge dot tone={trouble === "weak" ? "warning" : "danger"}>
-      {trouble === "disabled" ? t.allDisabled : trouble === "protected" ? t.protected : counted}
+      {labels[trouble] ?? counted}
     </Badge>
   );
 }

@@ -19,10 +19,11 @@ function Operation({ change }: { change: Change }) {
 
 export function RecentChanges({ changes, namespace }: { changes: Change[]; namespace: string }) {
   const me = useMe();
-  const url = (change: Change) =>
-    configUrl({ namespace, group: change.groupName, name: change.dataId });
+  const keyOf = (change: Change) => ({ namespace, group: change.groupName, name: change.dataId });
+  const url = (change: Change) => configUrl(keyOf(change));
   // Only a configuration's latest change can be undone here; older versions are in its history.
   const canUndo = (change: Change) =>
+    me.canWrite(keyOf(change), "configs") &&
     change.opType.trim() !== "I" &&
     changes.find((other) => !isGray(other) && url(other) === url(change))?.id === change.id;
   const name = (change: Change) => (
@@ -46,7 +47,7 @@ export function RecentChanges({ changes, namespace }: { changes: Change[]; names
           { header: t.config, kind: "name", cell: name },
           { header: t.change, cell: (change) => <Operation change={change} /> },
           { header: t.time, cell: (change) => <Time value={change.modifyTime} /> },
-          me.canWrite(namespace, "configs") && {
+          me.canWriteIn(namespace, "configs") && {
             header: common.actions,
             kind: "actions",
             cell: (change) =>

@@ -42,11 +42,13 @@ export async function loadOverview(namespaceId: string, me: Me, signal: AbortSig
           .get<T>(`console/${path}`, { namespaceId, pageNo: 1, pageSize: 1, ...query }, { signal })
           .catch(orIfForbidden(null))
       : null;
+  const listPath = (kind: "services" | "configs", whole: string) =>
+    me.readsPartly(namespaceId, kind) ? `nacre/${kind}` : whole;
   const [hasServices, hasConfigs] = [me.isEnabled("services"), me.isEnabled("configs")];
   const [services, troubles, configs, changes, nodes] = await Promise.all([
-    get<Paged<unknown>>(hasServices, "ns/service/list"),
+    get<Paged<unknown>>(hasServices, listPath("services", "ns/service/list")),
     get<Troubles>(hasServices, "nacre/troubles", { pageNo: null, pageSize: null }),
-    get<Paged<unknown>>(hasConfigs, "cs/config/list", {
+    get<Paged<unknown>>(hasConfigs, listPath("configs", "cs/config/list"), {
       search: "blur",
       dataId: "",
       groupName: "",

@@ -57,6 +57,7 @@ export const t = defineTexts(
     notReplicated: "Standalone node",
     chartSummary: (title: string, latest: string, peak: string) =>
       `${title}: latest ${latest}, peak ${peak}`,
+    unavailable: "Unavailable",
   },
   {
     title: "概览",
@@ -111,5 +112,6 @@ export const t = defineTexts(
     noPushes: "暂无推送",
     notReplicated: "单机模式",
     chartSummary: (title, latest, peak) => `${title}：最新 ${latest}，峰值 ${peak}`,
+    unavailable: "不可用",
   },
 );

@@ -13,10 +13,12 @@ import {
   Empty,
   ErrorAlert,
   Loading,
+  Masked,
   Name,
   NoResults,
   Page,
   SearchField,
+  SecretsToggle,
   Table,
   Tabs,
   Toolbar,
@@ -117,10 +119,18 @@ function ContentResults({ text }: { text: string }) {
                 </>
               ),
             },
-            { header: t.match, cell: (match) => <code class="name">{match.text}</code> },
+            {
+              header: t.match,
+              cell: (match) => (
+                <code class="name">
+                  <Masked text={match.text} />
+                </code>
+              ),
+            },
           ]}
         />
       )}
+      <SecretsToggle text={matches.map((match) => match.text).join("\n")} />
       <div class="search-progress">
         <span class="grow">{found && t.searched(found.searched, found.total)}</span>
         {isSearching && (

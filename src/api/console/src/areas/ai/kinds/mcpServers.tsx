@@ -9,6 +9,7 @@ import {
   Empty,
   Facts,
   FormDialog,
+  MaskedBlock,
   Name,
   SelectField,
   Table,
@@ -135,7 +136,7 @@ function View({ content }: { content: McpVersion }) {
           ]}
         />
         {protocol === "stdio" && localServerConfig && (
-          <pre class="code-block">{toJson(localServerConfig)}</pre>
+          <MaskedBlock text={toJson(localServerConfig)} />
         )}
       </Card>
       <Tools content={content} />

@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import Search from "~icons/search";
 import { type ResourceKey, configUrl, currentHash, listUrl, navigate } from "@/lib/router";
+import { useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Page, confirm, toast } from "@/ui";
@@ -87,6 +88,7 @@ export function EditForm({ session }: { session: Session }) {
   const latest = useRef(draft);
   latest.current = draft;
   const errors = validate(mode, fields, draft.content);
+  if (!useMe().canWrite(target, "configs")) errors.group ??= t.notWritable;
   const shownErrors = isValidated ? errors : {};
 
   /** Plans the publish of a draft, after merging other users' changes if they do not conflict. */

@@ -34,7 +34,8 @@ function Loader({ configKey: key, mode }: { configKey: ResourceKey; mode: Mode }
   const me = useMe();
   const crumbs = useCrumbs(key, key.name && common.edit);
   const query = useQuery((signal) => load(key, mode, signal), []);
-  const canWrite = me.canWrite(key.namespace, "configs");
+  const canWrite =
+    mode.kind === "create" ? me.canWriteIn(key.namespace, "configs") : me.canWrite(key, "configs");
   // The edit keeps the state that it began with, whatever is loaded later.
   const session = useRef<Session>();
   const opened = query.data;
@@ -59,7 +60,11 @@ function Loader({ configKey: key, mode }: { configKey: ResourceKey; mode: Mode }
         ) : (
           <Empty
             icon={Lock}
-            title={t.noWritePermission(me.namespaceName(key.namespace))}
+            title={
+              me.canWriteIn(key.namespace, "configs")
+                ? t.notWritable
+                : t.noWritePermission(me.namespaceName(key.namespace))
+            }
             action={back}
           />
         )}

@@ -41,6 +41,7 @@ import {
 } from "@codemirror/view";
 import type { Problem } from "../api";
 import { contentOf, keepLineEndings, resetEndings } from "./lineEndings";
+import { maskSecrets } from "./masks";
 import { theme } from "./theme";
 
 const LANGUAGES: Record<string, () => Extension> = {
@@ -55,6 +56,7 @@ const LANGUAGES: Record<string, () => Extension> = {
 export interface Options {
   format: string;
   label: string;
+  isMasked: boolean;
   /** Translations of CodeMirror's own labels. */
   phrases: Record<string, string>;
 }
@@ -145,11 +147,12 @@ export class Editor {
     });
   }
 
-  configure({ format, label, phrases }: Options): void {
+  configure({ format, label, isMasked, phrases }: Options): void {
     // YAML forbids tabs. Other files keep the indentation that they have.
     const usesTabs = format !== "yaml" && /^\t/m.test(this.#content);
     const effects = this.#options.reconfigure([
       LANGUAGES[format]?.() ?? [],
+      isMasked ? maskSecrets : [],
       indentUnit.of(usesTabs ? "\t" : "  "),
       EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
       EditorState.phrases.of(phrases),

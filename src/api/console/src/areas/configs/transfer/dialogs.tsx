@@ -76,9 +76,9 @@ function CloneDialog({
   close: () => void;
 }) {
   const me = useMe();
-  const writable = me.namespaces.filter((each) => me.canWrite(each.namespace, "configs"));
+  const writable = me.namespaces.filter((each) => me.canWriteIn(each.namespace, "configs"));
   // The source is the only safe default: another namespace might be production.
-  const [target, setTarget] = useState(me.canWrite(namespace, "configs") ? namespace : "");
+  const [target, setTarget] = useState(me.canWriteIn(namespace, "configs") ? namespace : "");
   const [policy, setPolicy] = useState<Policy>("ABORT");
   const [copies, setCopies] = useState(
     rows.map((row) => ({ source: row, dataId: row.dataId, group: row.groupName })),
@@ -89,9 +89,15 @@ function CloneDialog({
       copies.map((copy, index) => (index === at ? { ...copy, ...change } : copy)),
     );
 
-  function clone(items: object[]) {
+  function clone(items: { group: string; dataId: string }[]) {
     const options = {
-      query: { targetNamespaceId: target, policy },
+      // A clone is authorized by the name in its parameters, and then for each configuration.
+      query: {
+        targetNamespaceId: target,
+        policy,
+        groupName: items[0]?.group,
+        dataId: items[0]?.dataId,
+      },
       headers: { "content-type": "application/json" },
       timeoutMs: TIMEOUT_MS,
     };
@@ -112,6 +118,9 @@ function CloneDialog({
     if (source) throw new Error(t.cloneOntoSource(source));
     const duplicate = names.find((name, index) => names.indexOf(name) !== index);
     if (duplicate) throw new Error(t.cloneDuplicate(duplicate));
+    const keys = trimmed.map(({ group, dataId }) => ({ namespace: target, group, name: dataId }));
+    const denied = keys.find((key) => !me.canWrite(key, "configs"));
+    if (denied) throw new Error(`${denied.group}/${denied.name}: ${t.notWritable}`);
     if (policy !== "OVERWRITE")
       return clone(trimmed.map(({ source, ...name }) => ({ cfgId: source.id, ...name })));
     const found = await loadOverwrites(namespace, target, trimmed);
@@ -127,6 +136,7 @@ function CloneDialog({
         wide
         danger
         title={t.cloneReviewTitle}
+        namespaces={[target]}
         submitLabel={t.policies.OVERWRITE}
         footer={<Button onClick={() => setOverwrites(undefined)}>{t.back}</Button>}
         onSubmit={() => clone(overwrites.map(({ request }) => request))}
@@ -144,6 +154,7 @@ function CloneDialog({
     <FormDialog
       wide
       title={t.cloneTitle(rows.length)}
+      namespaces={target ? [target] : []}
       submitLabel={t.clone}
       onSubmit={submit}
       onClose={close}
