@@ -143,6 +143,13 @@ export const api = {
     call<T>("PUT", `v3/${path}`, { ...options, body }),
   delete: <T = unknown>(path: string, query?: Values, options?: Options) =>
     call<T>("DELETE", `v3/${path}`, { ...options, query }),
+  /** Sends `body` as JSON. */
+  json: <T = unknown>(method: "POST" | "PUT", path: string, query: Values, body: object) =>
+    call<T>(method, `v3/${path}`, {
+      query,
+      body: JSON.stringify(body),
+      headers: { "content-type": "application/json" },
+    }),
   file: (path: string, query?: Values, options?: Options) =>
     call<Blob>("GET", `v3/${path}`, { ...options, query, blob: true }),
   metrics: (options?: Options) => call<string>("GET", "metrics", { ...options }),

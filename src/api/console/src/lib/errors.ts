@@ -23,6 +23,10 @@ const BY_CODE: Record<number, Translation> = {
   20010: ["There are too many gray releases.", "灰度版本数量已达上限。"],
   20011: GRAY_RULE,
   20012: GRAY_RULE,
+  20100: [
+    "A policy requires approval. Propose a change instead.",
+    "审批策略要求先审批，请改为提交变更单。",
+  ],
   21000: ["The service name is invalid.", "服务名无效。"],
   21001: ["The weight is invalid.", "权重无效。"],
   21002: ["The instance metadata is invalid.", "实例元数据无效。"],

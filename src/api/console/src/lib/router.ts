@@ -11,13 +11,16 @@ export type Section =
   | "clients"
   | "locks"
   | "configs"
+  | "changes"
+  | "policies"
   | "deleted"
   | "compare"
   | "namespaces"
   | "cluster"
   | "limits"
   | "users"
-  | "roles";
+  | "roles"
+  | "tokens";
 
 export interface PageProps {
   /** From the path, or else the namespace selected last. */

@@ -4,12 +4,15 @@ import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import Gauge from "~icons/gauge";
 import GitCompare from "~icons/git-compare";
+import GitPullRequest from "~icons/git-pull-request";
+import KeyRound from "~icons/key-round";
 import Layers from "~icons/layers";
 import LayoutDashboard from "~icons/layout-dashboard";
 import Lock from "~icons/lock";
 import Plug from "~icons/plug";
 import Server from "~icons/server";
 import ShieldCheck from "~icons/shield-check";
+import Stamp from "~icons/stamp";
 import Users from "~icons/users";
 import Waypoints from "~icons/waypoints";
 import { type Section, listUrl } from "@/lib/router";
@@ -33,6 +36,8 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   clients: { icon: Plug, url: "#/clients" },
   locks: { icon: Lock, url: "#/locks" },
   configs: { icon: FileCog, module: "configs" },
+  changes: { icon: GitPullRequest, module: "configs" },
+  policies: { icon: Stamp, module: "configs" },
   deleted: { icon: Trash, module: "configs" },
   compare: { icon: GitCompare, module: "configs" },
   namespaces: { icon: Layers, url: "#/namespaces" },
@@ -40,13 +45,17 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   limits: { icon: Gauge, url: "#/limits", adminOnly: true },
   users: { icon: Users, url: "#/people", adminOnly: true },
   roles: { icon: ShieldCheck, url: "#/roles", adminOnly: true },
+  tokens: { icon: KeyRound, url: "#/tokens", adminOnly: true },
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
   { title: "", sections: ["overview", "clients", "locks"] },
-  { title: t.configuration, sections: ["configs", "compare", "deleted"] },
+  { title: t.configuration, sections: ["configs", "changes", "policies", "compare", "deleted"] },
   { title: t.discovery, sections: ["services", "dependencies", "ai"] },
-  { title: t.administration, sections: ["namespaces", "cluster", "limits", "users", "roles"] },
+  {
+    title: t.administration,
+    sections: ["namespaces", "cluster", "limits", "users", "roles", "tokens"],
+  },
 ];
 
 export const sectionUrl = (section: Section, namespace: string) =>

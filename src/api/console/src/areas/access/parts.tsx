@@ -116,18 +116,31 @@ export function PermissionEditor({
 
 interface ChoicesProps extends EditorProps<string> {
   options: string[];
+  hint?: string;
+  labelOf?: (option: string) => string;
   detail?: (option: string) => ComponentChildren;
 }
 
 /** Checkboxes, with a filter if there are many. */
-export function Choices({ legend, options, value, onChange, detail }: ChoicesProps) {
+export function Choices({
+  legend,
+  hint,
+  options,
+  value,
+  onChange,
+  detail,
+  labelOf = memberName,
+}: ChoicesProps) {
   const [filter, setFilter] = useState("");
-  const matching = options.filter((option) => option.toLowerCase().includes(filter.toLowerCase()));
+  const matching = options.filter((option) =>
+    labelOf(option).toLowerCase().includes(filter.toLowerCase()),
+  );
   const toggle = (option: string, checked: boolean) =>
     onChange(checked ? [...value, option] : value.filter((other) => other !== option));
   return (
     <fieldset class="access-fieldset">
       <legend>{legend}</legend>
+      {hint && <p class="field-hint">{hint}</p>}
       {options.length >= FILTER_FROM && (
         <div>
           <SearchField label={common.search} value={filter} onChange={setFilter} />
@@ -137,7 +150,7 @@ export function Choices({ legend, options, value, onChange, detail }: ChoicesPro
         {matching.slice(0, MAX_CHOICES).map((option) => (
           <div key={option} class="row">
             <Checkbox
-              label={memberName(option)}
+              label={labelOf(option)}
               checked={value.includes(option)}
               onChange={(checked) => toggle(option, checked)}
             />

@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import ArrowLeftRight from "~icons/arrow-left-right";
 import CircleCheck from "~icons/circle-check";
 import { api } from "@/lib/api";
@@ -21,13 +22,18 @@ import {
   Dialog,
   Empty,
   Name,
+  NoResults,
   Page,
+  SearchField,
   SelectField,
   Table,
   Time,
   Toolbar,
   openDialog,
 } from "@/ui";
+import { propose } from "../changes/ProposeDialog";
+import { nameOf } from "../changes/api";
+import { t as changeTexts } from "../changes/texts";
 import { ContentDiff, FieldChanges, changedDetails } from "./Diff";
 import { confirmPublish } from "./PublishDialog";
 import { type Config, detailsOf, getConfig, keyOfRow } from "./api";
@@ -35,6 +41,7 @@ import { draftKey, saveDraft } from "./edit/draft";
 import { t } from "./texts";
 
 const PAGE_SIZE = 100;
+const RESPONSE_ROWS_MAX = 500;
 
 type Side = { modifyTime: number; srcUser: string } | null;
 
@@ -51,27 +58,71 @@ interface Comparison {
   next: string | null;
 }
 
+const FILTERS = ["name", "group", "status"];
+
+const statusOf = ({ here, there }: Difference) =>
+  here && there ? "both" : here ? "here" : "there";
+
+function matches(row: Difference, filter: URLSearchParams): boolean {
+  const contains = (text: string, name: string) =>
+    text.toLowerCase().includes(filter.get(name)?.trim().toLowerCase() ?? "");
+  return (
+    contains(row.dataId, "name") &&
+    contains(row.groupName, "group") &&
+    (filter.get("status") ?? statusOf(row)) === statusOf(row)
+  );
+}
+
 /** A response covers a bounded number of configurations, so a page may take several. */
 async function compare(
   namespaceId: string,
   other: string,
-  from: string | null,
+  filter: URLSearchParams,
   signal: AbortSignal,
 ) {
-  const result: Comparison = { items: [], same: 0, next: from };
+  const result: Comparison = { items: [], same: 0, next: filter.get("from") };
+  const isFiltered = FILTERS.some((name) => filter.has(name));
   do {
-    const query = {
-      namespaceId,
-      with: other,
-      from: result.next,
-      pageSize: PAGE_SIZE - result.items.length,
-    };
+    const pageSize = isFiltered ? RESPONSE_ROWS_MAX : PAGE_SIZE - result.items.length;
+    const query = { namespaceId, with: other, from: result.next, pageSize };
     const part = await api.get<Comparison>("console/nacre/compare", query, { signal });
-    result.items.push(...part.items);
+    result.items.push(...part.items.filter((row) => matches(row, filter)));
     result.same += part.same;
     result.next = part.next;
   } while (result.next !== null && result.items.length < PAGE_SIZE);
-  return result;
+  // A cursor is the name of the next page's first row.
+  const [surplus] = result.items.splice(PAGE_SIZE);
+  return { ...result, isFiltered, next: surplus ? nameOf(surplus) : result.next };
+}
+
+/** An existing configuration keeps its description, application and tags. */
+function copyOf(source: Config, current: Config | null) {
+  const { content, type, dataKey } = source;
+  return { ...detailsOf(current ?? source), content, type, dataKey };
+}
+
+/** Proposes to make the rows in `target` equal to `source`. Those that `source` lacks are deleted. */
+function ProposeButton({
+  rows,
+  source,
+  target,
+}: {
+  rows: Difference[];
+  source: string;
+  target: string;
+}) {
+  const me = useMe();
+  if (!rows.every((row) => me.canWrite(keyOfRow(target, row), "configs"))) return null;
+  const open = () =>
+    propose(target, rows, async (row, current) => {
+      const config = await getConfig(keyOfRow(source, row));
+      return config && copyOf(config, current);
+    });
+  return (
+    <Button small onClick={open}>
+      {changeTexts.proposeIn(me.namespaceName(target))}
+    </Button>
+  );
 }
 
 async function showDifference(title: string, here: ResourceKey, there: ResourceKey) {
@@ -104,8 +155,7 @@ async function copy(source: ResourceKey, target: ResourceKey, targetName: string
     action: t.publish,
     success: t.published,
     target,
-    // An existing configuration keeps its description, application and tags.
-    version: (current) => ({ ...detailsOf(current ?? config), content, type, dataKey }),
+    version: (current) => copyOf(config, current),
     footer: (current) =>
       current &&
       !current.dataKey &&
@@ -116,17 +166,22 @@ async function copy(source: ResourceKey, target: ResourceKey, targetName: string
 function Differences({
   namespace,
   other,
-  from,
+  filter,
 }: {
   namespace: string;
   other: string;
-  from: string | null;
+  filter: URLSearchParams;
 }) {
   const me = useMe();
+  const [view, from] = [filter.toString(), filter.get("from")];
   const query = useQuery(
-    (signal) => compare(namespace, other, from, signal),
-    [namespace, other, from],
+    (signal) => compare(namespace, other, filter, signal),
+    [namespace, other, view],
   );
+  const [selection, setSelection] = useState({ view, keys: new Set<string>() });
+  const selected = selection.view === view ? selection.keys : new Set<string>();
+  const rows = query.data?.items.filter((row) => selected.has(nameOf(row))) ?? [];
+  const canPropose = [namespace, other].some((id) => me.canWriteIn(id, "configs"));
   const [name, otherName] = [me.namespaceName(namespace), me.namespaceName(other)];
   const sideColumn = (id: string, side: "here" | "there"): Column<Difference> => ({
     header: me.namespaceName(id),
@@ -143,7 +198,7 @@ function Differences({
   const copyButton = (row: Difference, source: string, target: string) => {
     const targetName = me.namespaceName(target);
     return (
-      me.canWriteIn(target, "configs") && (
+      me.canWrite(keyOfRow(target, row), "configs") && (
         <Button
           small
           label={`${t.copyTo(targetName)}: ${row.dataId}`}
@@ -204,23 +259,40 @@ function Differences({
   ];
   return (
     <Async query={query}>
-      {({ items, same, next }) => (
+      {({ items, same, next, isFiltered }) => (
         <div class="config-compare">
           <Table
             label={t.compare}
             columns={columns}
             rows={items}
-            rowKey={(row) => `${row.groupName}/${row.dataId}`}
+            rowKey={nameOf}
+            selection={
+              canPropose
+                ? {
+                    selected,
+                    onChange: (keys) => setSelection({ view, keys }),
+                    label: (row) => row.dataId,
+                  }
+                : undefined
+            }
             empty={
-              <Empty
-                icon={CircleCheck}
-                tone="success"
-                title={from ? t.noMoreDifferences : t.noDifferences}
-              />
+              isFiltered ? (
+                <NoResults
+                  onClear={() => setQuery({ name: null, group: null, status: null, from: null })}
+                />
+              ) : (
+                <Empty
+                  icon={CircleCheck}
+                  tone="success"
+                  title={from ? t.noMoreDifferences : t.noDifferences}
+                />
+              )
             }
           />
           <div class="pagination">
-            <span class="muted grow">{t.compareCounts(items.length, same)}</span>
+            <span class="muted grow">
+              {isFiltered ? t.differenceCount(items.length) : t.compareCounts(items.length, same)}
+            </span>
             {from && (
               <Button small onClick={() => setQuery({ from: null })}>
                 {t.firstPage}
@@ -232,6 +304,13 @@ function Differences({
               </Button>
             )}
           </div>
+          {rows.length > 0 && (
+            <div class="config-selection row">
+              <strong>{t.selected(rows.length)}</strong>
+              <ProposeButton rows={rows} source={other} target={namespace} />
+              <ProposeButton rows={rows} source={namespace} target={other} />
+            </div>
+          )}
         </div>
       )}
     </Async>
@@ -244,6 +323,16 @@ export function ComparePage({ namespace, params: { other = "" }, query }: PagePr
   const options = [
     { value: "", label: t.selectNamespace, disabled: true },
     ...others.map(({ namespace: value }) => ({ value, label: me.namespaceName(value) })),
+  ];
+  const bind = (name: string) => ({
+    value: query.get(name) ?? "",
+    onChange: (value: string) => setQuery({ [name]: value, from: null }, { replace: true }),
+  });
+  const statuses = [
+    { value: "", label: t.allDifferences },
+    { value: "both", label: t.different },
+    { value: "here", label: t.onlyIn(me.namespaceName(namespace)) },
+    { value: "there", label: t.onlyIn(me.namespaceName(other)) },
   ];
   const select = (id: string) =>
     navigate(`${listUrl(namespace, "compare")}/${encodeURIComponent(id)}`);
@@ -260,9 +349,16 @@ export function ComparePage({ namespace, params: { other = "" }, query }: PagePr
             options={options}
             onChange={select}
           />
+          {other && (
+            <>
+              <SearchField label={t.dataId} {...bind("name")} />
+              <SearchField label={common.group} {...bind("group")} />
+              <SelectField inline label={common.status} options={statuses} {...bind("status")} />
+            </>
+          )}
         </Toolbar>
         {other ? (
-          <Differences namespace={namespace} other={other} from={query.get("from")} />
+          <Differences namespace={namespace} other={other} filter={query} />
         ) : (
           <Empty
             icon={ArrowLeftRight}

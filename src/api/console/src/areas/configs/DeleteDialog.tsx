@@ -3,7 +3,10 @@ import { api } from "@/lib/api";
 import { refreshAll, useQuery } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Alert, Async, Badge, FormDialog, Name, TextField, openDialog, toast } from "@/ui";
+import { Alert, Async, Badge, Button, FormDialog, Name, TextField, openDialog, toast } from "@/ui";
+import { propose } from "../changes/ProposeDialog";
+import { useNeedsApproval } from "../changes/policies";
+import { t as changeTexts } from "../changes/texts";
 import { applicationsOf } from "./Listeners";
 import { type ConfigRow, getConfig, getDelivery, keyOfRow, listenerCount, paramsOf } from "./api";
 import { stopGray } from "./gray";
@@ -40,6 +43,10 @@ function DeleteDialog({
   close: () => void;
 }) {
   const namespaceName = useMe().namespaceName(namespace);
+  const needsApproval = rows
+    .map((row) => keyOfRow(namespace, row))
+    .some(useNeedsApproval(namespace));
+  const proposeDeletion = () => propose(namespace, rows, () => null);
   const [typed, setTyped] = useState("");
   const query = useQuery((signal) => loadImpact(namespace, rows, signal), []);
   const items = query.data ?? [];
@@ -69,23 +76,33 @@ function DeleteDialog({
 
   return (
     <FormDialog
-      danger
+      danger={!needsApproval}
       title={
         single
           ? t.deleteTitle(single.dataId, namespaceName)
           : t.deleteManyTitle(rows.length, namespaceName)
       }
-      submitLabel={common.delete}
-      submitDisabled={!query.data || typed !== expected}
-      onSubmit={remove}
+      submitLabel={needsApproval ? changeTexts.propose : common.delete}
+      submitDisabled={!query.data || (!needsApproval && typed !== expected)}
+      footer={
+        !needsApproval && (
+          <Button onClick={() => proposeDeletion().then(close)}>{changeTexts.propose}</Button>
+        )
+      }
+      onSubmit={needsApproval ? proposeDeletion : remove}
       onClose={close}
     >
+      {needsApproval && (
+        <p>
+          {changeTexts.policyApplies} {changeTexts.oncePublished}
+        </p>
+      )}
       <Async query={query}>
         {() => (
           <>
             <Alert tone={isInUse || grayCount > 0 ? "warning" : "neutral"}>
               {t.deleteReach(listeners, applicationsOf(deliveries))}{" "}
-              {grayCount > 0 && t.deleteStopsGrays(grayCount)}{" "}
+              {grayCount > 0 && !needsApproval && t.deleteStopsGrays(grayCount)}{" "}
               {silent.length > 0 && t.silentNodes(silent.join(", "))}
             </Alert>
             {!single && (
@@ -103,7 +120,7 @@ function DeleteDialog({
               </ul>
             )}
             <p class="muted">{t.deleteNote}</p>
-            {expected && (
+            {expected && !needsApproval && (
               <TextField label={common.typeToConfirm(expected)} value={typed} onChange={setTyped} />
             )}
           </>

@@ -12,6 +12,9 @@ import { useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { common } from "@/lib/texts";
 import { Async, Badge, Button, Card, CopyButton, Empty, Facts, Menu, Page, Time } from "@/ui";
+import { useNeedsApproval } from "../changes/policies";
+import { OpenChanges } from "../changes/status";
+import { t as changeTexts } from "../changes/texts";
 import { confirmDelete } from "./DeleteDialog";
 import { GrayReleases } from "./GrayReleases";
 import { DeliveryBadge, Listeners } from "./Listeners";
@@ -166,6 +169,7 @@ export function DetailPage(props: PageProps) {
   const url = configUrl(key);
   const me = useMe();
   const canWrite = me.canWrite(key, "configs");
+  const needsApproval = useNeedsApproval(key.namespace)(key);
   const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
   const query = useQuery((signal) => load(key, signal), [url], { live: true });
   const config = query.data?.config;
@@ -180,9 +184,11 @@ export function DetailPage(props: PageProps) {
       </Button>
       {row && canWrite && (
         <>
-          <Button icon={GitBranch} href={`${url}/edit?newGray=true`}>
-            {t.newGray}
-          </Button>
+          {!needsApproval && (
+            <Button icon={GitBranch} href={`${url}/edit?newGray=true`}>
+              {t.newGray}
+            </Button>
+          )}
           <Button variant="primary" icon={Pencil} href={`${url}/edit`}>
             {common.edit}
           </Button>
@@ -207,6 +213,7 @@ export function DetailPage(props: PageProps) {
     <>
       {query.data && config && <DeliveryBadge delivery={query.data.delivery} />}
       {config?.dataKey && <Badge tone="info">{t.encrypted}</Badge>}
+      {needsApproval && <Badge tone="warning">{changeTexts.approvalRequired}</Badge>}
       {!canWrite && <Badge>{t.readOnly}</Badge>}
     </>
   );
@@ -219,6 +226,7 @@ export function DetailPage(props: PageProps) {
       actions={actions}
     >
       <TransferReport />
+      <OpenChanges config={key} />
       <Async query={query}>
         {({ config, delivery, change, grays }) => (
           <>
@@ -230,7 +238,12 @@ export function DetailPage(props: PageProps) {
               </Card>
             )}
             {grays.length > 0 && (
-              <GrayReleases configKey={key} config={config} grays={grays} canWrite={canWrite} />
+              <GrayReleases
+                configKey={key}
+                config={config}
+                grays={grays}
+                canWrite={canWrite && !needsApproval}
+              />
             )}
             {config && <Content config={config} />}
             <Listeners delivery={delivery} />

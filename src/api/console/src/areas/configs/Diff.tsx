@@ -87,6 +87,10 @@ export function changedDetails(
     desc: common.description,
     appName: t.application,
     configTags: t.tags,
+    // Only the API sets these, but an approver must see everything that a change writes.
+    use: "use",
+    effect: "effect",
+    schema: "schema",
   };
   return (Object.keys(labels) as (keyof typeof labels)[])
     .map((field): FieldChange => [labels[field], before?.[field] ?? "", after[field] ?? ""])

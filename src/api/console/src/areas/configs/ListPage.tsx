@@ -30,6 +30,7 @@ import {
   Time,
   Toolbar,
 } from "@/ui";
+import { useNeedsApproval } from "../changes/policies";
 import { confirmDelete } from "./DeleteDialog";
 import { UnknownNamespace } from "./UnknownNamespace";
 import { type ConfigRow, FORMATS, keyOfRow } from "./api";
@@ -178,7 +179,8 @@ export function ListPage({ namespace, query }: PageProps) {
   const canWrite = me.canWriteIn(namespace, "configs");
   const canEdit = (row: ConfigRow) => me.canWrite(keyOfRow(namespace, row), "configs");
   const everything = { namespace, group: "*", name: "*" };
-  const canImport = me.canWrite(everything, "configs");
+  const needsApproval = useNeedsApproval(namespace);
+  const canImport = me.canWrite(everything, "configs") && !needsApproval(everything);
   const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
   const { page, pageSize } = usePaging(query);
   const readsPartly = me.readsPartly(namespace, "configs");

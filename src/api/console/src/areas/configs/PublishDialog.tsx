@@ -7,6 +7,9 @@ import { refreshAll, useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { useShortcut } from "@/lib/shortcuts";
 import { Alert, Async, FormDialog, openDialog, toast } from "@/ui";
+import { GraysStay, editOf, proposeEdits } from "../changes/ProposeDialog";
+import { useNeedsApproval } from "../changes/policies";
+import { t as changeTexts } from "../changes/texts";
 import { type Choices, resolve } from "./Conflicts";
 import { Diff, FieldChanges, changedDetails } from "./Diff";
 import { Reach } from "./Listeners";
@@ -53,6 +56,7 @@ interface Publication {
 }
 
 function PublishDialog({ target, promotes, close, ...props }: Publication & { close: () => void }) {
+  const needsApproval = useNeedsApproval(target.namespace)(target);
   const [hasConflict, setHasConflict] = useState(false);
   const [comment, setComment] = useState("");
   // Choices apply only to the version of the configuration for which they were made.
@@ -85,7 +89,12 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
 
   async function publish() {
     if (!query.data?.reviewed) return false;
-    const { current, reviewed } = query.data;
+    const { current, version, reviewed } = query.data;
+    if (needsApproval) {
+      const edits = [editOf(target, current, { ...version, content: reviewed.content })];
+      const children = Boolean(current?.grayNames?.length) && <GraysStay />;
+      return proposeEdits({ namespace: target.namespace, edits, comment, children });
+    }
     try {
       // The compare-and-swap covers only the content, so details are taken from the latest state.
       const latest = await getConfig(target);
@@ -118,7 +127,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
       wide
       title={props.title}
       namespaces={[target.namespace]}
-      submitLabel={props.action}
+      submitLabel={needsApproval ? changeTexts.propose : props.action}
       danger={isDangerous}
       submitDisabled={!query.data?.reviewed || query.loading || isCommentTooLong(comment)}
       onSubmit={publish}
@@ -131,10 +140,14 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
       <Async query={query}>
         {({ current, delivery, version, pieces, reviewed }) => (
           <>
-            <Reach
-              delivery={delivery}
-              grayCount={current?.grayNames?.filter((name) => name !== promotes?.grayName).length}
-            />
+            {needsApproval ? (
+              <Alert>{changeTexts.policyApplies}</Alert>
+            ) : (
+              <Reach
+                delivery={delivery}
+                grayCount={current?.grayNames?.filter((name) => name !== promotes?.grayName).length}
+              />
+            )}
             {current?.dataKey && !version.dataKey && (
               <Alert tone="danger">{t.replacesCiphertext}</Alert>
             )}

@@ -212,15 +212,22 @@ function markSecrets({ hunks }: Changes, before: string, after: string): void {
 }
 
 /**
- * Checks `content` and compares it with `before`. With `baseMd5`, or the `grayName` of the release
- * that has this content, also merges the two.
+ * Checks `content` and compares it with `before`. With `base`, `baseMd5`, or the `grayName` of the
+ * release that has this content, also merges the two.
  */
 export async function review(
   key: ResourceKey,
-  request: { content: string; type: string; before?: string; baseMd5?: string; grayName?: string },
+  request: {
+    content: string;
+    type: string;
+    before?: string;
+    base?: string;
+    baseMd5?: string;
+    grayName?: string;
+  },
   signal?: AbortSignal,
 ): Promise<Review> {
-  const isTooLarge = [request.content, request.before ?? ""].some(
+  const isTooLarge = [request.content, request.before ?? "", request.base ?? ""].some(
     (text) => new Blob([text]).size > REVIEW_BYTES_MAX,
   );
   if (isTooLarge) return { problems: [], changes: null, merge: null, now: null };

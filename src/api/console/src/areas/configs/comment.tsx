@@ -12,13 +12,17 @@ const LENGTH_MAX = 512;
 const ENTRIES = 20;
 
 /** A text area, because Enter in a single-line field would publish. */
-export function CommentField(props: { value: string; onChange: (value: string) => void }) {
+export function CommentField(props: {
+  value: string;
+  onChange: (value: string) => void;
+  required?: boolean;
+}) {
   return (
     <TextAreaField
       rows={1}
       {...props}
       label={t.comment}
-      placeholder={t.commentPlaceholder}
+      placeholder={props.required ? t.required : t.commentPlaceholder}
       error={isCommentTooLong(props.value) && t.tooLong(LENGTH_MAX)}
     />
   );

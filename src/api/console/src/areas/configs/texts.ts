@@ -303,6 +303,8 @@ export const t = defineTexts(
     copyTo: (namespace: string) => `Copy to ${namespace}`,
     editFirst: "Edit first",
     firstPage: "First page",
+    allDifferences: "All differences",
+    differenceCount: (n: number) => plural(n, "matching difference"),
   },
   {
     // Lists and details.
@@ -589,5 +591,7 @@ export const t = defineTexts(
     copyTo: (namespace) => `同步到 ${namespace}`,
     editFirst: "先编辑",
     firstPage: "第一页",
+    allDifferences: "全部差异",
+    differenceCount: (n) => `${n} 个符合条件的差异`,
   },
 );

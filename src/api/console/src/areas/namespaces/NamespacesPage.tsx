@@ -202,6 +202,9 @@ export function NamespacesPage({ query }: PageProps) {
                     <span class="row">
                       <a href={listUrl(each.namespace, firstList)}>{nameOf(each)}</a>
                       {each.type === 0 && <Badge>{t.isDefault}</Badge>}
+                      {me.isProtected(each.namespace) && (
+                        <Badge tone="warning">{common.protected}</Badge>
+                      )}
                     </span>
                   ),
                 },

@@ -1,13 +1,16 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import Search from "~icons/search";
-import { type ResourceKey, configUrl, currentHash, listUrl, navigate } from "@/lib/router";
+import { configUrl, currentHash, listUrl, navigate } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Page, confirm, toast } from "@/ui";
+import { useNeedsApproval } from "../../changes/policies";
+import { OpenChanges } from "../../changes/status";
+import { t as changeTexts } from "../../changes/texts";
 import { resolve } from "../Conflicts";
 import { grayEditUrl } from "../GrayReleases";
-import { EMPTY_MD5, type Review, authorOf, formatToCheck, publisherOf, review } from "../api";
+import { EMPTY_MD5, type Review, authorOf, formatToCheck, publisherOf } from "../api";
 import { verifyComment } from "../comment";
 import { useCrumbs } from "../crumbs";
 import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
@@ -16,41 +19,11 @@ import { FieldsCard } from "./FieldsCard";
 import { MergeDialog } from "./MergeDialog";
 import { ReviewDialog } from "./ReviewDialog";
 import { type Draft, draftKey, useDraft } from "./draft";
-import { fieldsOf, isValidName, targetOf, validate } from "./form";
+import { fieldsOf, targetOf, validate } from "./form";
+import { useFormatCheck } from "./formatCheck";
 import { type Plan, type Session, execute, makePlan } from "./plan";
 
-const CHECK_AFTER_MS = 500;
-
-/** Longer contents are checked only by the review. */
-const CHECK_LENGTH_MAX = 256 * 1024;
-
 const NO_PROBLEMS: Review["problems"] = [];
-
-/** Has the server check the format whenever typing pauses. */
-function useFormatCheck({ namespace, group, name }: ResourceKey, content: string, type: string) {
-  const [result, setResult] = useState<Review>();
-  useEffect(() => {
-    if (!content.trim() || content.length > CHECK_LENGTH_MAX) return setResult(undefined);
-    const controller = new AbortController();
-    const key = {
-      namespace,
-      group: isValidName(group) ? group : "-",
-      name: isValidName(name) ? name : "-",
-    };
-    const timer = setTimeout(() => {
-      // The check is advisory: the review repeats it, and reports a failure.
-      review(key, { content, type }, controller.signal).then(
-        setResult,
-        () => controller.signal.aborted || setResult(undefined),
-      );
-    }, CHECK_AFTER_MS);
-    return () => {
-      clearTimeout(timer);
-      controller.abort();
-    };
-  }, [namespace, group, name, content, type]);
-  return [result, setResult] as const;
-}
 
 function Taken({ plan: { target, release } }: { plan: Plan }) {
   const open = (
@@ -87,8 +60,10 @@ export function EditForm({ session }: { session: Session }) {
   const editor = useRef<EditorHandle>(null);
   const latest = useRef(draft);
   latest.current = draft;
+  const needsApproval = useNeedsApproval(key.namespace)(target);
   const errors = validate(mode, fields, draft.content);
   if (!useMe().canWrite(target, "configs")) errors.group ??= t.notWritable;
+  if (needsApproval && fields.audience !== "all") errors.expression = changeTexts.noGrays;
   const shownErrors = isValidated ? errors : {};
 
   /** Plans the publish of a draft, after merging other users' changes if they do not conflict. */
@@ -165,7 +140,7 @@ export function EditForm({ session }: { session: Session }) {
     <>
       <Button onClick={() => void cancel()}>{common.cancel}</Button>
       <Button variant="primary" title="Ctrl+S" busy={isBusy} onClick={startReview}>
-        {t.review}
+        {needsApproval ? changeTexts.reviewAndPropose : t.review}
       </Button>
     </>
   );
@@ -195,11 +170,13 @@ export function EditForm({ session }: { session: Session }) {
           {t.draftRestored}
         </Alert>
       )}
+      {key.name && <OpenChanges config={key} />}
       {drafts.isTooLarge && <Alert tone="warning">{t.draftTooLarge}</Alert>}
       {source?.dataKey && <Alert>{t.ciphertextReadOnly}</Alert>}
       {step?.plan.isTaken && <Taken plan={step.plan} />}
       <FieldsCard
         mode={mode}
+        allowsGray={!needsApproval}
         fields={fields}
         errors={shownErrors}
         onChange={(edits) => update({ edits: { ...latest.current.edits, ...edits } })}
@@ -250,6 +227,8 @@ export function EditForm({ session }: { session: Session }) {
           <ReviewDialog
             mode={mode}
             {...step}
+            needsApproval={needsApproval}
+            onProposed={drafts.end}
             comment={comment}
             onComment={setComment}
             onPublish={() => publish(step.plan)}

@@ -8,12 +8,13 @@ const EXAMPLES = { beta: "10.0.0.1, 10.0.0.2", tag: "canary", tagv2: "zone=north
 
 interface Props {
   mode: Mode;
+  allowsGray: boolean;
   fields: Fields;
   errors: Errors;
   onChange: (edits: Partial<Fields>) => void;
 }
 
-export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) {
+export function FieldsCard({ mode: { kind }, allowsGray, fields, errors, onChange }: Props) {
   const { audience } = fields;
   const bind = (name: keyof Fields) => ({
     value: fields[name],
@@ -22,6 +23,7 @@ export function FieldsCard({ mode: { kind }, fields, errors, onChange }: Props) 
   });
   const audiences = (["all", "beta", "tag", "tagv2"] as const)
     .filter((value) => value !== "all" || kind === "edit")
+    .filter((value) => allowsGray || value === "all" || value === audience)
     .map((value) => ({ value, label: t.audiences[value] }));
   return (
     <Card>

@@ -1,5 +1,8 @@
+import { useState } from "preact/hooks";
 import { useMe } from "@/lib/session";
-import { Alert, FormDialog } from "@/ui";
+import { Alert, Button, FormDialog } from "@/ui";
+import { GraysStay, ProposeDialog, editOf } from "../../changes/ProposeDialog";
+import { t as changeTexts } from "../../changes/texts";
 import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
 import { SubmitShortcut } from "../PublishDialog";
@@ -26,15 +29,63 @@ interface Props {
   comment: string;
   onComment: (comment: string) => void;
   onPublish: () => Promise<boolean>;
+  needsApproval: boolean;
+  onProposed: () => void;
   onClose: () => void;
 }
 
-export function ReviewDialog({ mode, plan, note, comment, onComment, onPublish, onClose }: Props) {
+export function ReviewDialog({
+  mode,
+  plan,
+  note,
+  comment,
+  onComment,
+  onPublish,
+  onClose,
+  ...props
+}: Props) {
+  const [proposes, setProposes] = useState(false);
   const { target, release, base, problems } = plan;
   const namespace = useMe().namespaceName(target.namespace);
   const fields = changedFields(plan);
   const isUnchanged = base?.content === plan.draft.content && fields.length === 0;
   const action = release ? t.publishGray : t.publish;
+  const notes = (
+    <>
+      {" "}
+      <UnknownNamespace namespace={target.namespace} />
+      {note && <Alert>{note}</Alert>}
+      {plan.isOutdated && <Alert tone="danger">{t.overwrites(publisherOf(base))}</Alert>}
+      {!base && mode.kind !== "create" && (
+        <Alert tone="warning">
+          {mode.kind === "gray" ? t.stoppedMeanwhile : t.deletedMeanwhile}
+        </Alert>
+      )}
+    </>
+  );
+  if (!release && (proposes || props.needsApproval))
+    return (
+      <ProposeDialog
+        namespace={target.namespace}
+        edits={[editOf(target, base, plan.version)]}
+        comment={comment}
+        onSaved={props.onProposed}
+        onClose={onClose}
+      >
+        {notes}
+        {Boolean(base?.grayNames?.length) && <GraysStay />}
+      </ProposeDialog>
+    );
+  const footer = (
+    <>
+      {problems.length === 0 && !plan.isOutdated && <SubmitShortcut />}
+      {!release && (
+        <Button disabled={isUnchanged} onClick={() => setProposes(true)}>
+          {changeTexts.propose}
+        </Button>
+      )}
+    </>
+  );
   return (
     <FormDialog
       wide
@@ -46,18 +97,11 @@ export function ReviewDialog({ mode, plan, note, comment, onComment, onPublish, 
       submitLabel={problems.length > 0 ? t.publishAnyway : action}
       submitDisabled={isUnchanged || isCommentTooLong(comment)}
       danger={problems.length > 0 || plan.isOutdated}
-      footer={problems.length === 0 && !plan.isOutdated && <SubmitShortcut />}
+      footer={footer}
       onSubmit={onPublish}
       onClose={onClose}
     >
-      <UnknownNamespace namespace={target.namespace} />
-      {note && <Alert>{note}</Alert>}
-      {plan.isOutdated && <Alert tone="danger">{t.overwrites(publisherOf(base))}</Alert>}
-      {!base && mode.kind !== "create" && (
-        <Alert tone="warning">
-          {mode.kind === "gray" ? t.stoppedMeanwhile : t.deletedMeanwhile}
-        </Alert>
-      )}
+      {notes}
       {release ? (
         <Alert>
           {t.grayReach} <code>{release.rule.expr}</code>

@@ -5,6 +5,7 @@ import {
   type Delivery,
   EMPTY_MD5,
   type Review,
+  type Version,
   formatToCheck,
   getConfig,
   getDelivery,
@@ -30,6 +31,8 @@ export interface Plan extends Review {
   fields: Fields;
   release: ReturnType<typeof releaseOf>;
   stored: Stored;
+  /** What is published, with the fields as they were at the review. */
+  version: Version;
   casMd5: string;
   /** The stored version that the draft is compared with; `null` if there is none. */
   base: Stored["config"];
@@ -87,6 +90,11 @@ export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
     ...state,
     ...reviewed,
     draft,
+    version: {
+      ...fields,
+      content: draft.content,
+      dataKey: base?.content === draft.content ? base.dataKey : undefined,
+    },
     base,
     isTaken,
     isOutdated: base !== null && base.md5 !== draft.baseMd5,

@@ -3,10 +3,13 @@ import { api } from "@/lib/api";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Button, Field, FormDialog, SelectField, TextField, openDialog } from "@/ui";
-import type { ConfigRow } from "../api";
+import { propose } from "../../changes/ProposeDialog";
+import { useNeedsApproval } from "../../changes/policies";
+import { t as changeTexts } from "../../changes/texts";
+import { type ConfigRow, getConfig, keyOfRow } from "../api";
 import { t } from "../texts";
 import { type Policy, type TransferResult, transfer } from "./Report";
-import { type Overwrite, Overwrites, loadOverwrites } from "./overwrites";
+import { type Copy, type Overwrite, Overwrites, loadOverwrites } from "./overwrites";
 
 /** The server's limit for an import or a clone. */
 const TIMEOUT_MS = 600_000;
@@ -28,6 +31,7 @@ function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Po
 }
 
 function ImportDialog({ namespace, close }: { namespace: string; close: () => void }) {
+  const me = useMe();
   const [file, setFile] = useState<File>();
   const [policy, setPolicy] = useState<Policy>("ABORT");
   function submit() {
@@ -42,12 +46,13 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
   }
   return (
     <FormDialog
-      title={t.importTitle(useMe().namespaceName(namespace))}
+      title={t.importTitle(me.namespaceName(namespace))}
       submitLabel={t.import}
       danger={policy === "OVERWRITE"}
       onSubmit={submit}
       onClose={close}
     >
+      {me.isProtected(namespace) && <Alert tone="warning">{changeTexts.importRejected}</Alert>}
       <Field label={t.zipFile} hint={t.zipHint}>
         {(attributes) => (
           <input
@@ -64,6 +69,17 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
       {policy === "OVERWRITE" && <Alert tone="warning">{t.overwriteReach}</Alert>}
     </FormDialog>
   );
+}
+
+function proposeClone(namespace: string, target: string, copies: Copy[], policy: Policy) {
+  const rows = copies.map((copy) => ({ ...copy, groupName: copy.group }));
+  return propose(target, rows, async ({ source, dataId }, current) => {
+    if (current && policy === "ABORT") throw new Error(`${dataId}: ${t.alreadyExists}`);
+    if (current && policy === "SKIP") return current;
+    const config = await getConfig(keyOfRow(namespace, source));
+    if (!config) throw new Error(`${source.dataId}: ${t.notFound}`);
+    return config;
+  });
 }
 
 function CloneDialog({
@@ -84,6 +100,12 @@ function CloneDialog({
     rows.map((row) => ({ source: row, dataId: row.dataId, group: row.groupName })),
   );
   const [overwrites, setOverwrites] = useState<Overwrite[]>();
+  const keys = copies.map(({ group, dataId }) => ({
+    namespace: target,
+    group: group.trim(),
+    name: dataId.trim(),
+  }));
+  const needsApproval = keys.some(useNeedsApproval(target));
   const rename = (at: number, change: { dataId?: string; group?: string }) =>
     setCopies((copies) =>
       copies.map((copy, index) => (index === at ? { ...copy, ...change } : copy)),
@@ -118,9 +140,9 @@ function CloneDialog({
     if (source) throw new Error(t.cloneOntoSource(source));
     const duplicate = names.find((name, index) => names.indexOf(name) !== index);
     if (duplicate) throw new Error(t.cloneDuplicate(duplicate));
-    const keys = trimmed.map(({ group, dataId }) => ({ namespace: target, group, name: dataId }));
     const denied = keys.find((key) => !me.canWrite(key, "configs"));
     if (denied) throw new Error(`${denied.group}/${denied.name}: ${t.notWritable}`);
+    if (needsApproval) return proposeClone(namespace, target, trimmed, policy);
     if (policy !== "OVERWRITE")
       return clone(trimmed.map(({ source, ...name }) => ({ cfgId: source.id, ...name })));
     const found = await loadOverwrites(namespace, target, trimmed);
@@ -155,7 +177,7 @@ function CloneDialog({
       wide
       title={t.cloneTitle(rows.length)}
       namespaces={target ? [target] : []}
-      submitLabel={t.clone}
+      submitLabel={needsApproval ? changeTexts.propose : t.clone}
       onSubmit={submit}
       onClose={close}
     >

@@ -1,0 +1,166 @@
+import { useRef } from "preact/hooks";
+import { useQuery } from "@/lib/query";
+import { type PageProps, listUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { Alert, Async, Button, Card, Facts, Page, Time } from "@/ui";
+import { Actions } from "./Actions";
+import { ItemCard } from "./ItemCard";
+import { openRebase } from "./RebaseDialog";
+import { ClientsCard, Stages } from "./Rollout";
+import {
+  type Change,
+  type ChangeEvent,
+  changeUrl,
+  getChange,
+  isDraft,
+  isRollingOut,
+  isStale,
+  nameOf,
+} from "./api";
+import { Status } from "./status";
+import { t } from "./texts";
+
+const titleOf = ({ type, stage }: ChangeEvent) =>
+  type === "stage-started" ? t.stageStarted(stage) : (t.events[type] ?? type);
+
+const reasonOf = ({ reason }: ChangeEvent) =>
+  reason === "user" ? "" : (t.reasons[reason] ?? reason);
+
+/** Why a rollout has stopped, or that a policy was bypassed. */
+function Interruption({ change: { state, events } }: { change: Change }) {
+  const event = events?.at(-1);
+  if (!event || (state !== "paused" && state !== "rolled-back" && event.reason !== "bypass"))
+    return null;
+  return (
+    <Alert
+      tone={state === "rolled-back" ? "danger" : "warning"}
+      title={[titleOf(event), reasonOf(event), event.user].filter(Boolean).join(" · ")}
+    >
+      {event.text}
+      {state === "paused" && event.reason !== "user" && <div>{t.resumesAutomatically}</div>}
+    </Alert>
+  );
+}
+
+function Summary({ change }: { change: Change }) {
+  const { namespaceId, author, editors, approvals, policies, reverts } = change;
+  const isEditor = editors.includes(useMe().username ?? "");
+  return (
+    <Card title={t.review}>
+      <Facts
+        items={[
+          [t.author, author],
+          editors.length > 1 && [t.editors, editors.join(", ")],
+          [t.approvedBy, approvals.map(({ user }) => user).join(", ")],
+          policies.length > 0 && [
+            t.policies,
+            <a href={listUrl(namespaceId, "policies")}>{policies.join(", ")}</a>,
+          ],
+          reverts !== null && [
+            t.reverts,
+            <a href={changeUrl({ namespaceId, id: reverts })}>{t.change(reverts)}</a>,
+          ],
+          [
+            t.digest,
+            <span class="mono" title={change.digest}>
+              {change.digest.slice(0, 12)}
+            </span>,
+          ],
+        ]}
+      />
+      {isDraft(change) && change.approvalsMissing > 0 && isEditor && (
+        <p class="muted small">{t.ownChange}</p>
+      )}
+    </Card>
+  );
+}
+
+function Activity({ events }: { events: ChangeEvent[] }) {
+  return (
+    <Card title={t.activity}>
+      <ol class="change-events" reversed>
+        {events.toReversed().map((event, index) => (
+          <li key={index}>
+            <div class="row">
+              <strong>{titleOf(event)}</strong>
+              <span class="muted small">
+                {event.user && `${event.user} · `}
+                <Time value={event.time} />
+              </span>
+            </div>
+            <div>{reasonOf(event)}</div>
+            <div class="config-comment muted">{event.text}</div>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}
+
+/** The page updates itself, so an approver must be told if the diffs are no longer those read. */
+function useRecentEditors(change: Change | undefined): string {
+  const { username } = useMe();
+  const first = useRef(change);
+  first.current ??= change;
+  if (!change || !first.current || first.current.digest === change.digest) return "";
+  const since = first.current.modifyTime;
+  const edits = change.events?.filter(
+    ({ type, time, user }) => type === "edited" && time > since && user !== username,
+  );
+  return [...new Set(edits?.map(({ user }) => user))].join(", ");
+}
+
+export function ChangePage({ namespace, params: { id = "" } }: PageProps) {
+  const query = useQuery((signal) => getChange({ namespaceId: namespace, id }, signal), [], {
+    live: true,
+  });
+  const { data: change, reload } = query;
+  const recentEditors = useRecentEditors(change);
+  const crumbs = [
+    { label: useMe().namespaceName(namespace) },
+    { label: t.changes, href: listUrl(namespace, "changes") },
+  ];
+  const rebase = change?.actions.includes("edit") && (
+    <Button small onClick={() => openRebase(change).then(reload)}>
+      {t.merge}
+    </Button>
+  );
+  return (
+    <Page
+      title={t.change(id)}
+      crumbs={crumbs}
+      subtitle={change?.comment && <span class="config-comment">{change.comment}</span>}
+      badges={change && <Status change={change} />}
+      actions={change && <Actions change={change} recentEditors={recentEditors} reload={reload} />}
+    >
+      <Async query={query}>
+        {(change) => (
+          <>
+            {recentEditors && isDraft(change) && (
+              <Alert tone="warning">{t.editedMeanwhile(recentEditors)}</Alert>
+            )}
+            {isStale(change) && (
+              <Alert tone="warning" action={rebase}>
+                {t.staleHint}
+              </Alert>
+            )}
+            <Interruption change={change} />
+            <div class="change-layout">
+              <div class="stack">
+                {change.plan && <Stages change={change} plan={change.plan} />}
+                {change.items.map((item) => (
+                  <ItemCard key={nameOf(item)} change={change} item={item} reload={reload} />
+                ))}
+                {isRollingOut(change) && <ClientsCard change={change} />}
+              </div>
+              <div class="stack">
+                <Summary change={change} />
+                <Activity events={change.events ?? []} />
+              </div>
+            </div>
+          </>
+        )}
+      </Async>
+    </Page>
+  );
+}

@@ -1,0 +1,67 @@
+import { useQuery } from "@/lib/query";
+import { Alert, Async, Badge, Name } from "@/ui";
+import { Diff, FieldChanges, changedDetails } from "../configs/Diff";
+import { formatToCheck, keyOfRow, review } from "../configs/api";
+import { t as configTexts } from "../configs/texts";
+import { type Edit, type Item, nameOf } from "./api";
+import { t } from "./texts";
+
+let queue: Promise<unknown> = Promise.resolve();
+
+/** Runs one request at a time: a change has up to 100 items, and the server limits reviews. */
+function enqueue<T>(request: () => Promise<T>): Promise<T> {
+  const result = queue.then(request, request);
+  queue = result;
+  return result;
+}
+
+export function OperationBadge({ action, baseMd5 }: Pick<Item, "action" | "baseMd5">) {
+  if (action === "delete") return <Badge tone="danger">{t.operations.delete}</Badge>;
+  return baseMd5 ? (
+    <Badge>{t.operations.update}</Badge>
+  ) : (
+    <Badge tone="success">{t.operations.create}</Badge>
+  );
+}
+
+interface Props {
+  namespace: string;
+  /** Called once; give the component a new key to load another version. */
+  load: (signal: AbortSignal) => Edit | Promise<Edit>;
+}
+
+/** The diff and the syntax check of one item. */
+export function EditDiff({ namespace, load }: Props) {
+  async function check(signal: AbortSignal) {
+    const { before, after, ...name } = await load(signal);
+    const type = after ? formatToCheck(after.type, after.dataKey) : "text";
+    const request = { content: after?.content ?? "", before: before?.content ?? "", type };
+    return { before, after, ...(await review(keyOfRow(namespace, name), request, signal)) };
+  }
+  const query = useQuery((signal) => enqueue(() => check(signal)), []);
+  return (
+    <Async query={query}>
+      {({ before, after, problems, changes }) => (
+        <>
+          {problems[0] && (
+            <Alert tone="danger" title={configTexts.formatErrors(problems.length)}>
+              {configTexts.problem(problems[0])}
+            </Alert>
+          )}
+          {before?.dataKey && after && !after.dataKey && (
+            <Alert tone="danger">{configTexts.replacesCiphertext}</Alert>
+          )}
+          {after && <FieldChanges changes={changedDetails(before, after)} />}
+          <Diff changes={changes} />
+        </>
+      )}
+    </Async>
+  );
+}
+
+export const EditHeading = ({ edit }: { edit: Edit }) => (
+  <h3 class="row">
+    <Name>{nameOf(edit)}</Name>
+    <OperationBadge action={edit.after ? "publish" : "delete"} baseMd5={edit.baseMd5} />
+  </h3>
+);

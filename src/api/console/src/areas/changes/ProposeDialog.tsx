@@ -1,0 +1,142 @@
+// Every way to a draft ends here: the editor, deletions, rollbacks, clones and comparisons.
+
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { useQuery } from "@/lib/query";
+import { type ResourceKey, navigate } from "@/lib/router";
+import { Alert, FormDialog, SelectField, openDialog, toast } from "@/ui";
+import { changedDetails } from "../configs/Diff";
+import { type Config, type Version, getConfig, isConflict, keyOfRow } from "../configs/api";
+import { CommentField, isCommentTooLong } from "../configs/comment";
+import { EditDiff, EditHeading } from "./EditDiff";
+import { PlanFields, toPlan, toPlanForm } from "./PlanFields";
+import {
+  type ConfigName,
+  type Edit,
+  ITEMS_MAX,
+  changeUrl,
+  createChange,
+  isEditable,
+  listChanges,
+  nameOf,
+  putEdits,
+} from "./api";
+import { useNeedsApproval } from "./policies";
+import { t } from "./texts";
+
+export const editOf = (key: ResourceKey, before: Config | null, after: Version | null): Edit => ({
+  groupName: key.group,
+  dataId: key.name,
+  baseMd5: before?.md5 ?? "",
+  before,
+  after,
+});
+
+const hasEffect = ({ before, after }: Edit) =>
+  before?.content !== after?.content || changedDetails(before, after ?? {}).length > 0;
+
+/** Creations and deletions are applied only when a rollout completes. */
+export const canBeStaged = ({ before, after }: Edit) =>
+  before !== null && after !== null && before.content !== after.content;
+
+interface Props {
+  namespace: string;
+  edits: Edit[];
+  comment?: string;
+  onSaved?: () => void;
+  onClose: () => void;
+  children?: ComponentChildren;
+}
+
+export function ProposeDialog({ namespace, onSaved, onClose, children, ...props }: Props) {
+  const edits = props.edits.filter(hasEffect);
+  const needsApproval = useNeedsApproval(namespace);
+  const [comment, setComment] = useState(props.comment ?? "");
+  const [plan, setPlan] = useState(toPlanForm(null));
+  const [targetId, setTargetId] = useState("");
+  const open = useQuery((signal) => listChanges(namespace, true, signal), []);
+  const drafts = open.data?.filter(isEditable) ?? [];
+  const target = drafts.find(({ id }) => String(id) === targetId);
+  const replaced =
+    target?.items.map(nameOf).filter((name) => edits.map(nameOf).includes(name)) ?? [];
+
+  async function save() {
+    const request = target
+      ? putEdits(target, edits)
+      : createChange(namespace, { comment, plan: toPlan(plan), edits });
+    const change = await request.catch((error: unknown) => {
+      throw isConflict(error) ? new Error(t.proposalOutdated) : error;
+    });
+    onSaved?.();
+    toast.success(t.draftSaved);
+    navigate(changeUrl(change));
+  }
+
+  const options = [
+    { value: "", label: t.newChange },
+    ...drafts.map(({ id, comment, author }) => ({
+      value: String(id),
+      label: [t.change(id), author, comment.slice(0, 80)].filter(Boolean).join(" · "),
+    })),
+  ];
+  return (
+    <FormDialog
+      wide
+      title={t.propose}
+      namespaces={[namespace]}
+      submitLabel={t.saveDraft}
+      submitDisabled={edits.length === 0 || isCommentTooLong(comment)}
+      onSubmit={save}
+      onClose={onClose}
+    >
+      {children}
+      <p>
+        {edits.some((edit) => needsApproval(keyOfRow(namespace, edit))) && t.policyApplies}{" "}
+        {t.draftReach}
+      </p>
+      {drafts.length > 0 && (
+        <SelectField label={t.addTo} options={options} value={targetId} onChange={setTargetId} />
+      )}
+      {target ? (
+        <Alert tone="warning">
+          {t.editVoids} {replaced.length > 0 && t.replacesItems(replaced.join(", "))}
+        </Alert>
+      ) : (
+        <>
+          <CommentField value={comment} onChange={setComment} />
+          {edits.some(canBeStaged) && <PlanFields value={plan} onChange={setPlan} />}
+        </>
+      )}
+      {edits.length === 0 && <Alert tone="neutral">{t.nothingToChange}</Alert>}
+      {edits.map((edit) => (
+        <section key={nameOf(edit)} class="change-edit">
+          <EditHeading edit={edit} />
+          <EditDiff namespace={namespace} load={() => edit} />
+        </section>
+      ))}
+    </FormDialog>
+  );
+}
+
+export const proposeEdits = (props: Omit<Props, "onClose">): void =>
+  void openDialog((close) => <ProposeDialog {...props} onClose={close} />);
+
+/** Proposes to replace each configuration with the result of `versionOf`; `null` deletes it. */
+export async function propose<T extends ConfigName>(
+  namespace: string,
+  rows: T[],
+  versionOf: (row: T, current: Config | null) => Promise<Version | null> | null,
+): Promise<void> {
+  if (rows.length > ITEMS_MAX) throw new Error(t.tooManyItems(ITEMS_MAX));
+  const edits = [];
+  let hasGrays = false;
+  for (const row of rows) {
+    const key = keyOfRow(namespace, row);
+    const current = await getConfig(key);
+    hasGrays ||= Boolean(current?.grayNames?.length);
+    edits.push(editOf(key, current, await versionOf(row, current)));
+  }
+  proposeEdits({ namespace, edits, children: hasGrays && <GraysStay /> });
+}
+
+export const GraysStay = () => <Alert tone="warning">{t.graysStay}</Alert>;
