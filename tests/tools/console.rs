@@ -33,6 +33,11 @@ fn console_manages_configs() {
 }
 
 #[test]
+fn console_manages_changes() {
+    run_browser_tests("changes");
+}
+
+#[test]
 fn console_manages_services() {
     run_browser_tests("naming");
 }

@@ -942,19 +942,123 @@ async function readOnly({ page, server, logIn, open, see, url }) {
   }
 }
 
-async function oneGroup({ page, server, logIn, open, see, click, listed, checkPage }) {
+async function someGroups({
+  page,
+  server,
+  logIn,
+  open,
+  see,
+  click,
+  fill,
+  submit,
+  until,
+  publish,
+  listed,
+  checkPage,
+}) {
   await server.addUser("scoped");
-  await server.api("POST", "v3/auth/role", { role: "one-group", username: "scoped" });
-  const permission = { role: "one-group", resource: `public:${GROUP}:*`, action: "rw" };
-  await server.api("POST", "v3/auth/permission", permission);
+  for (const [resource, action] of [
+    ["public:TEAM-*:config/*", "rw"],
+    ["public:PAY:*", "r"],
+  ])
+    await server.api("POST", "v3/auth/permission", { role: "scoped", resource, action });
+  for (const [dataId, group] of [
+    ["own-b", "TEAM-1"],
+    ["read", "PAY"],
+    ["own-a", "TEAM-2"],
+    ["hidden", "HR"],
+  ]) {
+    await publish(dataId, "a: 1", { group });
+    await server.register({ serviceName: dataId, groupName: group });
+  }
   await logIn("scoped");
-  await open("#/ns/public/configs");
-  await checkPage("Filter by an exact group.");
-  await click(GROUP, "link");
-  await page.getByRole("searchbox", { name: "Data ID" }).fill("cache");
-  await listed(["cache.yaml"]);
   await open("#/ns/public/services");
-  await see("A search finds the services that you may read.");
+  await listed(["read"]);
+  assert.equal(await page.getByRole("button", { name: "Create service" }).count(), 0);
+  await open("#/ns/public/configs/PAY/read");
+  await see("Read-only");
+  assert.equal(await page.getByRole("link", { name: "Edit" }).count(), 0);
+
+  await open("#/ns/public/configs");
+  for (const order of ["own-a,own-b,read", "read,own-b,own-a"]) {
+    await click("Data ID");
+    await until(async () => String(await page.locator("td.cell-name a").allInnerTexts()) === order);
+  }
+  await checkPage("Only the configurations that you may read");
+  await click("Select all", "checkbox");
+  const [download] = await Promise.all([page.waitForEvent("download"), click("Export selected")]);
+  const archive = readFileSync(await download.path());
+  assert.ok(archive.includes("PAY/read") && archive.includes("TEAM-1/own-b"));
+  assert.equal(await page.getByRole("button", { name: /Delete selected|Import/ }).count(), 0);
+  await click("Select read", "checkbox");
+  await click("Delete selected");
+  await fill("Type public to confirm", "public");
+  await submit("Delete");
+  await page.mouse.move(0, 0);
+  await listed(["read"]);
+}
+
+/** Each `s3cret` must be masked, and each `plain` must stay visible. */
+const SECRETS = `token-ttl: plain
+db:
+  password: s3cret with s3cret
+  url: jdbc:mysql://db/a?password=s3cret&user=plain
+  cache: redis://plain:s3cret@plain
+  secret: \${plain}
+{"apiKey":"s3cret\\"s3cret","user":"plain"}
+<password>s3cret</password><p name="pwd" value="s3cret"/>plain
+oss.access-key=s3cret\\
+s3cret
+private-key: |
+${"  s3cret\n".repeat(5)}pool: plain`;
+
+async function secrets({
+  page,
+  open,
+  see,
+  click,
+  press,
+  publish,
+  url,
+  edit,
+  editor,
+  review,
+  dialog,
+  submit,
+  content,
+  checkPage,
+  shot,
+}) {
+  const isMasked = async (view) => assert.doesNotMatch(await view.textContent(), /s3cret/);
+  await publish("secrets", SECRETS, { type: "text" });
+  await open(url("secrets"));
+  await see("pool: plain");
+  await isMasked(editor);
+  assert.deepEqual((await editor.textContent()).match(/plain/g), SECRETS.match(/plain/g));
+  await checkPage("Masking is not access control");
+  await shot("secrets");
+  await click("Show secrets");
+  await see("password: s3cret");
+
+  // Another page masks again. The value at the cursor is displayed while it is edited.
+  await edit("secrets");
+  await isMasked(editor);
+  for (const key of ["ArrowDown", "ArrowDown", "End", "2"]) await press(key);
+  await see("with s3cret2");
+  for (const key of ["Control+End", "2"]) await press(key);
+  await isMasked(editor);
+  await review();
+  await see("2 lines added");
+  await isMasked(dialog);
+  await shot("secrets-diff");
+  await submit("Publish");
+  assert.equal(await content("secrets"), `${SECRETS.replace("with s3cret", "with s3cret2")}2`);
+
+  for (const route of [`${url("secrets")}/versions`, "#/find?text=password&contents=true"]) {
+    await open(route);
+    await see("Show secrets");
+    await isMasked(page.locator("main"));
+  }
 }
 
 async function misleadingUrls({ page, server, open, see, click, publish, listed, edit }) {
@@ -1093,8 +1197,8 @@ module.exports = {
     paging,
     misleadingUrls,
     readOnly,
-    oneGroup,
     slowClock,
   ]),
+  "secrets and group permissions": journey([secrets, someGroups]),
   Chinese: journey([inChinese], { locale: "zh-CN" }),
 };

@@ -270,6 +270,22 @@ module.exports = {
     },
   },
 
+  "a service whose weights are all 0 is unavailable": {
+    async run({ server, open, see, click, fill }) {
+      await server.register({ serviceName: "drained", port: 1, weight: 0 });
+      await server.register({ serviceName: "drained", port: 2 });
+      await open("#/ns/public/services/DEFAULT_GROUP/drained");
+      await click("Actions for 127.0.0.1:2");
+      await click("Set weight");
+      await fill("Weight", "0");
+      await see("No instance will remain available");
+      await click("Save");
+      await see("Unavailable");
+      await open("#/ns/public/services?unhealthy=true");
+      await see("Unavailable");
+    },
+  },
+
   "a health check is configured, and its failure is explained": {
     async run(tab) {
       const { page, server, open, click, fill, dialog, until } = tab;

@@ -160,6 +160,18 @@ class Server {
     return body?.data === undefined ? body : body.data;
   }
 
+  /** Sends a JSON body, and returns the data of the response, which must be successful. */
+  async sendJson(method, path, query, body, token = this.token) {
+    const response = await fetch(`${this.nodes[0].url}/${path}?${new URLSearchParams(query)}`, {
+      method,
+      body: JSON.stringify(body),
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+    });
+    const text = await response.text();
+    assert.ok(response.ok, `${method} ${path}: ${response.status} ${text}`);
+    return JSON.parse(text).data;
+  }
+
   async tokenOf(username, password = passwordOf(username)) {
     const login = await this.json(
       "POST",

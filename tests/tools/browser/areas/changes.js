@@ -1,0 +1,272 @@
+// Changes, approval policies and API tokens.
+
+const assert = require("node:assert/strict");
+
+const namespaceId = "prod";
+const groupName = "DEFAULT_GROUP";
+const ORDERS = "datasource:\n  url: jdbc:mysql://db1/orders\n  password: s3cret\n  pool-size: 10\n";
+
+const withPool = (size) => ORDERS.replace("10", size);
+
+/** A production namespace with one configuration, which ann and bob may write. */
+async function setUp(tab) {
+  const { page, server, click, see } = tab;
+  const config = (dataId = "orders.yaml") =>
+    server.json("GET", "v3/console/cs/config", { namespaceId, groupName, dataId });
+  const publish = (dataId, content, tenant = namespaceId) =>
+    server.publish({ tenant, dataId, content, type: "yaml" });
+  async function submit(name) {
+    await click(name);
+    await page.locator("dialog[open]").waitFor({ state: "detached" });
+  }
+  await server.addNamespace(namespaceId, "Production");
+  for (const user of ["ann", "bob"]) await server.addUser(user, { prod: "rw", public: "r" });
+  await publish("orders.yaml", ORDERS);
+  return {
+    ...tab,
+    config,
+    publish,
+    submit,
+    protect: () =>
+      server.sendJson("PUT", "v3/console/cs/policy", { namespaceId }, { name: "production" }),
+    /** Creates a draft as ann, or replaces the given one. */
+    async propose(content, { id, digest, plan } = {}) {
+      const item = { action: "publish", groupName, dataId: "orders.yaml", type: "yaml", content };
+      const items = [{ ...item, baseMd5: (await config()).md5 }];
+      const draft = { comment: "Raise the connection pool for the weekend sale", items, plan };
+      const [method, query] = id ? ["PUT", { namespaceId, id, digest }] : ["POST", { namespaceId }];
+      return server.sendJson(
+        method,
+        "v3/console/cs/change",
+        query,
+        draft,
+        await server.tokenOf("ann"),
+      );
+    },
+    async act(name) {
+      await click(name);
+      await tab.dialog.getByText("Production · Protected").waitFor();
+      await submit(name);
+    },
+    async write(text) {
+      await page.getByRole("textbox", { name: "Content" }).press("Control+a");
+      await page.keyboard.insertText(text);
+    },
+    buttons: (name) => page.locator("main button").filter({ hasText: name }).allTextContents(),
+    async checkPage(text, picture) {
+      await see(text);
+      await tab.checkAccessibility();
+      await tab.checkPhone();
+      await tab.shot(picture);
+    },
+  };
+}
+
+async function author({
+  page,
+  server,
+  logIn,
+  open,
+  see,
+  click,
+  fill,
+  submit,
+  write,
+  publish,
+  protect,
+  config,
+  buttons,
+  checkPage,
+  shot,
+}) {
+  await publish("legacy.yaml", "a: 1\n");
+  for (const name of ["flags.yaml", "test.yaml"]) await publish(name, "checkout: true\n", "public");
+  await protect();
+  await logIn("ann");
+  await open(`#/ns/prod/configs/${groupName}/orders.yaml/edit`);
+  await write(withPool("[20"));
+  await click("Review and propose");
+  await see("1 format error");
+  await click("Roll out in stages", "checkbox");
+  await fill("Stage 2: Total size", "25");
+  await checkPage("What the gate cannot detect", "change-propose");
+  await submit("Save draft");
+  await see("Needs 1 approval");
+  assert.deepEqual(await buttons(/Approve|Start rollout|Emergency/), []);
+  await click("Edit orders.yaml");
+  await write(withPool("20"));
+  await shot("change-edit");
+  await click("Save draft");
+  await page.locator(".diff").getByText("pool-size: 20").waitFor();
+
+  async function addToDraft() {
+    await page.getByLabel("Add to").selectOption("1");
+    await submit("Save draft");
+  }
+  await open(`#/ns/prod/configs/${groupName}/legacy.yaml`);
+  for (const name of ["More actions", "Delete", "Propose change"]) await click(name);
+  await addToDraft();
+  await open("#/ns/public/compare/prod");
+  await page.getByRole("searchbox", { name: "Data ID" }).fill("FLAG");
+  await see("1 matching difference");
+  await click("Select all", "checkbox");
+  await shot("change-compare");
+  assert.deepEqual(await buttons("Propose"), ["Propose change in Production"]);
+  await click("Propose change in Production");
+  await addToDraft();
+  await checkPage("checkout: true", "change-draft");
+
+  const key = { namespaceId, id: 1, groupName, dataId: "orders.yaml" };
+  const { items, plan } = await server.json("GET", "v3/console/cs/change", key);
+  assert.deepEqual(items.map(({ action, dataId }) => `${action} ${dataId}`).sort(), [
+    "delete legacy.yaml",
+    "publish flags.yaml",
+    "publish orders.yaml",
+  ]);
+  assert.equal(plan.stages[1].percent, 25);
+  const { after } = await server.json("GET", "v3/console/cs/change/item", key);
+  assert.deepEqual([after.content, (await config()).content], [withPool("20"), ORDERS]);
+}
+
+async function approver({
+  page,
+  server,
+  logIn,
+  open,
+  see,
+  click,
+  until,
+  protect,
+  propose,
+  act,
+  checkPage,
+  shot,
+}) {
+  await protect();
+  const clients = [];
+  for (let last = 1; last <= 8; last++) {
+    const client = await server.client({
+      app: "orders",
+      ip: `127.0.1.${last}`,
+      namespace: namespaceId,
+    });
+    await client.register("orders", { ip: client.ip });
+    await client.listen("orders.yaml");
+    clients.push(client);
+  }
+  const updated = (count) =>
+    until(
+      () =>
+        clients.filter(({ contents }) => contents["orders.yaml"] === withPool("30")).length ===
+        count,
+    );
+  const stages = [{ clients: 1 }, { percent: 50 }, { percent: 100 }].map((size) => ({
+    ...size,
+    bakeSeconds: 600,
+  }));
+  const change = await propose(withPool("20"), { plan: { stages } });
+  await logIn("bob");
+  await open("#/ns/prod/changes?view=toApprove");
+  await checkPage("Needs 1 approval", "change-list");
+  await click("Change 1", "link");
+  await see("pool-size: 20");
+
+  // An edit after the review is not approved.
+  await click("Approve");
+  await propose(withPool("30"), change);
+  await click("Approve");
+  await see("conflicts with the current state");
+  await click("Cancel");
+  await see("ann edited this change after you opened it");
+  await see("pool-size: 30");
+  await act("Approve");
+  await act("Start rollout");
+  await updated(1);
+  await see("Stage 1 of 3");
+  await act("Advance");
+  await updated(4);
+  await page.mouse.move(0, 0);
+  await checkPage("4 of 8 addresses selected, 4 updated", "change");
+  for (const action of ["Pause", "Resume", "Roll back"]) await act(action);
+  await updated(0);
+  await see("Rolled back · bob");
+  await shot("change-rolled-back");
+}
+
+async function bypass({
+  page,
+  dialog,
+  open,
+  see,
+  click,
+  fill,
+  submit,
+  publish,
+  propose,
+  config,
+  act,
+  buttons,
+  checkPage,
+  shot,
+}) {
+  await propose(withPool("20"));
+  await publish("orders.yaml", withPool("15").replace("db1", "db2"));
+  await open("#/ns/prod/policies");
+  await click("Create policy");
+  await fill("Name", "production");
+  await checkPage("Bypass roles", "policy-dialog");
+  await submit("Save");
+  await page.getByRole("banner").getByText("Protected").waitFor();
+  await shot("policies");
+
+  await open("#/ns/prod/changes/1");
+  await see("Stale base");
+  assert.deepEqual(await buttons(/Approve|Emergency/), []);
+  await click("Merge");
+  await dialog.getByRole("radio", { name: /^Change 1/ }).check();
+  await dialog.getByText("1 line added").waitFor();
+  assert.doesNotMatch(await dialog.textContent(), /s3cret/);
+  await shot("change-merge");
+  await submit("Save draft");
+  await see("Edit comment and plan");
+  await click("More actions");
+  await click("Emergency publish");
+  assert.ok(await dialog.getByRole("button", { name: "Emergency publish" }).isDisabled());
+  await fill("Comment", "The pool is exhausted");
+  await shot("change-bypass");
+  await submit("Emergency publish");
+  await see("Completed · Emergency bypass · nacos");
+  assert.equal((await config()).content, withPool("20").replace("db1", "db2"));
+  await act("Revert");
+  await see("Change 2");
+  assert.equal((await config()).content, withPool("15").replace("db1", "db2"));
+}
+
+async function tokens({ server, dialog, open, see, click, fill, submit, checkPage, shot }) {
+  await open("#/tokens");
+  await click("Create token");
+  await fill("Name", "deploy");
+  await dialog.getByLabel("Role").selectOption("ann");
+  await click("Create");
+  const authorization = `Bearer ${await dialog.locator("code").innerText()}`;
+  const status = async () =>
+    (await server.request("GET", "v3/console/cs/config/list", { namespaceId }, { authorization }))
+      .status;
+  await shot("token-created");
+  await submit("Close");
+  await checkPage("Revoke", "tokens");
+  assert.equal(await status(), 200);
+  await click("Revoke deploy");
+  await submit("Revoke");
+  await see("No API tokens");
+  assert.equal(await status(), 403);
+}
+
+const journey = (steps) => ({ run: async (tab) => steps(await setUp(tab)) });
+
+module.exports = {
+  "an author drafts an edit, a deletion and a difference": journey(author),
+  "an approver reviews a change and controls its rollout": journey(approver),
+  "an administrator merges a stale draft, bypasses the policy and reverts": journey(bypass),
+  "an API token is created and revoked": journey(tokens),
+};
