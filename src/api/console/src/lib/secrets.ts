@@ -18,22 +18,23 @@ currentHash.subscribe(() => {
 
 /** The end of a secret's key. Words such as `token` must be last: `token-ttl` is no secret. */
 const KEY =
-  /(?:passw(?:or)?d|passphrase|secret)[\w.[\]-]{0,64}|pwd|(?<![a-z])pass|token|credentials?|authorization|(?:api|app|access|private|sign(?:ing)?|encrypt(?:ion)?)[_.-]?key|密码|密钥/gi;
+  /(?:passw(?:or)?d|passphrase|secret)[\w.[\]-]{0,64}|pwd|(?<!by|com)pass|token|credentials?|authorization|(?:api|app|access|private|sign(?:ing)?|encrypt(?:ion)?)[_.-]?key|密码|密钥/gi;
 const KEY_AT_END = new RegExp(`(?:${KEY.source})$`, "i");
 
-/** Secrets without a key: the password of a URL, and a PEM private key. */
-const UNNAMED = /:\/\/[^\s/:@"']*:([^\s/"',]+)@|BEGIN [A-Z ]{0,20}PRIVATE KEY-----([^-]+)/dg;
+/** Secrets without a key: the password of a URL or a Go DSN, and a PEM private key. */
+const UNNAMED = /:\/\/[^\s/:@"']*:([^\s/"',]+)@|:([^\s:]+)@tcp\(|BEGIN [A-Z ]{0,20}PRIVATE KEY-----([^-]+)/dg;
 
 // These match at a given position. The group that participates is the value.
 const XML_VALUE =
-  /["']\s+value=(?:"([^"]*)|'([^']*))|["']?>(?:\s*<value>)?(?:\s*<!\[CDATA\[([^]*?)(?:\]\]>|$)|([^<]*)<\/)/dy;
-const SEPARATOR = /(\\?["']?[ \t]*[:=][ \t]*)/dy;
+  /["']\s+value=(?:"([^"]*)|'([^']*))|["']?>(?:\s*<value>)?(?:\s*<!\[CDATA\[([^]*?)(?:\]\]>|$)|\s*([^<\r\n]*))/dy;
+/** The value may be in the next entry, as in Kubernetes: `name: DB_PASSWORD`, then `value: …`. */
+const SEPARATOR = /(\\?["']?(?:,?\s+"?value"?)?[ \t]*[:=][ \t]*)/dy;
 const DELIMITED =
-  /"""([^]*?)"""|'{3}([^]*?)'{3}|"([^"\\\r\n]*(?:\\.[^"\\\r\n]*)*)"|'([^'\r\n]*(?:'{2}[^'\r\n]*)*)'|\[([^[\]]*)\](?=[\s,}]|$)/dy;
+  /(?:"""([^]*?)"""|'{3}([^]*?)'{3}|"([^"\\\r\n]*(?:\\.[^"\\\r\n]*)*)"|'([^'\r\n]*(?:'{2}[^'\r\n]*)*)'|\[([^[\]]*)\]|\{([^{}]*)\})(?=[\s,;})/>\]]|$)/dy;
 const URL_PARAMETER = /([^\s&;"'<]*)/dy;
 const JSON_SCALAR = /([^,{}\r\n]*)/dy;
 const REST_OF_LINE = /((?:.*\\\r?\n)*.*)/dy;
-const NEXT_LINE = /(?:[ \t]*[\r\n])+(.+)/dy;
+const NEXT_LINE = /\s*[\r\n](.+)/dy;
 
 /** Limits the search for the start of a line, because a minified file has only one. */
 const KEY_COLUMN_MAX = 256;
@@ -48,7 +49,9 @@ function matchAt(pattern: RegExp, text: string, at: number): Range | undefined {
 /** A YAML value with the lines that are indented below its key. Nested keys stay visible. */
 function withNestedLines(text: string, keyAt: number, value: Range): Range[] {
   const before = text.slice(Math.max(0, keyAt - KEY_COLUMN_MAX), keyAt + 1);
-  const indent = before.slice(before.lastIndexOf("\n") + 1).search(/[^\s-]/);
+  const keyLine = before.slice(before.lastIndexOf("\n") + 1);
+  const indent = keyLine.search(/[^\s-]/);
+  if (keyLine[indent] === "#") return [value];
   const first = text.slice(...value).trim();
   const ranges = /^[|>][-+\d]*$/.test(first) ? [] : [value];
   for (
