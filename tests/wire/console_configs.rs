@@ -387,7 +387,11 @@ fn readable_configs_are_sorted_compared_and_exported() {
     assert_eq!(get("configs?sort=content").status, 400);
     assert_eq!(get("configs?namespaceId=other").status, 403);
 
-    for target in ["configs/export", "configs/export?ids=1,2,3,4,5", "compare?with=prod"] {
+    let path = format!("{ROUTE_PREFIX}/configs");
+    let all = request_data(&auth.server, "GET", &path, &[], &auth.admin);
+    let ids = [0, 1, 2, 3].map(|row| all["pageItems"][row]["id"].as_str().expect("an id"));
+    let by_ids = format!("configs/export?ids={}", ids.join(","));
+    for target in ["configs/export", by_ids.as_str(), "compare?with=prod"] {
         let body = get(target).body;
         let is_included = |name| String::from_utf8_lossy(&body).contains(name);
         assert_eq!(["own-1", "own-3", "foreign"].map(is_included), [true, true, false], "{target}");

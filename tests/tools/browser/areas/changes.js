@@ -187,6 +187,12 @@ async function approver({
   await updated(4);
   await page.mouse.move(0, 0);
   await checkPage("4 of 8 addresses selected, 4 updated", "change");
+  await click("orders.yaml", "link");
+  await see("pool-size: 10");
+  await see("A rollout is serving other content");
+  assert.equal(await page.getByText("gray release").count(), 0);
+  await shot("change-config");
+  await click("Change 1", "link");
   for (const action of ["Pause", "Resume", "Roll back"]) await act(action);
   await updated(0);
   await see("Rolled back · bob");

@@ -22,7 +22,8 @@ const KEY =
 const KEY_AT_END = new RegExp(`(?:${KEY.source})$`, "i");
 
 /** Secrets without a key: the password of a URL or a Go DSN, and a PEM private key. */
-const UNNAMED = /:\/\/[^\s/:@"']*:([^\s/"',]+)@|:([^\s:]+)@tcp\(|BEGIN [A-Z ]{0,20}PRIVATE KEY-----([^-]+)/dg;
+const UNNAMED =
+  /:\/\/[^\s/:@"']*:([^\s/"',]+)@|:([^\s:]+)@tcp\(|BEGIN [A-Z ]{0,20}PRIVATE KEY-----([^-]+)/dg;
 
 // These match at a given position. The group that participates is the value.
 const XML_VALUE =

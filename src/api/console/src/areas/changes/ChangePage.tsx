@@ -75,7 +75,7 @@ function Summary({ change }: { change: Change }) {
   );
 }
 
-function Activity({ events }: { events: ChangeEvent[] }) {
+function Activity({ change: { events = [], comment } }: { change: Change }) {
   return (
     <Card title={t.activity}>
       <ol class="change-events" reversed>
@@ -89,7 +89,7 @@ function Activity({ events }: { events: ChangeEvent[] }) {
               </span>
             </div>
             <div>{reasonOf(event)}</div>
-            <div class="config-comment muted">{event.text}</div>
+            <div class="config-comment muted">{event.text !== comment && event.text}</div>
           </li>
         ))}
       </ol>
@@ -155,7 +155,7 @@ export function ChangePage({ namespace, params: { id = "" } }: PageProps) {
               </div>
               <div class="stack">
                 <Summary change={change} />
-                <Activity events={change.events ?? []} />
+                <Activity change={change} />
               </div>
             </div>
           </>

@@ -40,7 +40,9 @@ const columns: Column<Change>[] = [
     kind: "name",
     cell: (change) => (
       <>
-        <a href={changeUrl(change)}>{t.change(change.id)}</a>
+        <a class="config-link" href={changeUrl(change)}>
+          {t.change(change.id)}
+        </a>
         <div class="config-comment-line muted small">{change.comment}</div>
       </>
     ),

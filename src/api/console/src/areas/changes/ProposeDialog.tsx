@@ -50,6 +50,7 @@ interface Props {
 
 export function ProposeDialog({ namespace, onSaved, onClose, children, ...props }: Props) {
   const edits = props.edits.filter(hasEffect);
+  const deleted = edits.filter(({ after }) => !after).map(({ dataId }) => dataId);
   const needsApproval = useNeedsApproval(namespace);
   const [comment, setComment] = useState(props.comment ?? "");
   const [plan, setPlan] = useState(toPlanForm(null));
@@ -94,6 +95,7 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
         {edits.some((edit) => needsApproval(keyOfRow(namespace, edit))) && t.policyApplies}{" "}
         {t.draftReach}
       </p>
+      {deleted.length > 0 && <Alert tone="warning">{t.deletes(deleted.join(", "))}</Alert>}
       {drafts.length > 0 && (
         <SelectField label={t.addTo} options={options} value={targetId} onChange={setTargetId} />
       )}

@@ -183,11 +183,12 @@ export async function putEdits(change: Change, edits: Edit[]) {
   return updateChange(change, { edits: [...byName.values()] });
 }
 
-/** The digest makes the action fail if the change is no longer the one that is displayed. */
+/** Fails if the change no longer has the digest, or for an advance the stage, that was displayed. */
 export const act = (change: Change, action: Action, comment: string) =>
   api.post<Change | null>(`${PATH}/action`, {
     ...paramsOf(change),
     action,
+    stage: action === "advance" ? change.stage : null,
     digest: change.digest,
     comment: comment.trim(),
   });

@@ -139,6 +139,7 @@ export const t = defineTexts(
     graysStay: "A change does not affect gray releases: clients that match one keep its content.",
     importRejected:
       "Configurations that require approval are not imported. Import them into another namespace, and propose them on the Compare page.",
+    deletes: (names: string) => `The change deletes ${names}.`,
     addTo: "Add to",
     newChange: "A new change",
     saveDraft: "Save draft",
@@ -353,6 +354,7 @@ export const t = defineTexts(
     graysStay: "变更单不影响灰度版本：命中灰度规则的客户端仍使用灰度内容。",
     importRejected:
       "需要审批的配置不会被导入。请先导入其他命名空间，再在“配置对比”页面提交变更单。",
+    deletes: (names) => `此变更单将删除 ${names}。`,
     addTo: "加入",
     newChange: "新变更单",
     saveDraft: "保存草稿",

@@ -28,7 +28,6 @@ import {
   SelectField,
   Table,
   Time,
-  Toolbar,
   openDialog,
 } from "@/ui";
 import { propose } from "../changes/ProposeDialog";
@@ -339,7 +338,7 @@ export function ComparePage({ namespace, params: { other = "" }, query }: PagePr
   return (
     <Page title={t.compare} subtitle={t.compareHint}>
       <Card flush>
-        <Toolbar>
+        <div class="toolbar config-filters">
           <strong>{me.namespaceName(namespace)}</strong>
           <ArrowLeftRight size={16} />
           <SelectField
@@ -356,7 +355,7 @@ export function ComparePage({ namespace, params: { other = "" }, query }: PagePr
               <SelectField inline label={common.status} options={statuses} {...bind("status")} />
             </>
           )}
-        </Toolbar>
+        </div>
         {other ? (
           <Differences namespace={namespace} other={other} filter={query} />
         ) : (
