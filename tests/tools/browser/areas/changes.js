@@ -248,7 +248,7 @@ async function bypass({
   assert.equal((await config()).content, withPool("15").replace("db1", "db2"));
 }
 
-async function tokens({ server, dialog, open, see, click, fill, submit, checkPage, shot }) {
+async function tokens({ page, server, dialog, open, see, click, fill, submit, checkPage, shot }) {
   await open("#/tokens");
   await click("Create token");
   await fill("Name", "deploy");
@@ -264,6 +264,7 @@ async function tokens({ server, dialog, open, see, click, fill, submit, checkPag
   assert.equal(await status(), 200);
   await click("Revoke deploy");
   await submit("Revoke");
+  await page.mouse.move(0, 0);
   await see("No API tokens");
   assert.equal(await status(), 403);
 }

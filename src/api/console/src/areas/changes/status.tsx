@@ -1,6 +1,7 @@
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { Alert, Badge, type Tone } from "@/ui";
+import type { Config } from "../configs/api";
 import {
   type Change,
   type State,
@@ -39,6 +40,12 @@ export function Status({ change }: { change: Change }) {
     </span>
   );
 }
+
+/** For the confirmation of a direct publish or deletion. */
+export const EndsRollout = ({ config }: { config: Config | null }) =>
+  config?.rollout ? (
+    <Alert tone="danger">{t.endsRollout(config.dataId, config.rollout)}</Alert>
+  ) : null;
 
 /** The open changes that include a configuration. A server without changes has none. */
 export function OpenChanges({ config: { namespace, group, name } }: { config: ResourceKey }) {

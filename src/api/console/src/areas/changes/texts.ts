@@ -44,6 +44,8 @@ export const t = defineTexts(
     inDrafts: "Open changes include this configuration",
     inRollout:
       "A rollout is serving other content to some clients. Publishing this configuration ends it.",
+    endsRollout: (name: string, id: number) =>
+      `Change ${id} is rolling out ${name}. This write rolls back that whole change.`,
     activity: "Activity",
     stageStarted: (n: number) => `Stage ${n} started`,
     events: {
@@ -62,6 +64,7 @@ export const t = defineTexts(
     reasons: {
       bypass: "Emergency bypass",
       "base-changed": "A configuration was modified by another write",
+      "approver-removed": "An approver was removed or lost the approver role",
       "gates-passed": "The gates passed",
       "no-listeners": "No selected client is listening",
       "node-unreachable": "A node is unreachable",
@@ -268,6 +271,7 @@ export const t = defineTexts(
     editedMeanwhile: (users) => `您打开此页面后，${users} 修改了变更单。请重新查看。`,
     inDrafts: "有进行中的变更单包含此配置",
     inRollout: "正在分批发布，部分客户端使用的是新内容。发布此配置会终止分批发布。",
+    endsRollout: (name, id) => `变更单 ${id} 正在分批发布 ${name}。此操作将回滚整个变更单。`,
     activity: "动态",
     stageStarted: (n) => `第 ${n} 批开始`,
     events: {
@@ -286,6 +290,7 @@ export const t = defineTexts(
     reasons: {
       bypass: "紧急发布",
       "base-changed": "配置已被其他写入修改",
+      "approver-removed": "批准人已被删除或不再拥有审批角色",
       "gates-passed": "检查已通过",
       "no-listeners": "没有选中的客户端在监听",
       "node-unreachable": "有节点无响应",

@@ -6,6 +6,7 @@ import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Button, FormDialog, Name, TextField, openDialog, toast } from "@/ui";
 import { propose } from "../changes/ProposeDialog";
 import { useNeedsApproval } from "../changes/policies";
+import { EndsRollout } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
 import { applicationsOf } from "./Listeners";
 import { type ConfigRow, getConfig, getDelivery, keyOfRow, listenerCount, paramsOf } from "./api";
@@ -18,10 +19,11 @@ const CONCURRENCY = 4;
 async function loadImpact(namespace: string, rows: ConfigRow[], signal: AbortSignal) {
   const inspect = async (row: ConfigRow) => {
     const key = keyOfRow(namespace, row);
-    const config = row.grayCount ? await getConfig(key, signal) : null;
+    const config = await getConfig(key, signal);
     return {
       row,
       key,
+      rollingOut: config?.rollout ? config : null,
       grayNames: config?.grayNames ?? [],
       delivery: await getDelivery(key, signal),
     };
@@ -119,6 +121,8 @@ function DeleteDialog({
                 ))}
               </ul>
             )}
+            {!needsApproval &&
+              items.map(({ row, rollingOut }) => <EndsRollout key={row.id} config={rollingOut} />)}
             <p class="muted">{t.deleteNote}</p>
             {expected && !needsApproval && (
               <TextField label={common.typeToConfirm(expected)} value={typed} onChange={setTyped} />

@@ -9,6 +9,7 @@ import { useShortcut } from "@/lib/shortcuts";
 import { Alert, Async, FormDialog, openDialog, toast } from "@/ui";
 import { GraysStay, editOf, proposeEdits } from "../changes/ProposeDialog";
 import { useNeedsApproval } from "../changes/policies";
+import { EndsRollout } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
 import { type Choices, resolve } from "./Conflicts";
 import { Diff, FieldChanges, changedDetails } from "./Diff";
@@ -148,6 +149,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
                 grayCount={current?.grayNames?.filter((name) => name !== promotes?.grayName).length}
               />
             )}
+            {!needsApproval && <EndsRollout config={current} />}
             {current?.dataKey && !version.dataKey && (
               <Alert tone="danger">{t.replacesCiphertext}</Alert>
             )}

@@ -60,6 +60,8 @@ export interface Config extends ConfigRow, Version {
   createIp: string;
   createTime: number;
   grayNames?: string[];
+  /** The change that is rolling out another content. */
+  rollout?: number | null;
 }
 
 export interface Author {

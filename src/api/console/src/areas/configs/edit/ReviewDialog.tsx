@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import { useMe } from "@/lib/session";
 import { Alert, Button, FormDialog } from "@/ui";
 import { GraysStay, ProposeDialog, editOf } from "../../changes/ProposeDialog";
+import { EndsRollout } from "../../changes/status";
 import { t as changeTexts } from "../../changes/texts";
 import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
@@ -102,6 +103,7 @@ export function ReviewDialog({
       onClose={onClose}
     >
       {notes}
+      {!release && <EndsRollout config={base} />}
       {release ? (
         <Alert>
           {t.grayReach} <code>{release.rule.expr}</code>

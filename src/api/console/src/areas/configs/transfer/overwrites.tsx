@@ -1,6 +1,7 @@
 // What a clone would replace. The clone is conditional on the versions that are shown here.
 
 import { Alert, Name } from "@/ui";
+import { EndsRollout } from "../../changes/status";
 import { Diff, FieldChanges, changedDetails } from "../Diff";
 import { type ConfigRow, EMPTY_MD5, getConfig, keyOfRow, review } from "../api";
 import { t } from "../texts";
@@ -33,6 +34,7 @@ export async function loadOverwrites(namespace: string, target: string, copies: 
         casMd5: before?.md5 ?? EMPTY_MD5,
       },
       replaced: before && {
+        config: before,
         fields: changedDetails(before, after),
         changes: (await review(key, request)).changes,
       },
@@ -59,6 +61,7 @@ export function Overwrites({
               <h3>
                 <Name>{`${group}/${dataId}`}</Name>
               </h3>
+              <EndsRollout config={replaced.config} />
               <FieldChanges changes={replaced.fields} />
               <Diff changes={replaced.changes} />
             </section>
