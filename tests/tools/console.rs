@@ -43,6 +43,11 @@ fn console_manages_services() {
 }
 
 #[test]
+fn console_manages_sharing() {
+    run_browser_tests("sharing");
+}
+
+#[test]
 fn console_shows_clients() {
     run_browser_tests("clients");
 }

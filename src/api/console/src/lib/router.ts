@@ -16,6 +16,7 @@ export type Section =
   | "deleted"
   | "compare"
   | "namespaces"
+  | "sharing"
   | "cluster"
   | "limits"
   | "users"

@@ -11,6 +11,7 @@ import LayoutDashboard from "~icons/layout-dashboard";
 import Lock from "~icons/lock";
 import Plug from "~icons/plug";
 import Server from "~icons/server";
+import Share from "~icons/share-2";
 import ShieldCheck from "~icons/shield-check";
 import Stamp from "~icons/stamp";
 import Users from "~icons/users";
@@ -41,6 +42,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   deleted: { icon: Trash, module: "configs" },
   compare: { icon: GitCompare, module: "configs" },
   namespaces: { icon: Layers, url: "#/namespaces" },
+  sharing: { icon: Share, adminOnly: true },
   cluster: { icon: Server, url: "#/node", adminOnly: true },
   limits: { icon: Gauge, url: "#/limits", adminOnly: true },
   users: { icon: Users, url: "#/people", adminOnly: true },
@@ -54,7 +56,7 @@ export const GROUPS: { title: string; sections: Section[] }[] = [
   { title: t.discovery, sections: ["services", "dependencies", "ai"] },
   {
     title: t.administration,
-    sections: ["namespaces", "cluster", "limits", "users", "roles", "tokens"],
+    sections: ["namespaces", "sharing", "cluster", "limits", "users", "roles", "tokens"],
   },
 ];
 

@@ -9,6 +9,7 @@ import { useDraft } from "../configs/edit/draft";
 import { useFormatCheck } from "../configs/edit/formatCheck";
 import { CodeEditor } from "../configs/editor/CodeEditor";
 import { t as configTexts } from "../configs/texts";
+import { WriteImpact } from "../sharing/parts";
 import { EditDiff, OperationBadge } from "./EditDiff";
 import { canBeStaged } from "./ProposeDialog";
 import {
@@ -16,6 +17,7 @@ import {
   type Item,
   getEdit,
   getEdits,
+  isDraft,
   isEditable,
   nameOf,
   putEdits,
@@ -133,6 +135,12 @@ export function ItemCard(props: Props) {
   );
   return (
     <Card flush={opened !== null} title={title} actions={actions}>
+      {isDraft(change) && (
+        <WriteImpact
+          config={keyOfRow(change.namespaceId, item)}
+          deletes={item.action === "delete"}
+        />
+      )}
       {opened ? (
         <ItemEditor {...props} opened={opened} close={() => setOpened(null)} />
       ) : (

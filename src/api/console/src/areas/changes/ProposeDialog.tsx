@@ -8,6 +8,7 @@ import { Alert, FormDialog, SelectField, openDialog, toast } from "@/ui";
 import { changedDetails } from "../configs/Diff";
 import { type Config, type Version, getConfig, isConflict, keyOfRow } from "../configs/api";
 import { CommentField, isCommentTooLong } from "../configs/comment";
+import { WriteImpact } from "../sharing/parts";
 import { EditDiff, EditHeading } from "./EditDiff";
 import { PlanFields, toPlan, toPlanForm } from "./PlanFields";
 import {
@@ -113,6 +114,7 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
       {edits.map((edit) => (
         <section key={nameOf(edit)} class="change-edit">
           <EditHeading edit={edit} />
+          <WriteImpact config={keyOfRow(namespace, edit)} deletes={!edit.after} />
           <EditDiff namespace={namespace} load={() => edit} />
         </section>
       ))}

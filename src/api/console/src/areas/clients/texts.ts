@@ -46,7 +46,7 @@ export const t = defineTexts(
     enableReach: (count: number, total: number) =>
       `This enables ${plural(count, "instance")} in ${plural(total, "service")}, including any that were disabled individually.`,
     disableReach: (count: number, total: number) =>
-      `This disables ${plural(count, "instance")} in ${plural(total, "service")}. A service without other instances becomes unavailable.`,
+      `This disables ${plural(count, "instance")} in ${plural(total, "service")}. A service without other instances becomes unavailable, or falls back to its linked sources.`,
     andMore: (count: number) => `and ${n(count)} more`,
     wasEnabled: (count: number) => `Enabled in ${plural(count, "service")}.`,
     wasDisabled: (count: number) => `Disabled in ${plural(count, "service")}.`,
@@ -91,7 +91,7 @@ export const t = defineTexts(
     enableReach: (count, total) =>
       `将上线 ${n(total)} 个服务中的 ${n(count)} 个实例，包括此前单独下线的实例。`,
     disableReach: (count, total) =>
-      `将下线 ${n(total)} 个服务中的 ${n(count)} 个实例。没有其他实例的服务将不可用。`,
+      `将下线 ${n(total)} 个服务中的 ${n(count)} 个实例。没有其他实例的服务将不可用，或回退到其引用的来源。`,
     andMore: (count) => `及其他 ${n(count)} 个`,
     wasEnabled: (count) => `已在 ${n(count)} 个服务中上线。`,
     wasDisabled: (count) => `已在 ${n(count)} 个服务中下线。`,

@@ -8,6 +8,8 @@ import { propose } from "../changes/ProposeDialog";
 import { useNeedsApproval } from "../changes/policies";
 import { EndsRollout } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
+import { getConfigSources } from "../sharing/api";
+import { ConfigImpact } from "../sharing/parts";
 import { applicationsOf } from "./Listeners";
 import { type ConfigRow, getConfig, getDelivery, keyOfRow, listenerCount, paramsOf } from "./api";
 import { stopGray } from "./gray";
@@ -26,6 +28,7 @@ async function loadImpact(namespace: string, rows: ConfigRow[], signal: AbortSig
       rollingOut: config?.rollout ? config : null,
       grayNames: config?.grayNames ?? [],
       delivery: await getDelivery(key, signal),
+      sources: await getConfigSources(key, signal),
     };
   };
   const items = [];
@@ -57,7 +60,8 @@ function DeleteDialog({
   const silent = [...new Set(deliveries.flatMap((delivery) => delivery.silent))];
   const grayCount = items.flatMap((item) => item.grayNames).length;
   const single = rows.length === 1 ? rows[0] : undefined;
-  const isInUse = listeners > 0 || silent.length > 0;
+  const isInUse =
+    listeners > 0 || silent.length > 0 || items.some(({ sources }) => sources?.dependentCount);
   const expected = single ? (isInUse ? single.dataId : "") : namespaceName;
 
   async function remove() {
@@ -107,6 +111,9 @@ function DeleteDialog({
               {grayCount > 0 && !needsApproval && t.deleteStopsGrays(grayCount)}{" "}
               {silent.length > 0 && t.silentNodes(silent.join(", "))}
             </Alert>
+            {items.map(({ row, sources }) => (
+              <ConfigImpact key={row.id} deletes name={row.dataId} sources={sources} />
+            ))}
             {!single && (
               <ul class="config-list" tabIndex={0} aria-label={t.configs}>
                 {items.map(({ row, delivery }) => (

@@ -11,10 +11,26 @@ import { type PageProps, type ResourceKey, configUrl, listUrl, navigate } from "
 import { useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { common } from "@/lib/texts";
-import { Async, Badge, Button, Card, CopyButton, Empty, Facts, Menu, Page, Time } from "@/ui";
+import {
+  Alert,
+  Async,
+  Badge,
+  Button,
+  Card,
+  CopyButton,
+  Empty,
+  Facts,
+  Menu,
+  Page,
+  Time,
+} from "@/ui";
 import { useNeedsApproval } from "../changes/policies";
 import { OpenChanges } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
+import { ConfigSourcesCard } from "../sharing/Sources";
+import { getConfigSources } from "../sharing/api";
+import { SharingBadges } from "../sharing/parts";
+import { t as sharingTexts } from "../sharing/texts";
 import { confirmDelete } from "./DeleteDialog";
 import { GrayReleases } from "./GrayReleases";
 import { DeliveryBadge, Listeners } from "./Listeners";
@@ -41,13 +57,14 @@ import { download } from "./transfer/download";
 const RECENT = 30;
 
 async function load(key: ResourceKey, signal: AbortSignal) {
-  const [config, delivery, history] = await Promise.all([
+  const [config, delivery, history, sources] = await Promise.all([
     getConfig(key, signal),
     getDelivery(key, signal),
     getHistory(key, 1, RECENT, signal),
+    getConfigSources(key, signal),
   ]);
   const change = history.pageItems.find((row) => row.publishType !== "gray");
-  return { config, delivery, change, grays: await getGrays(key, config, signal) };
+  return { config, delivery, change, sources, grays: await getGrays(key, config, signal) };
 }
 
 interface PartProps {
@@ -134,7 +151,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
   );
 }
 
-function Content({ config: { dataId, content, type } }: { config: Config }) {
+function Content({ dataId, content, type }: Pick<Config, "dataId" | "content" | "type">) {
   const viewer = useRef<EditorHandle>(null);
   const file = new Blob([content]);
   const actions = (
@@ -214,6 +231,7 @@ export function DetailPage(props: PageProps) {
       {query.data && config && <DeliveryBadge delivery={query.data.delivery} />}
       {config?.dataKey && <Badge tone="info">{t.encrypted}</Badge>}
       {needsApproval && <Badge tone="warning">{changeTexts.approvalRequired}</Badge>}
+      <SharingBadges sources={query.data?.sources} />
       {!canWrite && <Badge>{t.readOnly}</Badge>}
     </>
   );
@@ -228,12 +246,15 @@ export function DetailPage(props: PageProps) {
       <TransferReport />
       <OpenChanges config={key} />
       <Async query={query}>
-        {({ config, delivery, change, grays }) => (
+        {({ config, delivery, change, sources, grays }) => (
           <>
             {config ? (
               <Summary configKey={key} config={config} change={change} canWrite={canWrite} />
+            ) : sources?.content ? (
+              <Alert>{sharingTexts.onlyLinked}</Alert>
             ) : (
               <Card>
+                {" "}
                 <Missing configKey={key} change={change} canWrite={canWrite} />
               </Card>
             )}
@@ -245,7 +266,18 @@ export function DetailPage(props: PageProps) {
                 canWrite={canWrite && !needsApproval}
               />
             )}
-            {config && <Content config={config} />}
+            {config ? (
+              <Content {...config} />
+            ) : (
+              sources?.content && (
+                <Content
+                  dataId={key.name}
+                  content={sources.content}
+                  type={sources.type ?? "text"}
+                />
+              )
+            )}
+            {sources?.link && <ConfigSourcesCard name={key.name} sources={sources} />}
             <Listeners delivery={delivery} />
           </>
         )}

@@ -31,6 +31,7 @@ import {
   Toolbar,
 } from "@/ui";
 import { useNeedsApproval } from "../changes/policies";
+import { LinkedPreview } from "../sharing/LinkedPage";
 import { confirmDelete } from "./DeleteDialog";
 import { UnknownNamespace } from "./UnknownNamespace";
 import { type ConfigRow, FORMATS, keyOfRow } from "./api";
@@ -315,6 +316,9 @@ export function ListPage({ namespace, query }: PageProps) {
       </Card>
       {/* Below the list, so that its rows do not move when this arrives. */}
       {!list.error && !readsPartly && <Orphans namespace={namespace} />}
+      {!list.error && (
+        <LinkedPreview kind="config" namespace={namespace} search={query.get("name") ?? ""} />
+      )}
       {rows.length > 0 && (
         <div class="config-selection">
           <Toolbar>

@@ -11,6 +11,7 @@ import { GraysStay, editOf, proposeEdits } from "../changes/ProposeDialog";
 import { useNeedsApproval } from "../changes/policies";
 import { EndsRollout } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
+import { WriteImpact } from "../sharing/parts";
 import { type Choices, resolve } from "./Conflicts";
 import { Diff, FieldChanges, changedDetails } from "./Diff";
 import { Reach } from "./Listeners";
@@ -137,6 +138,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
     >
       {hasConflict && <Alert tone="danger">{t.changedMeanwhile}</Alert>}
       {props.note && <p>{props.note}</p>}
+      <WriteImpact config={target} />
       <CommentField value={comment} onChange={setComment} />
       <Async query={query}>
         {({ current, delivery, version, pieces, reviewed }) => (

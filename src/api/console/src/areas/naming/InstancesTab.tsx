@@ -60,6 +60,7 @@ interface Props {
   clusters: string[];
   page: InstancePage;
   subscribers: number;
+  sources: Target["sources"];
   query: URLSearchParams;
   canWrite: boolean;
 }
@@ -130,7 +131,15 @@ function BulkActions({ target }: { target: Target }) {
   );
 }
 
-export function InstancesTab({ service, clusters, page, subscribers, query, canWrite }: Props) {
+export function InstancesTab({
+  service,
+  clusters,
+  page,
+  subscribers,
+  sources,
+  query,
+  canWrite,
+}: Props) {
   // A selection ends with its filter and page, so that no action reaches a row that is not displayed.
   const view = query.toString();
   const [selection, setSelection] = useState({ view, keys: new Set<string>() });
@@ -140,6 +149,7 @@ export function InstancesTab({ service, clusters, page, subscribers, query, canW
     instances,
     counts: page.counts,
     subscribers,
+    sources,
   });
   const filter = (changes: Parameters<typeof setQuery>[0]) =>
     setQuery({ ...changes, page: null }, { replace: true });

@@ -1,12 +1,17 @@
 import { useRef } from "preact/hooks";
 import Pencil from "~icons/pencil";
 import Trash from "~icons/trash";
+import { ApiError } from "@/lib/api";
 import { formatNumber } from "@/lib/format";
 import { useQuery, useWatch } from "@/lib/query";
 import { listUrl, type PageProps, type ResourceKey, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Button, Page, Stat, Stats, Tabs } from "@/ui";
+import { ServiceSourcesTab } from "../sharing/Sources";
+import { getServiceSources } from "../sharing/api";
+import { SharingBadges } from "../sharing/parts";
+import { t as sharingTexts } from "../sharing/texts";
 import {
   type Counts,
   type Delivery,
@@ -23,7 +28,7 @@ import { isProtected, ServiceStatus, statusOf, UnreachableNodes } from "./status
 import { SubscribersTab } from "./SubscribersTab";
 import { t } from "./texts";
 
-const TABS = ["instances", "subscribers", "dependencies", "settings"] as const;
+const TABS = ["instances", "sources", "subscribers", "dependencies", "settings"] as const;
 
 function useService(key: ResourceKey, instanceQuery: URLSearchParams) {
   const filter = useInstanceFilter(instanceQuery);
@@ -106,9 +111,27 @@ export function ServicePage({ namespace, params, query }: PageProps) {
   const canWrite = me.canWrite(key, "services");
   const tab = TABS.find((each) => each === query.get("tab")) ?? "instances";
   const loaded = useService(key, tab === "instances" ? query : new URLSearchParams());
-  const { data } = loaded;
+  const { data, error } = loaded;
+  const { data: sources } = useQuery((signal) => getServiceSources(key, signal), [], {
+    live: true,
+  });
+  const sourcesTab = sources?.link && (
+    <ServiceSourcesTab name={key.name} sources={sources} query={query} />
+  );
+  const crumbs = [
+    { label: t.services, href: listUrl(namespace, "services") },
+    { label: me.namespaceName(namespace) },
+    { label: key.group },
+  ];
+  if (sourcesTab && error instanceof ApiError && error.isNotFound)
+    return (
+      <Page title={key.name} crumbs={crumbs} badges={<SharingBadges sources={sources} />}>
+        <Alert>{sharingTexts.onlyLinked}</Alert>
+        {sourcesTab}
+      </Page>
+    );
   const tabItem = (id: (typeof TABS)[number], count?: number) => ({
-    label: t[id],
+    label: id === "sources" ? sharingTexts.sources : t[id],
     count,
     active: id === tab,
     href: serviceUrl(key) + (id === "instances" ? "" : `?tab=${id}`),
@@ -116,16 +139,13 @@ export function ServicePage({ namespace, params, query }: PageProps) {
   return (
     <Page
       title={key.name}
-      crumbs={[
-        { label: t.services, href: listUrl(namespace, "services") },
-        { label: me.namespaceName(namespace) },
-        { label: key.group },
-      ]}
+      crumbs={crumbs}
       badges={
         data && (
           <>
             <ServiceStatus counts={data.instances.counts} />
             {!data.service.ephemeral && <Badge>{t.persistent}</Badge>}
+            <SharingBadges sources={sources} />
             {!canWrite && <Badge>{t.readOnly}</Badge>}
           </>
         )
@@ -156,6 +176,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
               label={t.service}
               items={[
                 tabItem("instances", instances.counts.all),
+                Boolean(sourcesTab) && tabItem("sources"),
                 tabItem("subscribers", delivery.total),
                 tabItem("dependencies"),
                 tabItem("settings"),
@@ -166,11 +187,13 @@ export function ServicePage({ namespace, params, query }: PageProps) {
                 service={key}
                 clusters={Object.keys(service.clusterMap)}
                 page={instances}
+                sources={sources}
                 subscribers={delivery.total}
                 query={query}
                 canWrite={canWrite}
               />
             )}
+            {tab === "sources" && sourcesTab}
             {tab === "subscribers" && (
               <SubscribersTab service={key} delivery={delivery} query={query} />
             )}

@@ -24,6 +24,7 @@ import {
   Table,
   Toolbar,
 } from "@/ui";
+import { LinkedPreview } from "../sharing/LinkedPage";
 import { countsOf, listServices, type ServiceSummary } from "./api";
 import { createService, deleteService, editService } from "./serviceActions";
 import { ServiceStatus } from "./status";
@@ -183,6 +184,7 @@ export function ServicesPage({ namespace, query }: PageProps) {
           )}
         </Async>
       </Card>
+      {!services.error && <LinkedPreview kind="service" namespace={namespace} search={name} />}
     </Page>
   );
 }

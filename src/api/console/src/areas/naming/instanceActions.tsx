@@ -5,6 +5,9 @@ import { refreshAll } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Alert, Button, confirm, Dialog, FormDialog, openDialog, TextField, toast } from "@/ui";
+import type { ServiceSources } from "../sharing/api";
+import { useSourceName } from "../sharing/parts";
+import { t as sharingTexts } from "../sharing/texts";
 import {
   addressOf,
   type Counts,
@@ -25,6 +28,7 @@ export interface Target {
   /** Of the whole service. */
   counts: Counts;
   subscribers: number;
+  sources: ServiceSources | null | undefined;
 }
 
 const only = ({ instances }: Target) => (instances.length === 1 ? instances[0] : undefined);
@@ -50,6 +54,34 @@ function Addresses({ instances }: Target) {
   );
 }
 
+/** Where calls go once the target's instances receive none. */
+function TrafficWarning(target: Target) {
+  const nameOf = useSourceName();
+  const { service, sources } = target;
+  const remaining = othersAvailable(target);
+  const source =
+    remaining < (sources?.minAvailable ?? 1) &&
+    sources?.sources.find(({ availableCount }) => availableCount > 0);
+  return (
+    <>
+      {source ? (
+        <Alert tone="warning">{sharingTexts.callsGoTo(nameOf(source))}</Alert>
+      ) : (
+        remaining <= 0 && (
+          <Alert tone="danger" title={t.noneRemaining}>
+            {t.noneRemainingHint}
+          </Alert>
+        )
+      )}
+      {sources && sources.dependentCount > 0 && (
+        <Alert tone="warning">
+          {sharingTexts.affectsDependents(service.name, sources.dependentCount)}
+        </Alert>
+      )}
+    </>
+  );
+}
+
 export async function enable(target: Target): Promise<void> {
   await patchInstances(target.service, target.instances, { enabled: true });
   toast.success(t.wasEnabled(nameOf(target)));
@@ -64,13 +96,8 @@ export async function disable(target: Target): Promise<void> {
       <>
         <Addresses {...target} />
         <p>{t.disableReach(target.service.name, target.subscribers)}</p>
-        {remaining > 0 ? (
-          <p>{t.remaining(remaining)}</p>
-        ) : (
-          <Alert tone="danger" title={t.noneRemaining}>
-            {t.noneRemainingHint}
-          </Alert>
-        )}
+        {remaining > 0 && <p>{t.remaining(remaining)}</p>}
+        <TrafficWarning {...target} />
       </>
     ),
     action: t.disable,
@@ -113,11 +140,7 @@ function WeightDialog({ target, close }: { target: Target; close: () => void }) 
         value={weight}
         onChange={setWeight}
       />
-      {isZero && othersAvailable(target) <= 0 && (
-        <Alert tone="danger" title={t.noneRemaining}>
-          {t.noneRemainingHint}
-        </Alert>
-      )}
+      {isZero && <TrafficWarning {...target} />}
       {isDubbo && <Alert>{t.dubboWeight}</Alert>}
     </FormDialog>
   );

@@ -4,6 +4,7 @@ import { Alert, Button, FormDialog } from "@/ui";
 import { GraysStay, ProposeDialog, editOf } from "../../changes/ProposeDialog";
 import { EndsRollout } from "../../changes/status";
 import { t as changeTexts } from "../../changes/texts";
+import { WriteImpact } from "../../sharing/parts";
 import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
 import { SubmitShortcut } from "../PublishDialog";
@@ -111,6 +112,7 @@ export function ReviewDialog({
       ) : (
         <Reach delivery={plan.delivery} grayCount={plan.stored.config?.grayNames?.length} />
       )}
+      <WriteImpact config={target} />
       {problems[0] && (
         <Alert tone="danger" title={t.formatErrors(problems.length)}>
           {t.problem(problems[0])}

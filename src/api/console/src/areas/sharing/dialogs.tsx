@@ -1,0 +1,334 @@
+import { useState } from "preact/hooks";
+import ArrowUp from "~icons/arrow-up";
+import Plus from "~icons/plus";
+import X from "~icons/x";
+import { refreshAll } from "@/lib/query";
+import { useMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import {
+  Alert,
+  Badge,
+  Button,
+  Checkbox,
+  FormDialog,
+  SelectField,
+  TextField,
+  confirm,
+  openDialog,
+  toast,
+} from "@/ui";
+import { Choices } from "../access/parts";
+import {
+  type Export,
+  type Link,
+  type Rule,
+  type Source,
+  deleteRule,
+  getSharing,
+  saveRule,
+} from "./api";
+import { t } from "./texts";
+
+// The server's limits.
+const SOURCES_MAX = 4;
+const MIN_AVAILABLE_MAX = 1000;
+const STABLE_SECONDS_MAX = 3600;
+
+const MODES = (["fallback", "merge"] as const).map((value) => ({ value, label: t.modes[value] }));
+
+export const Pattern = ({ groupName, pattern }: Pick<Rule, "groupName" | "pattern">) => (
+  <code class="name">
+    {groupName}/{pattern}
+  </code>
+);
+
+async function save(...request: Parameters<typeof saveRule>) {
+  await saveRule(...request).finally(refreshAll);
+  toast.success(t.saved);
+}
+
+function RuleFields({
+  rule,
+  needsComment,
+  onChange,
+}: {
+  rule: Rule;
+  needsComment?: boolean;
+  onChange: (rule: Rule) => void;
+}) {
+  const me = useMe();
+  const bind = <K extends keyof Rule>(field: K) => ({
+    value: rule[field],
+    onChange: (value: Rule[K]) => onChange({ ...rule, [field]: value }),
+  });
+  const exists = rule.revision > 0;
+  const kinds = (["service", "config"] as const).map((value) => ({
+    value,
+    label: t.kinds[value],
+    disabled: !me.isEnabled(`${value}s`),
+  }));
+  const wildcard = { required: true, mono: true, pattern: "[^*]*\\*?[^*]*", hint: t.patternHint };
+  return (
+    <>
+      <div class="config-fields">
+        <TextField
+          required
+          maxLength={64}
+          label={common.name}
+          readOnly={exists}
+          {...bind("name")}
+        />
+        <SelectField label={t.kind} options={kinds} disabled={exists} {...bind("kind")} />
+        <TextField label={common.group} {...wildcard} {...bind("groupName")} />
+        <TextField label={t.names[rule.kind]} {...wildcard} {...bind("pattern")} />
+      </div>
+      <TextField label={t.comment} required={needsComment} {...bind("comment")} />
+    </>
+  );
+}
+
+/** The links that use an export. Those outside `consumers` are about to lose it. */
+function Dependents({ dependents, consumers }: Pick<Export, "dependents" | "consumers">) {
+  const me = useMe();
+  if (dependents.length === 0) return <p class="muted">{t.noDependents}</p>;
+  return (
+    <>
+      <Alert tone="warning">{t.dependentsReach(dependents.length)}</Alert>
+      <ul class="config-list" tabIndex={0} aria-label={t.usedBy}>
+        {dependents.map((link) => (
+          <li key={`${link.namespaceId}/${link.name}`}>
+            <span class="grow">
+              <strong>{me.namespaceName(link.namespaceId)}</strong> · {link.name} ·{" "}
+              <Pattern {...link} />
+            </span>
+            {!consumers.includes(link.namespaceId) && <Badge tone="danger">{t.losesAccess}</Badge>}
+          </li>
+        ))}
+      </ul>
+    </>
+  );
+}
+
+function ExportDialog({ opened, close }: { opened: Export; close: () => void }) {
+  const me = useMe();
+  const [rule, setRule] = useState<Rule>(opened);
+  const [consumers, setConsumers] = useState(opened.consumers);
+  const others = me.namespaces
+    .map(({ namespace }) => namespace)
+    .filter((id) => id !== opened.namespaceId);
+  return (
+    <FormDialog
+      wide
+      title={opened.revision ? t.editExport : t.createExport}
+      danger={opened.dependents.some((link) => !consumers.includes(link.namespaceId))}
+      submitDisabled={consumers.length === 0}
+      onSubmit={() => save("export", rule, { consumers })}
+      onClose={close}
+    >
+      <RuleFields rule={rule} onChange={setRule} />
+      <Choices
+        legend={t.consumers}
+        hint={t.consumersHint}
+        options={[...new Set([...opened.consumers, ...others])]}
+        labelOf={me.namespaceName}
+        value={consumers}
+        onChange={setConsumers}
+      />
+      {opened.revision > 0 && <Dependents dependents={opened.dependents} consumers={consumers} />}
+    </FormDialog>
+  );
+}
+
+function SourceFields({
+  rule,
+  offers,
+  sources,
+  onChange,
+}: {
+  rule: Rule;
+  offers: Rule[];
+  sources: Source[];
+  onChange: (sources: Source[]) => void;
+}) {
+  const me = useMe();
+  const offered = offers.filter(({ kind }) => kind === rule.kind);
+  const ids = new Set(["", ...[...offered, ...sources].map(({ namespaceId }) => namespaceId)]);
+  const options = [...ids].map((value) => ({
+    value,
+    label: value ? me.namespaceName(value) : t.selectSource,
+    disabled: !value,
+  }));
+  const row = (source: Source, index: number) => {
+    const name = `${t.source} ${index + 1}`;
+    const update = (part: Partial<Source>) => onChange(sources.with(index, { ...source, ...part }));
+    const others = sources.toSpliced(index, 1);
+    return (
+      <div key={index} class="sharing-source">
+        <SelectField
+          inline
+          required
+          label={name}
+          options={options}
+          value={source.namespaceId}
+          onChange={(namespaceId) => update({ namespaceId })}
+        />
+        <TextField
+          inline
+          label={`${name}: ${common.group}`}
+          placeholder={t.sameGroup}
+          disabled={rule.groupName.includes("*") && !source.groupName}
+          value={source.groupName}
+          onChange={(groupName) => update({ groupName })}
+        />
+        <Button
+          variant="ghost"
+          icon={ArrowUp}
+          label={t.moveUp(name)}
+          disabled={index === 0}
+          onClick={() => onChange(others.toSpliced(index - 1, 0, source))}
+        />
+        <Button
+          variant="ghost"
+          icon={X}
+          label={t.remove(name)}
+          disabled={others.length === 0}
+          onClick={() => onChange(others)}
+        />
+      </div>
+    );
+  };
+  return (
+    <fieldset class="access-fieldset">
+      <legend>{t.sources}</legend>
+      {offered.length > 0 ? (
+        <p class="field-hint">{t.sourcesHint}</p>
+      ) : (
+        <Alert tone="warning">{t.noOffers}</Alert>
+      )}
+      {sources.map(row)}
+      <div>
+        <Button
+          small
+          icon={Plus}
+          disabled={sources.length >= SOURCES_MAX}
+          onClick={() => onChange([...sources, { namespaceId: "", groupName: "" }])}
+        >
+          {t.addSource}
+        </Button>
+      </div>
+    </fieldset>
+  );
+}
+
+function LinkDialog({
+  opened,
+  offers,
+  close,
+}: {
+  opened: Link;
+  offers: Rule[];
+  close: () => void;
+}) {
+  const isProtected = useMe().isProtected(opened.namespaceId);
+  const [rule, setRule] = useState<Rule>(opened);
+  const [sources, setSources] = useState<Source[]>(opened.sources);
+  const [mode, setMode] = useState(opened.mode ?? "fallback");
+  const [minAvailable, setMinAvailable] = useState(String(opened.minAvailable ?? 1));
+  const [stableSeconds, setStableSeconds] = useState(String(opened.stableSeconds ?? 30));
+  const [bypassApproval, setBypassApproval] = useState(opened.bypassApproval ?? false);
+  const isService = rule.kind === "service";
+  const fallback = mode === "fallback" && {
+    minAvailable: Number(minAvailable),
+    stableSeconds: Number(stableSeconds),
+  };
+  const submit = () =>
+    save("link", rule, {
+      sources: sources.map(({ namespaceId, groupName }) => ({
+        namespaceId,
+        groupName: groupName.trim(),
+      })),
+      ...(isService ? { mode, ...fallback } : { bypassApproval }),
+    });
+  return (
+    <FormDialog
+      wide
+      title={opened.revision ? t.editLink : t.createLink}
+      onSubmit={submit}
+      onClose={close}
+    >
+      <RuleFields rule={rule} needsComment={!isService && bypassApproval} onChange={setRule} />
+      <SourceFields rule={rule} offers={offers} sources={sources} onChange={setSources} />
+      {isService && (
+        <div class="config-fields">
+          <SelectField label={t.mode} options={MODES} value={mode} onChange={setMode} />
+          {fallback && (
+            <>
+              <TextField
+                required
+                type="number"
+                min={1}
+                max={MIN_AVAILABLE_MAX}
+                label={t.minAvailable}
+                hint={t.minAvailableHint}
+                value={minAvailable}
+                onChange={setMinAvailable}
+              />
+              <TextField
+                required
+                type="number"
+                min={0}
+                max={STABLE_SECONDS_MAX}
+                label={t.stableSeconds}
+                hint={t.stableHint}
+                value={stableSeconds}
+                onChange={setStableSeconds}
+              />
+            </>
+          )}
+        </div>
+      )}
+      {!isService && (isProtected || opened.bypassApproval) && (
+        <Checkbox
+          label={t.bypassApproval}
+          hint={t.bypassHint}
+          checked={bypassApproval}
+          onChange={setBypassApproval}
+        />
+      )}
+      <Alert tone="warning">{t.linkReach[rule.kind]}</Alert>
+    </FormDialog>
+  );
+}
+
+/** Reads an export again, because the page's list of its dependents may be paused or old. */
+const reread = async (record: Export) =>
+  (await getSharing(record.namespaceId)).exports.find(({ name }) => name === record.name) ?? record;
+
+export async function editExport(record: Export): Promise<void> {
+  const opened = await reread(record);
+  void openDialog((close) => <ExportDialog opened={opened} close={close} />);
+}
+
+export async function deleteExport(record: Export): Promise<void> {
+  const { name, dependents } = await reread(record);
+  void confirm({
+    title: t.deleteExport(name),
+    reach: <Dependents dependents={dependents} consumers={[]} />,
+    action: common.delete,
+    danger: true,
+    typeToConfirm: dependents.length > 0 ? name : undefined,
+    run: () => deleteRule("export", record).finally(refreshAll),
+  });
+}
+
+export const editLink = (opened: Link, offers: Rule[]): void =>
+  void openDialog((close) => <LinkDialog opened={opened} offers={offers} close={close} />);
+
+export const deleteLink = (link: Link): void =>
+  void confirm({
+    title: t.deleteLink(link.name),
+    reach: t.deleteLinkReach,
+    action: common.delete,
+    danger: true,
+    run: () => deleteRule("link", link).finally(refreshAll),
+  });
