@@ -33,8 +33,18 @@ fn console_manages_configs() {
 }
 
 #[test]
+fn console_manages_changes() {
+    run_browser_tests("changes");
+}
+
+#[test]
 fn console_manages_services() {
     run_browser_tests("naming");
+}
+
+#[test]
+fn console_manages_sharing() {
+    run_browser_tests("sharing");
 }
 
 #[test]

@@ -11,13 +11,17 @@ export type Section =
   | "clients"
   | "locks"
   | "configs"
+  | "changes"
+  | "policies"
   | "deleted"
   | "compare"
   | "namespaces"
+  | "sharing"
   | "cluster"
   | "limits"
   | "users"
-  | "roles";
+  | "roles"
+  | "tokens";
 
 export interface PageProps {
   /** From the path, or else the namespace selected last. */

@@ -3,7 +3,13 @@ import { api } from "@/lib/api";
 import { refreshAll, useQuery } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Alert, Async, Badge, FormDialog, Name, TextField, openDialog, toast } from "@/ui";
+import { Alert, Async, Badge, Button, FormDialog, Name, TextField, openDialog, toast } from "@/ui";
+import { propose } from "../changes/ProposeDialog";
+import { useNeedsApproval } from "../changes/policies";
+import { EndsRollout } from "../changes/status";
+import { t as changeTexts } from "../changes/texts";
+import { getConfigSources } from "../sharing/api";
+import { ConfigImpact } from "../sharing/parts";
 import { applicationsOf } from "./Listeners";
 import { type ConfigRow, getConfig, getDelivery, keyOfRow, listenerCount, paramsOf } from "./api";
 import { stopGray } from "./gray";
@@ -15,12 +21,14 @@ const CONCURRENCY = 4;
 async function loadImpact(namespace: string, rows: ConfigRow[], signal: AbortSignal) {
   const inspect = async (row: ConfigRow) => {
     const key = keyOfRow(namespace, row);
-    const config = row.grayCount ? await getConfig(key, signal) : null;
+    const config = await getConfig(key, signal);
     return {
       row,
       key,
+      rollingOut: config?.rollout ? config : null,
       grayNames: config?.grayNames ?? [],
       delivery: await getDelivery(key, signal),
+      sources: await getConfigSources(key, signal),
     };
   };
   const items = [];
@@ -40,6 +48,10 @@ function DeleteDialog({
   close: () => void;
 }) {
   const namespaceName = useMe().namespaceName(namespace);
+  const needsApproval = rows
+    .map((row) => keyOfRow(namespace, row))
+    .some(useNeedsApproval(namespace));
+  const proposeDeletion = () => propose(namespace, rows, () => null);
   const [typed, setTyped] = useState("");
   const query = useQuery((signal) => loadImpact(namespace, rows, signal), []);
   const items = query.data ?? [];
@@ -48,7 +60,8 @@ function DeleteDialog({
   const silent = [...new Set(deliveries.flatMap((delivery) => delivery.silent))];
   const grayCount = items.flatMap((item) => item.grayNames).length;
   const single = rows.length === 1 ? rows[0] : undefined;
-  const isInUse = listeners > 0 || silent.length > 0;
+  const isInUse =
+    listeners > 0 || silent.length > 0 || items.some(({ sources }) => sources?.dependentCount);
   const expected = single ? (isInUse ? single.dataId : "") : namespaceName;
 
   async function remove() {
@@ -57,9 +70,10 @@ function DeleteDialog({
       for (const { key, grayNames } of items)
         for (const name of grayNames) await stopGray(key, name);
       const ids = rows.map((row) => row.id).join(",");
-      // A batch needs the permission for the whole namespace.
-      if (single) await api.delete("console/cs/config", paramsOf(keyOfRow(namespace, single)));
-      else await api.delete("console/cs/config/batchDelete", { namespaceId: namespace, ids });
+      // A batch is authorized by the name in its parameters, and then for each configuration.
+      const first = items[0] && paramsOf(items[0].key);
+      if (single) await api.delete("console/cs/config", first);
+      else await api.delete("console/cs/config/batchDelete", { ...first, ids });
       toast.success(t.deletedCount(rows.length));
     } finally {
       refreshAll();
@@ -68,25 +82,38 @@ function DeleteDialog({
 
   return (
     <FormDialog
-      danger
+      danger={!needsApproval}
       title={
         single
           ? t.deleteTitle(single.dataId, namespaceName)
           : t.deleteManyTitle(rows.length, namespaceName)
       }
-      submitLabel={common.delete}
-      submitDisabled={!query.data || typed !== expected}
-      onSubmit={remove}
+      submitLabel={needsApproval ? changeTexts.propose : common.delete}
+      submitDisabled={!query.data || (!needsApproval && typed !== expected)}
+      footer={
+        !needsApproval && (
+          <Button onClick={() => proposeDeletion().then(close)}>{changeTexts.propose}</Button>
+        )
+      }
+      onSubmit={needsApproval ? proposeDeletion : remove}
       onClose={close}
     >
+      {needsApproval && (
+        <p>
+          {changeTexts.policyApplies} {changeTexts.oncePublished}
+        </p>
+      )}
       <Async query={query}>
         {() => (
           <>
             <Alert tone={isInUse || grayCount > 0 ? "warning" : "neutral"}>
               {t.deleteReach(listeners, applicationsOf(deliveries))}{" "}
-              {grayCount > 0 && t.deleteStopsGrays(grayCount)}{" "}
+              {grayCount > 0 && !needsApproval && t.deleteStopsGrays(grayCount)}{" "}
               {silent.length > 0 && t.silentNodes(silent.join(", "))}
             </Alert>
+            {items.map(({ row, sources }) => (
+              <ConfigImpact key={row.id} deletes name={row.dataId} sources={sources} />
+            ))}
             {!single && (
               <ul class="config-list" tabIndex={0} aria-label={t.configs}>
                 {items.map(({ row, delivery }) => (
@@ -101,8 +128,10 @@ function DeleteDialog({
                 ))}
               </ul>
             )}
+            {!needsApproval &&
+              items.map(({ row, rollingOut }) => <EndsRollout key={row.id} config={rollingOut} />)}
             <p class="muted">{t.deleteNote}</p>
-            {expected && (
+            {expected && !needsApproval && (
               <TextField label={common.typeToConfirm(expected)} value={typed} onChange={setTyped} />
             )}
           </>

@@ -7,6 +7,11 @@ import { refreshAll, useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { useShortcut } from "@/lib/shortcuts";
 import { Alert, Async, FormDialog, openDialog, toast } from "@/ui";
+import { GraysStay, editOf, proposeEdits } from "../changes/ProposeDialog";
+import { useNeedsApproval } from "../changes/policies";
+import { EndsRollout } from "../changes/status";
+import { t as changeTexts } from "../changes/texts";
+import { WriteImpact } from "../sharing/parts";
 import { type Choices, resolve } from "./Conflicts";
 import { Diff, FieldChanges, changedDetails } from "./Diff";
 import { Reach } from "./Listeners";
@@ -53,6 +58,7 @@ interface Publication {
 }
 
 function PublishDialog({ target, promotes, close, ...props }: Publication & { close: () => void }) {
+  const needsApproval = useNeedsApproval(target.namespace)(target);
   const [hasConflict, setHasConflict] = useState(false);
   const [comment, setComment] = useState("");
   // Choices apply only to the version of the configuration for which they were made.
@@ -85,7 +91,12 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
 
   async function publish() {
     if (!query.data?.reviewed) return false;
-    const { current, reviewed } = query.data;
+    const { current, version, reviewed } = query.data;
+    if (needsApproval) {
+      const edits = [editOf(target, current, { ...version, content: reviewed.content })];
+      const children = Boolean(current?.grayNames?.length) && <GraysStay />;
+      return proposeEdits({ namespace: target.namespace, edits, comment, children });
+    }
     try {
       // The compare-and-swap covers only the content, so details are taken from the latest state.
       const latest = await getConfig(target);
@@ -117,7 +128,8 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
     <FormDialog
       wide
       title={props.title}
-      submitLabel={props.action}
+      namespaces={[target.namespace]}
+      submitLabel={needsApproval ? changeTexts.propose : props.action}
       danger={isDangerous}
       submitDisabled={!query.data?.reviewed || query.loading || isCommentTooLong(comment)}
       onSubmit={publish}
@@ -126,14 +138,20 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
     >
       {hasConflict && <Alert tone="danger">{t.changedMeanwhile}</Alert>}
       {props.note && <p>{props.note}</p>}
+      <WriteImpact config={target} />
       <CommentField value={comment} onChange={setComment} />
       <Async query={query}>
         {({ current, delivery, version, pieces, reviewed }) => (
           <>
-            <Reach
-              delivery={delivery}
-              grayCount={current?.grayNames?.filter((name) => name !== promotes?.grayName).length}
-            />
+            {needsApproval ? (
+              <Alert>{changeTexts.policyApplies}</Alert>
+            ) : (
+              <Reach
+                delivery={delivery}
+                grayCount={current?.grayNames?.filter((name) => name !== promotes?.grayName).length}
+              />
+            )}
+            {!needsApproval && <EndsRollout config={current} />}
             {current?.dataKey && !version.dataKey && (
               <Alert tone="danger">{t.replacesCiphertext}</Alert>
             )}

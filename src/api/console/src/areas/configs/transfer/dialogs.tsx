@@ -3,10 +3,13 @@ import { api } from "@/lib/api";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Button, Field, FormDialog, SelectField, TextField, openDialog } from "@/ui";
-import type { ConfigRow } from "../api";
+import { propose } from "../../changes/ProposeDialog";
+import { useNeedsApproval } from "../../changes/policies";
+import { t as changeTexts } from "../../changes/texts";
+import { type ConfigRow, getConfig, keyOfRow } from "../api";
 import { t } from "../texts";
 import { type Policy, type TransferResult, transfer } from "./Report";
-import { type Overwrite, Overwrites, loadOverwrites } from "./overwrites";
+import { type Copy, type Overwrite, Overwrites, loadOverwrites } from "./overwrites";
 
 /** The server's limit for an import or a clone. */
 const TIMEOUT_MS = 600_000;
@@ -28,6 +31,7 @@ function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Po
 }
 
 function ImportDialog({ namespace, close }: { namespace: string; close: () => void }) {
+  const me = useMe();
   const [file, setFile] = useState<File>();
   const [policy, setPolicy] = useState<Policy>("ABORT");
   function submit() {
@@ -42,12 +46,13 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
   }
   return (
     <FormDialog
-      title={t.importTitle(useMe().namespaceName(namespace))}
+      title={t.importTitle(me.namespaceName(namespace))}
       submitLabel={t.import}
       danger={policy === "OVERWRITE"}
       onSubmit={submit}
       onClose={close}
     >
+      {me.isProtected(namespace) && <Alert tone="warning">{changeTexts.importRejected}</Alert>}
       <Field label={t.zipFile} hint={t.zipHint}>
         {(attributes) => (
           <input
@@ -66,6 +71,17 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
   );
 }
 
+function proposeClone(namespace: string, target: string, copies: Copy[], policy: Policy) {
+  const rows = copies.map((copy) => ({ ...copy, groupName: copy.group }));
+  return propose(target, rows, async ({ source, dataId }, current) => {
+    if (current && policy === "ABORT") throw new Error(`${dataId}: ${t.alreadyExists}`);
+    if (current && policy === "SKIP") return current;
+    const config = await getConfig(keyOfRow(namespace, source));
+    if (!config) throw new Error(`${source.dataId}: ${t.notFound}`);
+    return config;
+  });
+}
+
 function CloneDialog({
   namespace,
   rows,
@@ -76,22 +92,34 @@ function CloneDialog({
   close: () => void;
 }) {
   const me = useMe();
-  const writable = me.namespaces.filter((each) => me.canWrite(each.namespace, "configs"));
+  const writable = me.namespaces.filter((each) => me.canWriteIn(each.namespace, "configs"));
   // The source is the only safe default: another namespace might be production.
-  const [target, setTarget] = useState(me.canWrite(namespace, "configs") ? namespace : "");
+  const [target, setTarget] = useState(me.canWriteIn(namespace, "configs") ? namespace : "");
   const [policy, setPolicy] = useState<Policy>("ABORT");
   const [copies, setCopies] = useState(
     rows.map((row) => ({ source: row, dataId: row.dataId, group: row.groupName })),
   );
   const [overwrites, setOverwrites] = useState<Overwrite[]>();
+  const keys = copies.map(({ group, dataId }) => ({
+    namespace: target,
+    group: group.trim(),
+    name: dataId.trim(),
+  }));
+  const needsApproval = keys.some(useNeedsApproval(target));
   const rename = (at: number, change: { dataId?: string; group?: string }) =>
     setCopies((copies) =>
       copies.map((copy, index) => (index === at ? { ...copy, ...change } : copy)),
     );
 
-  function clone(items: object[]) {
+  function clone(items: { group: string; dataId: string }[]) {
     const options = {
-      query: { targetNamespaceId: target, policy },
+      // A clone is authorized by the name in its parameters, and then for each configuration.
+      query: {
+        targetNamespaceId: target,
+        policy,
+        groupName: items[0]?.group,
+        dataId: items[0]?.dataId,
+      },
       headers: { "content-type": "application/json" },
       timeoutMs: TIMEOUT_MS,
     };
@@ -112,6 +140,9 @@ function CloneDialog({
     if (source) throw new Error(t.cloneOntoSource(source));
     const duplicate = names.find((name, index) => names.indexOf(name) !== index);
     if (duplicate) throw new Error(t.cloneDuplicate(duplicate));
+    const denied = keys.find((key) => !me.canWrite(key, "configs"));
+    if (denied) throw new Error(`${denied.group}/${denied.name}: ${t.notWritable}`);
+    if (needsApproval) return proposeClone(namespace, target, trimmed, policy);
     if (policy !== "OVERWRITE")
       return clone(trimmed.map(({ source, ...name }) => ({ cfgId: source.id, ...name })));
     const found = await loadOverwrites(namespace, target, trimmed);
@@ -127,6 +158,7 @@ function CloneDialog({
         wide
         danger
         title={t.cloneReviewTitle}
+        namespaces={[target]}
         submitLabel={t.policies.OVERWRITE}
         footer={<Button onClick={() => setOverwrites(undefined)}>{t.back}</Button>}
         onSubmit={() => clone(overwrites.map(({ request }) => request))}
@@ -144,7 +176,8 @@ function CloneDialog({
     <FormDialog
       wide
       title={t.cloneTitle(rows.length)}
-      submitLabel={t.clone}
+      namespaces={target ? [target] : []}
+      submitLabel={needsApproval ? changeTexts.propose : t.clone}
       onSubmit={submit}
       onClose={close}
     >
