@@ -186,7 +186,7 @@ impl HomeState {
     ) -> Option<SubscriberTrace> {
         let record = &self.listeners.notifications().records()[index];
         let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
-        let entry = self.cx.env.config_tables.get(key.name());
+        let entry = self.cx.env.config_tables.for_client(key.name(), client.labels());
         let served = entry.and_then(|entry| Some(entry.variant_for(client.labels())?.md5));
         let trace =
             self.subscriber_trace::<Configs>(self.listeners.notifications(), index, clock, pushes)?;

@@ -188,6 +188,11 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
             && !matches!(input, BadInput::IllegalChars | BadInput::LongNames)
             && (is_unpaged || matches!(input, BadInput::NoParams | BadInput::Blank));
     }
+    // These lists have defaults for all parameters, and check the namespace and the page.
+    if ends(&["/core/sharing", "/linked"]) {
+        return !matches!(input, BadInput::IllegalChars | BadInput::LongNames)
+            && (ends(&["/sharing"]) || matches!(input, BadInput::NoParams | BadInput::Blank));
+    }
     // No client has connected from that address, so none is queried.
     if row.path.starts_with("/v1/cs/metrics/") && input == BadInput::Blank {
         return true;

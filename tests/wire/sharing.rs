@@ -199,6 +199,7 @@ fn operators_see_the_source_of_each_instance() {
     let (_, list) = caller.wait_service(WAIT, |it| it.hosts.iter().all(|it| it.port != 1)).unwrap();
     assert_eq!(nacre_client::addresses(&list), ["127.0.0.1:2"]);
     assert_eq!(sources()["instances"][0]["source"], source);
+    until_metric(&server, "nacre_service_fallbacks", 1.0);
     // An address that is registered in both namespaces is listed once.
     caller.register(&service("s"), &instance("127.0.0.1", 2, &[("own", "yes")])).unwrap();
     assert_eq!(

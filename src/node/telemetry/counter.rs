@@ -136,6 +136,7 @@ entries! {
         LimitImports ["limit" = "imports"],
         LimitConfigBatch ["limit" = "config_batch"],
         LimitChanges ["limit" = "changes"],
+        LimitSharing ["limit" = "sharing"],
         LimitXdsServices ["limit" = "xds_services"],
         LimitSubscribedServices ["limit" = "subscribed_services"],
         LimitDeltaLog ["limit" = "delta_log"],
@@ -450,6 +451,10 @@ entries! {
         ProbesWaiting [] = checks.waiting
     }
     "nacre_pollers", "Subscriptions over UDP" { Pollers [] = owner.pollers }
+    "nacre_linked_services", "Linked services that clients use" { LinkedServices [] = owner.linked }
+    "nacre_service_fallbacks", "Linked services in use that have fallen back to a source" {
+        ServiceFallbacks [] = owner.fallbacks
+    }
     "nacre_xds_streams", "Open xDS streams of proxies and istiod" { XdsStreams [] }
     "nacre_xds_services", "Services watched for proxies and istiod" { XdsServices [] }
     "nacre_events", "Events buffered for consumers; 0 without a consumer" {

@@ -39,8 +39,8 @@ impl Payload for Configs {
 
     fn payload_bytes(all: &Subscriptions<Self>, cx: &Context, topic: u32) -> usize {
         let name = all.topics[topic].key.name();
-        let slot = cx.env.config_tables.slot(name.slot());
-        let Some(entry) = slot.get(name) else { return 0 };
+        let Some(config) = cx.env.config_tables.resolve(name, |_| true) else { return 0 };
+        let entry = config.entry();
         let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
         variants.map(|variant| variant.escaped.len()).max().unwrap_or(0)
     }

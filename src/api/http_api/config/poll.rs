@@ -134,11 +134,12 @@ fn close_if_stopping(api: &Api, reply: Reply) -> Reply {
 fn use_stored_md5s(api: &Api, watched: &mut [PollItem]) -> Result<(), HandlerError> {
     for item in watched {
         let name = item.key.name();
-        let entry = encryption::uses_encryption(name.data_id).then(|| api.tables.get(name));
-        if let Some(entry) = entry.flatten()
-            && let Some(md5) = encryption::stored_md5(&entry, &item.md5)?
-        {
-            item.md5 = md5.into();
+        let entries =
+            encryption::uses_encryption(name.data_id).then(|| api.tables.candidates(name));
+        for entry in entries.unwrap_or_default() {
+            if let Some(md5) = encryption::stored_md5(&entry, &item.md5)? {
+                item.md5 = md5.into();
+            }
         }
     }
     Ok(())

@@ -4,6 +4,7 @@ use super::namespace;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, unexpected_result};
 use nacre_node::jobs;
+use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::{
@@ -130,7 +131,10 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
                 Code::ResourceNotFound => ErrorKind::NotFound,
                 Code::ResourceConflict => ErrorKind::Conflict,
                 Code::ApprovalRequired => ErrorKind::Forbidden,
-                Code::OverThreshold => ErrorKind::TooLarge,
+                Code::OverThreshold => {
+                    api.metrics.0.inc(Counter::LimitSharing);
+                    ErrorKind::TooLarge
+                }
                 _ => ErrorKind::Invalid,
             };
             Err(CallError::new(kind, rejection.code, rejection.text))
