@@ -3,30 +3,29 @@
 //! Each test uses its own loopback address, so all of them can use the default ports.
 
 use nacre_testkit::http::{Response, send};
+use nacre_testkit::process::Process;
+use nacre_testkit::server::Directory;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, TcpListener};
-use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 
 /// A test's own loopback address and data directory; the directory is removed on drop.
 struct Sandbox {
     host: String,
-    directory: PathBuf,
+    directory: Directory,
 }
 
 impl Sandbox {
     fn new(number: u8) -> Sandbox {
         let pid = std::process::id();
-        let directory = std::env::temp_dir().join(format!("nacre-command-{pid}-{number}"));
-        let _ = std::fs::remove_dir_all(&directory);
-        std::fs::create_dir_all(&directory).expect("a scratch directory");
+        let directory = Directory::new("command");
         let [_, _, high, low] = pid.to_be_bytes();
         Sandbox { host: format!("127.{}.{high}.{low}", 100 + number), directory }
     }
 
     fn command(&self) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_nacre"));
-        command.env_clear().arg("--data").arg(self.directory.join("data"));
+        command.env_clear().arg("--data").arg(self.directory.path().join("data"));
         command.args(["--host", &self.host]).stdin(Stdio::null());
         command
     }
@@ -44,19 +43,13 @@ impl Sandbox {
         while !lines.contains("nacre serves") {
             assert!(log.read_line(&mut lines).expect("its log") > 0, "it ended: {lines}");
         }
-        Server { child, log, lines, host: self.host.clone() }
-    }
-}
-
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.directory);
+        Server { child: Process(child), log, lines, host: self.host.clone() }
     }
 }
 
 /// A running server; killed on drop if it still runs.
 struct Server {
-    child: Child,
+    child: Process,
     log: BufReader<std::process::ChildStderr>,
     lines: String,
     host: String,
@@ -79,13 +72,6 @@ impl Server {
         let mut lines = std::mem::take(&mut self.lines);
         self.log.read_to_string(&mut lines).expect("its log");
         (status, lines)
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -117,7 +103,7 @@ fn startup_errors_have_exit_codes_and_messages() {
     let weak = "nacos.core.auth.plugin.nacos.token.secret.key=c2hvcnQ=";
     assert_fails(&sandbox.run(&["-D", weak]), 3, "shorter than 32 bytes");
     assert_fails(&sandbox.run(&["--config", "/does/not/exist"]), 3, "/does/not/exist");
-    let file = sandbox.directory.join("file");
+    let file = sandbox.directory.path().join("file");
     std::fs::write(&file, "").expect("a file");
     let mut in_the_way = Command::new(env!("CARGO_BIN_EXE_nacre"));
     let output = in_the_way.args(["--host", &sandbox.host, "--data"]).arg(&file).output();
@@ -178,7 +164,7 @@ fn second_process_cannot_share_directory_or_address() {
     let server = sandbox.serve(&[]);
     let pid = server.child.id();
     assert_fails(&sandbox.run(&[]), 5, &format!("in use by process {pid}"));
-    let elsewhere = sandbox.directory.join("elsewhere");
+    let elsewhere = sandbox.directory.path().join("elsewhere");
     let output = Command::new(env!("CARGO_BIN_EXE_nacre"))
         .args(["--host", &sandbox.host, "--data"])
         .arg(&elsewhere)
@@ -203,8 +189,8 @@ fn killed_server_leaves_no_stale_lock() {
 #[test]
 fn properties_file_is_read_and_unknown_keys_are_logged_once() {
     let sandbox = Sandbox::new(5);
-    std::fs::create_dir_all(sandbox.directory.join("data/conf")).expect("a directory");
-    let file = sandbox.directory.join("data/conf/application.properties");
+    std::fs::create_dir_all(sandbox.directory.path().join("data/conf")).expect("a directory");
+    let file = sandbox.directory.path().join("data/conf/application.properties");
     let text = "nacos.core.auth.admin.enabled=true\nnacos.nonsense=1\n\
                 server.servlet.contextPath=${CONTEXT:/registry}\nmanagement.x=1\n";
     std::fs::write(&file, text).expect("a file");

@@ -1,12 +1,13 @@
 //! Runs the command in a working directory of its own, with only the given environment.
 
 use nacre_testkit::http::send_ok;
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, binary};
 use nacre_testkit::wait::until;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 #[derive(Clone)]
 pub struct Cli {
@@ -21,7 +22,7 @@ pub struct Output {
 
 /// A running command; killed when dropped.
 pub struct RunningCommand {
-    child: Child,
+    child: Process,
     logs: Directory,
     line: String,
 }
@@ -67,7 +68,7 @@ impl Cli {
             .stderr(File::create(path("stderr")).unwrap())
             .spawn()
             .expect("start the command");
-        RunningCommand { child, logs, line: line.to_owned() }
+        RunningCommand { child: Process(child), logs, line: line.to_owned() }
     }
 
     #[track_caller]
@@ -124,13 +125,6 @@ impl RunningCommand {
         let (actual, output) = (self.code(), self.output());
         assert_eq!(actual, Some(code), "{}\n{}{}", self.line, output.stdout, output.stderr);
         output
-    }
-}
-
-impl Drop for RunningCommand {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

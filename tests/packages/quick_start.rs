@@ -5,12 +5,13 @@
 //! the preceding paragraph, if there is one.
 
 use super::{build_package, can_run, repo_path, run, text};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, binary};
 use nacre_testkit::wait::until;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 const OUTPUT_PREFIXES: [&str; 2] = ["prints: ", "输出："];
 
@@ -54,15 +55,6 @@ fn steps(page: &str) -> Vec<Step> {
         }
     }
     steps
-}
-
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 /// A checkout-like working directory, and a network namespace with the default ports free.

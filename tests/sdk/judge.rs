@@ -3,12 +3,13 @@
 mod ai;
 mod config;
 
+use nacre_testkit::process::Process;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -99,7 +100,7 @@ pub fn driver_dir(sdk: &str) -> PathBuf {
 /// A running SDK. Dropping it kills the process, and the connection ends.
 pub struct SdkDriver {
     sdk: String,
-    child: Child,
+    _child: Process,
     stdin: ChildStdin,
     lines: Receiver<Value>,
     pushes: VecDeque<Value>,
@@ -165,7 +166,8 @@ impl SdkDriver {
         let stdout = BufReader::new(child.stdout.take().expect("a piped stdout"));
         let (sender, lines) = sync_channel(LINES_MAX);
         std::thread::spawn(move || forward(stdout, &sender));
-        Self { sdk: sdk.to_owned(), child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
+        let (sdk, _child) = (sdk.to_owned(), Process(child));
+        Self { sdk, _child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
     }
 
     pub fn call(&mut self, op: &str, mut request: Value) -> Result<Value, String> {
@@ -361,13 +363,6 @@ impl SdkDriver {
 
     fn stderr(&self) -> String {
         fs::read_to_string(self.home.path().join("stderr")).unwrap_or_default()
-    }
-}
-
-impl Drop for SdkDriver {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -2,11 +2,12 @@
 
 use crate::sdk::judge::{Instance, SdkDriver, instance_set};
 use nacre_testkit::prepared::{has_sdk, has_tool, run};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::json;
 use std::fs;
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 const SDK: &str = "go-2.3.2";
@@ -15,7 +16,7 @@ const START_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 
 /// A running proxy; killed when dropped.
 struct Proxy {
-    child: Child,
+    _child: Process,
     /// The HTTP port for SDKs; their gRPC port is 1000 higher.
     port: u16,
     /// The port of the typed API.
@@ -55,7 +56,7 @@ impl Proxy {
         fs::write(&file, text).expect("write the configuration");
         let mut command = command(&file.to_string_lossy(), &home.path().to_string_lossy());
         let child = command.stdout(Stdio::null()).spawn().expect("run the proxy");
-        let proxy = Self { child, port, typed, _home: home };
+        let proxy = Self { _child: Process(child), port, typed, _home: home };
         let started_at = Instant::now();
         let is_open = |port: &u16| TcpStream::connect(("127.0.0.1", *port)).is_ok();
         while ![port, port + 1000, typed].iter().all(is_open) {
@@ -79,13 +80,6 @@ impl Proxy {
         );
         let (is_ok, output) = run("grpcurl", &["-plaintext", "-d", request, &address, &method]);
         assert!(is_ok, "{method}: {output}");
-    }
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

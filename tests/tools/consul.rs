@@ -1,10 +1,10 @@
 //! Traefik and Prometheus discover ordinary instances through Consul's catalog (`consul.md`).
 
-use crate::tools::dapr::Process;
 use crate::tools::has_tool;
 use crate::tools::prometheus::Prometheus;
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{self, request};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};

@@ -3,21 +3,13 @@
 use crate::tools::has_tool;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::{get_text, send_ok};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Server, binary, free_port};
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::process::{Child, ChildStdout, Command, Stdio};
-
-pub struct Process(pub Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use std::process::{ChildStdout, Command, Stdio};
 
 struct Component {
     process: Process,

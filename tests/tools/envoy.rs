@@ -3,12 +3,13 @@
 use crate::tools::has_tool;
 use nacre_testkit::http::get_text;
 use nacre_testkit::http::mock::MockServer;
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
@@ -34,7 +35,7 @@ fn start_backend() -> u16 {
 }
 
 struct Envoy {
-    child: Child,
+    _child: Process,
     admin: u16,
     port: u16,
     _home: Directory,
@@ -65,7 +66,7 @@ impl Envoy {
             let address = &listeners["listener_statuses"][0]["local_address"]["socket_address"];
             address["port_value"].as_u64().map(|port| port as u16).filter(|port| *port > 0)
         });
-        Self { child, admin, port, _home: home }
+        Self { _child: Process(child), admin, port, _home: home }
     }
 
     /// Ports of the endpoints of the service, with their weights and zones.
@@ -101,13 +102,6 @@ impl Envoy {
         let text = get_text(self.admin, &format!("/stats?filter={name}")).expect("stats");
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         value.and_then(|value| value.trim().parse().ok()).unwrap_or_default()
-    }
-}
-
-impl Drop for Envoy {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

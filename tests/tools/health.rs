@@ -2,16 +2,17 @@
 
 use crate::tools::has_tool;
 use nacre_testkit::http::{get_text, send_ok};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::Server;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// A running `health.py`.
 struct Peer {
-    child: Child,
+    _child: Process,
     port: u16,
 }
 
@@ -25,14 +26,7 @@ impl Peer {
         let mut line = String::new();
         let out = child.stdout.take().expect("a pipe");
         BufReader::new(out).read_line(&mut line).expect("its port");
-        Self { child, port: line.trim().parse().expect("a port") }
-    }
-}
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        Self { _child: Process(child), port: line.trim().parse().expect("a port") }
     }
 }
 

@@ -2,10 +2,11 @@
 
 use crate::tools::{has_tool, run};
 use nacre_client::{Client, Profile};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
 /// The provider's secret for all clients (`oidc/provider.mjs`), with characters that need escapes.
 const SECRET: &str = "secret of the tests: + & %";
@@ -13,7 +14,7 @@ const SECRET: &str = "secret of the tests: + & %";
 const POLLS_MAX: u32 = 400;
 
 struct Provider {
-    child: Child,
+    _child: Process,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
     issuer: String,
@@ -34,7 +35,7 @@ impl Provider {
             .expect("run the provider");
         let stdin = child.stdin.take().expect("a pipe");
         let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut provider = Self { child, stdin, stdout, issuer: String::new() };
+        let mut provider = Self { _child: Process(child), stdin, stdout, issuer: String::new() };
         provider.issuer = provider.read_line();
         Some(provider)
     }
@@ -69,13 +70,6 @@ impl Provider {
         let path = home.path().join("application.properties");
         std::fs::write(&path, file.join("\n")).expect("write the settings");
         Server::start_in(home, &["--config", path.to_str().expect("a path")], &[])
-    }
-}
-
-impl Drop for Provider {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

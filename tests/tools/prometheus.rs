@@ -1,9 +1,10 @@
 //! Prometheus itself: `promtool` checks the metrics, and a real server scrapes them, discovers the
 //! registered instances, and has data for every query of our dashboard and alert rules.
 
+use nacre_testkit::process::Process;
 use std::fs;
 use std::io::Write;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -82,7 +83,7 @@ fn promtool_accepts_the_metrics() {
 
 /// A Prometheus server; killed on drop.
 pub struct Prometheus {
-    child: Child,
+    child: Process,
     port: u16,
     home: Directory,
 }
@@ -121,7 +122,7 @@ impl Prometheus {
             .stderr(log)
             .spawn()
             .expect("start prometheus");
-        let mut prometheus = Self { child, port, home };
+        let mut prometheus = Self { child: Process(child), port, home };
         until("Prometheus is ready", || {
             let exit = prometheus.child.try_wait().expect("poll Prometheus");
             assert_eq!(exit, None, "{}", prometheus.log());
@@ -149,13 +150,6 @@ impl Prometheus {
         let escaped: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let data = self.api(&format!("/api/v1/query?query={escaped}"));
         data["result"].as_array().expect("a list").clone()
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -3,13 +3,14 @@
 
 use crate::tools::envoy::instance;
 use crate::tools::has_tool;
+use nacre_testkit::process::Process;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::WAIT;
 use serde_json::json;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 
@@ -21,7 +22,7 @@ const WEIGHT_SAMPLES: u32 = 400;
 const LINES_MAX: usize = 1_024;
 
 struct Client {
-    child: Child,
+    child: Process,
     lines: Receiver<String>,
     latest: VecDeque<u16>,
 }
@@ -50,7 +51,7 @@ impl Client {
         thread::spawn(move || {
             stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        Self { child, lines, latest: VecDeque::new() }
+        Self { child: Process(child), lines, latest: VecDeque::new() }
     }
 
     fn read_line(&mut self) -> String {
@@ -96,13 +97,6 @@ impl Client {
             hits += u32::from(self.latest[0] == port);
         }
         f64::from(hits) / f64::from(WEIGHT_SAMPLES)
-    }
-}
-
-impl Drop for Client {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

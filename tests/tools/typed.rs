@@ -2,11 +2,12 @@
 
 use crate::tools::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::http::get_text;
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 
 const NAMING: &str = "nacre.naming.v1.NamingService";
 const CONFIG: &str = "nacre.config.v1.ConfigService";
@@ -34,7 +35,7 @@ fn call_as(
 }
 
 struct Stream {
-    child: Child,
+    child: Process,
     responses: serde_json::StreamDeserializer<'static, Responses, Value>,
 }
 
@@ -54,7 +55,7 @@ impl Stream {
             .expect("run grpcurl");
         let out = BufReader::new(child.stdout.take().expect("a pipe"));
         let responses = serde_json::Deserializer::from_reader(out).into_iter();
-        Self { child, responses }
+        Self { child: Process(child), responses }
     }
 
     fn next(&mut self) -> Value {
@@ -76,13 +77,6 @@ impl Stream {
                 return response;
             }
         }
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

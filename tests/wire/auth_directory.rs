@@ -3,10 +3,11 @@
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, log_in, post};
 use crate::wire::auth_outages::{hung_service, server_with_failpoint, setting_args};
 use crate::wire::support::*;
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, free_port};
 use std::fs;
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 const BASE_DN: &str = "dc=example,dc=org";
 pub const LOGIN: &str = "/nacos/v1/auth/users/login";
@@ -63,7 +64,7 @@ userPassword: twins
 
 /// `slapd`, killed on drop.
 pub struct Slapd {
-    child: Child,
+    child: Process,
     pub port: u16,
     scheme: &'static str,
     home: Directory,
@@ -142,19 +143,12 @@ impl Slapd {
     }
 }
 
-fn spawn(conf: &std::path::Path, scheme: &str, port: u16) -> Child {
+fn spawn(conf: &std::path::Path, scheme: &str, port: u16) -> Process {
     // `-d` keeps slapd in the foreground.
     let url = format!("{scheme}://127.0.0.1:{port}");
     let mut command = Command::new("slapd");
     command.args(["-d", "0", "-h", &url, "-f"]).arg(conf);
-    command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("start slapd")
-}
-
-impl Drop for Slapd {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+    Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("start slapd"))
 }
 
 /// Returns the server settings for authentication against the LDAP server at `url`.

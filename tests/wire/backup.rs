@@ -2,7 +2,7 @@
 
 use crate::wire::support::*;
 use crate::wire::tool::*;
-use nacre_client::{Client, Profile};
+use nacre_client::Client;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::fs;
@@ -11,16 +11,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Each writer publishes numbered configs in order, and stores its last number in a marker config.
 const WRITERS: usize = 3;
-
-fn config_client(server: &Server) -> Client {
-    client_as(server, Profile::module("config"))
-}
-
-fn publish(client: &Client, data_id: &str, content: &str) {
-    let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
-    let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
-    assert_eq!(response["resultCode"], 200, "{response}");
-}
 
 fn content(client: &Client, data_id: &str) -> Option<String> {
     let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
@@ -39,8 +29,8 @@ fn run_writer(server: &Server, writer: usize, done: &AtomicUsize, stop: &AtomicB
         if stop.load(Ordering::SeqCst) {
             return;
         }
-        publish(&client, &format!("w{writer}-{number}"), &content_for(writer, number));
-        publish(&client, &format!("last-{writer}"), &number.to_string());
+        publish_config(&client, &format!("w{writer}-{number}"), &content_for(writer, number));
+        publish_config(&client, &format!("last-{writer}"), &number.to_string());
         done.store(number + 1, Ordering::SeqCst);
     }
 }
@@ -103,7 +93,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     };
     let (node, cluster) = ids(&server);
     assert!(ids(&other).0 != node && ids(&other).1 != cluster);
-    publish(&client, "new", "of the new node");
+    publish_config(&client, "new", "of the new node");
     other.kill();
     other.start_again();
     assert_eq!(content(&config_client(&other), "new").as_deref(), Some("of the new node"));
@@ -118,7 +108,7 @@ fn offline_backup_works_and_corruption_is_detected() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let client = config_client(&server);
     for number in 0..30 {
-        publish(&client, &format!("c{number}"), &number.to_string());
+        publish_config(&client, &format!("c{number}"), &number.to_string());
     }
     // After a kill the data is only in the log.
     server.kill();

@@ -12,12 +12,6 @@ use std::net::UdpSocket;
 const V2: &str = "/nacos/v2/ns/client";
 const V3: &str = "/nacos/v3/admin/ns/client";
 
-fn get_data(server: &Server, path: &str) -> Value {
-    let mut response = send_ok(server, "GET", path).json();
-    assert_eq!(response["code"], 0, "{path}: {response}");
-    response["data"].take()
-}
-
 fn rows(value: &Value) -> &Vec<Value> {
     value.as_array().unwrap_or_else(|| panic!("no list: {value}"))
 }
@@ -44,7 +38,7 @@ fn start_poller(server: &Server, service: &str) -> (UdpSocket, String) {
 fn every_kind_of_client_is_listed_and_described() {
     let server = shared_server();
     let client = client(&server);
-    let listener = client_as(&server, Profile::module("config"));
+    let listener = config_client(&server);
     client.register(&service("cq_kinds"), &instance("10.0.1.1", 80, &[])).unwrap();
     let v1 = "/nacos/v1/ns/instance?serviceName=cq_kinds";
     send_ok(&server, "POST", &format!("{v1}&ip=10.0.1.2&port=81"));

@@ -10,10 +10,6 @@ const NOTIFY: &str = "ConfigChangeNotifyRequest";
 const FUZZY_SYNC: &str = "ConfigFuzzyWatchSyncRequest";
 const FUZZY_CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
-fn config_client(server: &Server) -> Client {
-    client_as(server, Profile::module("config"))
-}
-
 /// Connects a config client that reports `ip` as its address.
 fn client_with_ip(server: &Server, ip: &str) -> Client {
     client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::module("config") })
@@ -30,11 +26,6 @@ fn publish(client: &Client, data_id: &str, content: &str, more: Value) -> Value 
         body[key] = value.clone();
     }
     call_json(client, "ConfigPublishRequest", body)
-}
-
-fn publish_ok(client: &Client, data_id: &str, content: &str) {
-    let response = publish(client, data_id, content, json!({}));
-    assert_eq!(response, json!({"resultCode": 200, "errorCode": 0, "success": true}));
 }
 
 fn query(client: &Client, data_id: &str) -> Value {
@@ -86,7 +77,7 @@ fn query_returns_the_published_config() {
     assert_eq!((&found["contentType"], &found["encryptedDataKey"]), (&json!("yaml"), &json!("")));
     assert!(found["lastModified"].as_i64().expect("a number") > 1_700_000_000_000);
     assert_eq!((&found["beta"], &found["success"]), (&json!(false), &json!(true)));
-    publish_ok(&writer, "found", "plain");
+    publish_config(&writer, "found", "plain");
     assert_eq!(query(&reader, "found")["contentType"], "text");
     assert_eq!(remove(&writer, "found", None)["resultCode"], 200);
     assert_eq!(query(&reader, "found")["errorCode"], 300);
@@ -101,7 +92,7 @@ fn acknowledged_publish_is_visible_to_all_clients() {
     let readers: Vec<_> = (0..8).map(|_| config_client(&server)).collect();
     for round in 0..50 {
         let value = format!("round {round}");
-        publish_ok(&writer, "own-write", &value);
+        publish_config(&writer, "own-write", &value);
         for reader in &readers {
             assert_eq!(content(reader, "own-write").as_deref(), Some(value.as_str()));
         }
@@ -112,15 +103,15 @@ fn acknowledged_publish_is_visible_to_all_clients() {
 fn listeners_are_notified_only_of_changes() {
     let server = shared_server();
     let (writer, listener) = (config_client(&server), config_client(&server));
-    publish_ok(&writer, "heard", "1");
+    publish_config(&writer, "heard", "1");
     let md5 = query(&listener, "heard")["md5"].as_str().expect("md5").to_owned();
     let changed = json!([{"dataId": "heard", "group": "G", "tenant": "public"}]);
     assert_eq!(listen(&listener, "heard", json!("public"), "0"), changed, "stale: at once");
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), json!([]), "current: nothing");
-    publish_ok(&writer, "heard", "1");
+    publish_config(&writer, "heard", "1");
     assert!(listener.next_push(QUIET).is_err(), "the same content is no news");
     listener.set_ack_mode(AckMode::Manual);
-    publish_ok(&writer, "heard", "2");
+    publish_config(&writer, "heard", "2");
     let (push, body) = next_notify(&listener);
     assert_eq!((&body["dataId"], &body["tenant"]), (&json!("heard"), &json!("public")));
     query(&listener, "heard");
@@ -132,7 +123,7 @@ fn listeners_are_notified_only_of_changes() {
     let off = json!({"dataId": "heard", "group": "G", "tenant": "public", "md5": ""});
     let body = json!({"listen": false, "configListenContexts": [off]});
     assert_eq!(call_json(&listener, "ConfigBatchListenRequest", body)["changedConfigs"], json!([]));
-    publish_ok(&writer, "heard", "3");
+    publish_config(&writer, "heard", "3");
     assert!(listener.next_push(QUIET).is_err(), "not listening any more");
 }
 
@@ -144,7 +135,7 @@ fn an_unacknowledged_notification_is_repeated() {
     listener.set_ack_mode(AckMode::Manual);
     listen(&listener, "unacked", json!(""), "");
     let started_at = Instant::now();
-    publish_ok(&writer, "unacked", "1");
+    publish_config(&writer, "unacked", "1");
     next_notify(&listener);
     let (second, _) = next_notify(&listener);
     assert_lasted(second.at - started_at, Duration::from_millis(4_900));
@@ -197,7 +188,7 @@ fn beta_is_served_only_to_listed_addresses() {
     let writer = config_client(&server);
     let (listed, other) =
         (client_with_ip(&server, "192.0.2.77"), client_with_ip(&server, "192.0.2.78"));
-    publish_ok(&writer, "beta", "formal");
+    publish_config(&writer, "beta", "formal");
     let md5 = query(&listed, "beta")["md5"].as_str().expect("md5").to_owned();
     listen(&listed, "beta", json!(""), &md5);
     let beta = json!({"additionMap": {"betaIps": "192.0.2.1,192.0.2.77"}});
@@ -221,7 +212,7 @@ fn beta_is_served_only_to_listed_addresses() {
 fn unknown_tag_does_not_fall_back_to_formal_content() {
     let server = shared_server();
     let client = config_client(&server);
-    publish_ok(&client, "tagged", "formal");
+    publish_config(&client, "tagged", "formal");
     let tag = json!({"additionMap": {"tag": "t1"}});
     assert_eq!(publish(&client, "tagged", "for t1", tag)["resultCode"], 200);
     let query_tag = |tag: &str| {
@@ -288,7 +279,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     let server = shared_server();
     let (writer, watcher) = (config_client(&server), config_client(&server));
     for number in 0..45 {
-        publish_ok(&writer, &format!("fw-{number}"), "1");
+        publish_config(&writer, &format!("fw-{number}"), "1");
     }
     let watch = |watch_type: &str| {
         let body = json!({"groupKeyPattern": "public>>G>>fw-*", "receivedGroupKeys": [],
@@ -311,18 +302,18 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     let finish = next_push_body(&watcher, FUZZY_SYNC);
     assert_eq!(finish["syncType"], "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     assert_eq!((finish.get("contexts"), &finish["totalBatch"]), (None, &json!(0)));
-    publish_ok(&writer, "fw-new", "1");
+    publish_config(&writer, "fw-new", "1");
     let change = next_push_body(&watcher, FUZZY_CHANGE);
     assert_eq!(
         (&change["groupKey"], &change["changeType"]),
         (&json!("fw-new+G+public"), &json!("CONFIG_CHANGED"))
     );
-    publish_ok(&writer, "fw-new", "2");
+    publish_config(&writer, "fw-new", "2");
     assert!(watcher.next_push(QUIET).is_err(), "content is no name");
     remove(&writer, "fw-new", None);
     assert_eq!(next_push_body(&watcher, FUZZY_CHANGE)["changeType"], "DELETE_CONFIG");
     assert_eq!(watch("CANCEL_WATCH"), 200);
-    publish_ok(&writer, "fw-new", "3");
+    publish_config(&writer, "fw-new", "3");
     assert!(watcher.next_push(QUIET).is_err());
 }
 
@@ -341,10 +332,10 @@ fn acknowledged_configs_survive_kill_9() {
         }
         let beta = json!({"additionMap": {"betaIps": "192.0.2.9"}});
         assert_eq!(publish(&writer, "gray", &format!("{round}"), beta)["resultCode"], 200);
-        publish_ok(&writer, "gone", "x");
+        publish_config(&writer, "gone", "x");
         remove(&writer, "gone", None);
         for number in 0..40 {
-            publish_ok(&writer, &format!("kept-{number}"), &format!("{round} of {number}"));
+            publish_config(&writer, &format!("kept-{number}"), &format!("{round} of {number}"));
         }
         server.kill();
         server.start_again();
@@ -354,7 +345,7 @@ fn acknowledged_configs_survive_kill_9() {
 #[test]
 fn acknowledged_configs_survive_a_graceful_shutdown() {
     let mut server = Server::start();
-    publish_ok(&config_client(&server), "stopped", "1");
+    publish_config(&config_client(&server), "stopped", "1");
     assert!(server.terminate().success());
     server.start_again();
     assert_eq!(content(&config_client(&server), "stopped").as_deref(), Some("1"));
@@ -373,7 +364,7 @@ fn a_thousand_listeners_are_all_notified() {
         call_json(listener, "ConfigBatchListenRequest", body);
     }
     for at in 0..20 {
-        publish_ok(&writer, &format!("many-{at}"), "1");
+        publish_config(&writer, &format!("many-{at}"), "1");
     }
     for listener in &listeners {
         let mut notified = std::collections::BTreeSet::new();
@@ -387,7 +378,7 @@ fn a_thousand_listeners_are_all_notified() {
 fn nacos_metric_names_are_exported() {
     let server = Server::start();
     let client = config_client(&server);
-    publish_ok(&client, "measured", "1");
+    publish_config(&client, "measured", "1");
     query(&client, "measured");
     listen(&client, "measured", json!(""), "");
     let has = |name: &str, value: &str| {

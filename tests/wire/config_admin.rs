@@ -1,9 +1,10 @@
 //! The config admin API over HTTP (`http-api.md` 2, 4, 5, 7; `config.md` 11, 12, 15, 19): lists,
 //! details, betas, history, listeners, quotas, namespaces.
 
+use crate::wire::config_files::publish_ok;
+use crate::wire::config_http::{LONG_POLL, send_poll};
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile};
-use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -11,21 +12,8 @@ use serde_json::{Value, json};
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 const ADMIN: &str = "/nacos/v3/admin/cs";
 
-/// Publishes in the test's own namespace; `more` holds extra parameters.
-fn publish_ok(server: &Server, namespace: &str, data_id: &str, content: &str, more: &str) {
-    let path =
-        format!("{CONFIGS}?dataId={data_id}&group=G&tenant={namespace}&content={content}&{more}");
-    assert_eq!(send_ok(server, "POST", &path).text(), "true");
-}
-
 fn get(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", path).json()
-}
-
-fn get_data(server: &Server, path: &str) -> Value {
-    let response = get(server, path);
-    assert_eq!(response["code"], 0, "{path}: {response}");
-    response["data"].clone()
 }
 
 fn status_and_code(response: &Response) -> (u16, i64) {
@@ -343,14 +331,7 @@ fn grpc_and_http_listeners_are_listed() {
     let body = json!({"listen": true, "configListenContexts": [
         {"dataId": "who-listens", "group": "G", "tenant": "", "md5": md5}]});
     call(&client, "ConfigBatchListenRequest", &body);
-    let mut pending = RawConnection::connect(&server);
-    let poll = format!("Listening-Configs=who-listens%02G%02{md5}%01");
-    let head = format!(
-        "POST {CONFIGS}/listener HTTP/1.1\r\nhost: x\r\nLong-Pulling-Timeout: 30000\r\n\
-         content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{poll}",
-        poll.len()
-    );
-    pending.send(head.as_bytes());
+    let mut pending = send_poll(&server, &format!("who-listens%02G%02{md5}%01"), LONG_POLL);
     let path = format!("{CONFIGS}/listener?dataId=who-listens&group=G");
     let expected = json!({"192.0.2.99": md5, "127.0.0.1": md5});
     until("both are shown", || get(&server, &path)["lisentersGroupkeyStatus"] == expected);
@@ -491,7 +472,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
 #[test]
 fn switches_published_over_grpc_apply_to_long_polls() {
     let server = Server::start();
-    let client = client_as(&server, Profile::module("config"));
+    let client = config_client(&server);
     let body = json!({"dataId": "com.alibaba.nacos.meta.switch", "group": "DEFAULT_GROUP",
                       "tenant": "", "content": "MIN_LONG_POOLING_TIMEOUT=100\nfixedDelayTime=0"});
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Publishing, reading, polling and removing configs over HTTP (`http-api.md`, `config.md`).
 
 use crate::wire::support::*;
-use nacre_client::{Client, Profile};
+use nacre_client::Profile;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
@@ -47,27 +47,18 @@ fn poll_record(data_id: &str, md5: &str, tenant: &str) -> String {
 }
 
 /// Sends a poll without waiting for the response.
-fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
+pub fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let body = format!("Listening-Configs={records}&");
-    let head = format!(
-        "POST {POLL} HTTP/1.1\r\nhost: x\r\n{FORM}{headers}content-length: {}\r\n\r\n",
-        body.len()
-    );
-    http.send(head.as_bytes());
-    http.send(body.as_bytes());
+    http.begin("POST", POLL, &format!("{FORM}{headers}"), body.as_bytes());
     http
 }
 
-const LONG_POLL: &str = "Long-Pulling-Timeout: 30000\r\n";
-const LONG_POLLS_GAUGE: &str = "nacre_config_long_polls";
+pub const LONG_POLL: &str = "Long-Pulling-Timeout: 30000\r\n";
+pub const LONG_POLLS_GAUGE: &str = "nacre_config_long_polls";
 
 fn poll_once(server: &Server, records: &str, headers: &str) -> Response {
     send_poll(server, records, headers).response().expect("an answer")
-}
-
-fn config_client(server: &Server) -> Client {
-    client_as(server, Profile::module("config"))
 }
 
 #[test]
@@ -408,7 +399,7 @@ fn publish_keeps_omitted_tags_and_app_name_and_clears_empty_ones() {
     send_ok(&server, "POST", &format!("{config}&content=2"));
     assert_eq!(attributes(), ["shop", "a,b", ""]);
     let request = json!({"dataId": "attributes", "group": "G", "content": "3"});
-    let client = client_as(&server, Profile::module("config"));
+    let client = config_client(&server);
     assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &request)).1, 200);
     assert_eq!(attributes(), ["shop", "a,b", ""]);
     send_ok(&server, "POST", &format!("{config}&content=4&appName="));

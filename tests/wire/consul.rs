@@ -2,6 +2,7 @@
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
+use crate::wire::switches::set_switch;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{self, Response, send_ok, send_with};
@@ -20,10 +21,6 @@ const ROW_LIMIT_SERIES: &str = r#"nacre_limit_reached_total{limit="rows_of_a_lis
 pub fn start(settings: &[&str]) -> Server {
     let settings = settings.iter().flat_map(|setting| ["-D", setting]);
     Server::start_with(&ENABLED.into_iter().chain(settings).collect::<Vec<_>>())
-}
-
-fn set_switch(server: &Server, entry: &str, value: &str) {
-    send_ok(server, "PUT", &format!("/nacos/v1/ns/operator/switches?entry={entry}&value={value}"));
 }
 
 /// Disables health checks, so instances start and stay healthy.

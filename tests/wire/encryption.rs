@@ -5,7 +5,7 @@ use crate::wire::config_files::{
     ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
 };
 use crate::wire::support::*;
-use nacre_client::{Client, Profile};
+use nacre_client::Client;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
@@ -14,10 +14,6 @@ use serde_json::{Value, json};
 /// The data key and ciphertext of "nacos", encrypted with OpenSSL as the official plugin does it.
 const KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
 const CIPHERTEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
-
-fn config_client(server: &Server) -> Client {
-    client_as(server, Profile::module("config"))
-}
 
 /// The config as gRPC clients get it.
 fn query_over_grpc(client: &Client, data_id: &str) -> Value {

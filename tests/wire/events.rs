@@ -4,14 +4,15 @@ use crate::wire::support::*;
 use crate::wire::tool::{data, tool};
 use nacre_client::instance;
 use nacre_testkit::http::send_ok;
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Server, binary};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 
 /// A running `nacre events --json`.
 struct EventReader {
-    child: Child,
+    child: Process,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
@@ -21,7 +22,7 @@ impl EventReader {
         command.env_clear().args(["events", "--json", "--data"]).arg(data(server)).args(more);
         let mut child = command.stdout(Stdio::piped()).spawn().expect("the command starts");
         let lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
-        Self { child, lines }
+        Self { child: Process(child), lines }
     }
 
     fn next(&mut self) -> Value {
@@ -48,13 +49,6 @@ impl EventReader {
         let line = self.lines.next().expect("it follows the events").expect("text");
         let value: Value = serde_json::from_str(&line).expect("JSON");
         value["resume"].as_str().expect("a position").to_owned()
-    }
-}
-
-impl Drop for EventReader {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -5,14 +5,12 @@ use crate::wire::config_files::{
     ADMIN, CONFIGS, code_and_data, config_key, content, create_namespace, detail, import,
     publish_ok,
 };
+use crate::wire::jobs::zip;
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
-use std::io::{Cursor, Write};
-use zip::ZipWriter;
-use zip::write::SimpleFileOptions;
 
 const CONSOLE: &str = "/v3/console/cs/config";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
@@ -20,15 +18,6 @@ const MULTIPART: &str = "content-type: multipart/form-data; boundary=edge\r\n";
 
 /// AppleDouble: the attributes that macOS stores in a second file.
 const APPLE_DOUBLE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
-
-fn zip_archive(entries: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
-    for (name, content) in entries {
-        zip.start_file(*name, SimpleFileOptions::default()).unwrap();
-        zip.write_all(content).unwrap();
-    }
-    zip.finish().unwrap().into_inner()
-}
 
 /// The import routes, all for one namespace.
 fn import_routes(namespace: &str) -> [String; 3] {
@@ -56,14 +45,13 @@ fn export_repacked_on_macos_or_windows_is_imported() {
     create_namespace(&server, "hand-packed");
     let metadata = b"\xef\xbb\xbf# of the old server\r\nmetadata:\r\n- group: G\r\n  dataId: a.yaml\r\n\
                      \x20 type: yaml  # as before\r\n  desc: |-\r\n    one\r\n    two\r\n  tenant: dev\r\n";
-    let macos_zip = zip_archive(&[
+    let macos_zip = zip(&[
         ("export/.metadata.yml", metadata),
         ("export/G/a.yaml", b"a: 1"),
         ("export/G/b.yaml", b"b: \xc4\xe3"),
         ("__MACOSX/export/G/._a.yaml", APPLE_DOUBLE),
     ]);
-    let windows_zip =
-        zip_archive(&[(".metadata.yml", metadata), ("G\\a.yaml", b"\xff\xfea\0:\0 \x001\0")]);
+    let windows_zip = zip(&[(".metadata.yml", metadata), ("G\\a.yaml", b"\xff\xfea\0:\0 \x001\0")]);
     for path in import_routes("hand-packed") {
         for (file, others) in [
             (&macos_zip, &["__MACOSX/export/G/._a.yaml", "export/G/b.yaml"][..]),
@@ -89,7 +77,7 @@ fn old_export_gets_types_from_file_extensions() {
     let server = shared_server();
     create_namespace(&server, "hand-old");
     let meta = b"G.one~yaml.app=shop\rG.two~properties.app=till\r";
-    let old = zip_archive(&[
+    let old = zip(&[
         (".meta.yml", meta),
         ("G/one.yaml", b"a: 1"),
         ("G/two.properties", b"a=1"),
@@ -137,8 +125,7 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
 fn invalid_file_is_rejected_with_reason_and_location() {
     let server = shared_server();
     create_namespace(&server, "hand-bad");
-    let metadata =
-        |text: &'static str| zip_archive(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
+    let metadata = |text: &'static str| zip(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
     for path in import_routes("hand-bad") {
         for (file, code, reason) in [
             (b"nonsense".to_vec(), 100_004, "not a zip file"),
@@ -149,7 +136,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
             ),
             (metadata("metadata:\n- dataId: 'a\n"), 100_002, "line 2"),
             (metadata("metadata: []\n"), 100_005, "G/a: not listed in .metadata.yml"),
-            (zip_archive(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
+            (zip(&[(".metadata.yml", b"\xc4")]), 100_002, "line 1 is not UTF-8"),
         ] {
             let response = import(&server, &path, &file);
             assert_eq!(code_and_data(&response).0, code, "{path}: {}", response.text());
@@ -168,7 +155,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
     }
     // A config with an invalid name is reported by name, with the reason.
-    let odd = zip_archive(&[
+    let odd = zip(&[
         (".metadata.yml", b"metadata:\n- {dataId: a b, group: G, type: text}\n"),
         ("G/a b", b"x"),
     ]);
@@ -185,7 +172,7 @@ fn missing_import_items_use_nacos_messages() {
     create_namespace(&server, "hand-words");
     let listed = b"metadata:\n- {dataId: gone, group: G, type: text}\n\
                    - {dataId: a, group: G, type: text}\n";
-    let odd = zip_archive(&[(".metadata.yml", listed), ("G/a", b"x"), ("G/more", b"x")]);
+    let odd = zip(&[(".metadata.yml", listed), ("G/a", b"x"), ("G/more", b"x")]);
     let [v1, v3, console] = import_routes("hand-words");
     let chinese = ["未在文件中找到: G/gone", "未在元数据中找到: G/more"];
     let english = ["Item not found in file: G/gone", "Item not found in metadata: G/more"];
@@ -197,8 +184,7 @@ fn missing_import_items_use_nacos_messages() {
         let others: Vec<_> = others.iter().map(|other| other["itemName"].as_str()).collect();
         assert_eq!(others, names.map(Some), "{path}");
     }
-    let bad =
-        zip_archive(&[(".metadata.yml", b"metadata:\n- {group: G, type: yaml}\n"), ("G/a", b"x")]);
+    let bad = zip(&[(".metadata.yml", b"metadata:\n- {group: G, type: yaml}\n"), ("G/a", b"x")]);
     let json = import(&server, &v1, &bad).json();
     assert_eq!((&json["code"], &json["message"]), (&json!(100_002), &json!("导入的元数据非法")));
 }

@@ -4,7 +4,7 @@ use crate::wire::config_files::{
     ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
 };
 use crate::wire::support::*;
-use nacre_client::{Client, Profile};
+use nacre_client::Client;
 use nacre_testkit::certificates::{Certificates, borrowed};
 use nacre_testkit::http::mock::MockRequest;
 use nacre_testkit::http::raw::RawConnection;
@@ -122,7 +122,7 @@ fn every_change_sends_an_event_with_nacos_fields() {
     send_ok(&server, "DELETE", &config_url("a", ""));
     assert_eq!(summary(&receiver.ack_next()), ("removeSingleByHttp", true, "a"));
 
-    let client: Client = client_as(&server, Profile::module("config"));
+    let client: Client = config_client(&server);
     let name = json!({"dataId": "b", "group": "G", "tenant": "", "content": "x"});
     call(&client, "ConfigPublishRequest", &name);
     assert_eq!(summary(&receiver.ack_next()), ("publishOrUpdateByRpc", true, "b"));
@@ -323,7 +323,7 @@ fn content_must_match_its_declared_type() {
     let on = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = Server::start_with(&["-D", on]);
     send_ok(&server, "POST", &config_url("x.json", "&type=json&content=%7B%7D"));
-    let client = client_as(&server, Profile::module("config"));
+    let client = config_client(&server);
     let listened = json!({"listen": true, "configListenContexts":
         [{"dataId": "x.json", "group": "G", "tenant": "", "md5": "99914b932bd37a50b983c5e7c90ae93b"}]});
     call(&client, "ConfigBatchListenRequest", &listened);

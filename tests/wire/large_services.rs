@@ -5,7 +5,7 @@ mod streams;
 mod watchers;
 
 use crate::wire::support::*;
-use nacre_client::{Client, Profile, Push, ServiceName, instance};
+use nacre_client::{Client, Push, ServiceName, instance};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
@@ -35,12 +35,6 @@ fn paused_subscriber(server: &Server, services: &[ServiceName]) -> Client {
     until_metric(server, ACKNOWLEDGED, services.len() as f64);
     subscriber.pause_reading();
     subscriber
-}
-
-fn publish(server: &Server, data_id: &str, content: &str) {
-    let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
-    let response = call(&client(server), "ConfigPublishRequest", &body);
-    assert_eq!(response.outcome().unwrap().result_code, 200);
 }
 
 fn is_large(push: &Push) -> bool {
@@ -97,7 +91,7 @@ fn config_queued_for_many_slow_readers_is_counted_once() {
     const READERS: usize = 160;
     let server = server(&[]);
     let content = "x".repeat(4 << 20);
-    publish(&server, "large", &content);
+    publish_config(&client(&server), "large", &content);
     let readers: Vec<_> = (0..READERS).map(|_| client(&server)).collect();
     let query = json!({"dataId": "large", "group": "G", "tenant": ""}).to_string();
     let send_query = |reader: &Client| {
@@ -122,12 +116,11 @@ fn notifications_of_a_large_config_are_paced_and_reach_every_listener() {
     let server = server(&[]);
     let context = json!({"dataId": "large", "group": "G", "tenant": "", "md5": ""});
     let listen = json!({"listen": true, "configListenContexts": [context]});
-    let listeners: Vec<_> =
-        (0..80).map(|_| client_as(&server, Profile::module("config"))).collect();
+    let listeners: Vec<_> = (0..80).map(|_| config_client(&server)).collect();
     for listener in &listeners {
         call(listener, "ConfigBatchListenRequest", &listen);
     }
-    publish(&server, "large", &"x".repeat(1 << 20));
+    publish_config(&client(&server), "large", &"x".repeat(1 << 20));
     for listener in &listeners {
         let is_notification = |push: &Push| push.kind == "ConfigChangeNotifyRequest";
         listener.wait_push(WAIT, "a notification", is_notification).unwrap();

@@ -44,7 +44,7 @@ const OVER_LIMIT: &str = "Tps Flow restricted:tps over limit :0";
 #[test]
 fn point_is_limited_on_grpc_and_http_until_its_rule_is_removed() {
     let (server, rules) = start_with_rules();
-    let client = client_as(&server, Profile::module("config"));
+    let client = config_client(&server);
     assert_eq!(query(&client).2, 300);
     write_point_rule(&rules, "ConfigQuery", 0, "intercept");
     until("the rule is read", || query(&client).2 == 503);
@@ -204,7 +204,7 @@ fn requests_of_monitored_clients_are_logged() {
         let log = fs::read_to_string(server.home().join("log")).expect("its log");
         log.lines().filter(|line| line.contains("nacre::watched")).count()
     };
-    let client = client_as(&server, Profile::module("config"));
+    let client = config_client(&server);
     let publish = json!({"dataId": "a", "group": "G", "tenant": "", "content": "secret"});
     watch("192.0.2.1");
     assert_eq!(call(&client, "ConfigPublishRequest", &publish).kind, "ConfigPublishResponse");

@@ -7,12 +7,6 @@ use nacre_testkit::http::{self, Response, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-fn get_data(server: &Server, path: &str) -> Value {
-    let mut response = send_ok(server, "GET", path).json();
-    assert_eq!(response["code"], 0, "{path}: {response}");
-    response["data"].take()
-}
-
 fn send_json(server: &Server, method: &str, path: &str, body: &Value) -> Response {
     let lines = "content-type: application/json\r\n";
     send_with(server, method, path, lines, body.to_string().as_bytes())

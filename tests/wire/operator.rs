@@ -1,9 +1,9 @@
 //! Operator commands on a running node, a stopped node, and directories that belong to no node.
 
+use crate::wire::config_http::{LONG_POLL, send_poll};
 use crate::wire::support::*;
 use crate::wire::tool::*;
-use nacre_client::{AckMode, Profile, instance};
-use nacre_testkit::http::raw::RawConnection;
+use nacre_client::{AckMode, instance};
 use nacre_testkit::http::{send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -12,13 +12,6 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-
-fn publish(server: &Server, data_id: &str, content: &str) {
-    let client = client_as(server, Profile::module("config"));
-    let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
-    let response = call(&client, "ConfigPublishRequest", &body).json().expect("JSON");
-    assert_eq!(response["resultCode"], 200, "{response}");
-}
 
 fn status(data: &Path) -> Value {
     let output = tool(data, &["status", "--json"]);
@@ -35,8 +28,8 @@ fn running_node_reports_its_state() {
     publisher.register(&orders, &instance("10.0.0.1", 80, &[])).expect("registered");
     let subscriber = client(&server);
     subscriber.subscribe(&orders, "").expect("subscribed");
-    publish(&server, "app.yaml", "a: 1");
-    let listener = client_as(&server, Profile::module("config"));
+    publish_config(&config_client(&server), "app.yaml", "a: 1");
+    let listener = config_client(&server);
     let contexts = json!([{"dataId": "app.yaml", "group": "G", "tenant": "", "md5": ""}]);
     call(
         &listener,
@@ -289,13 +282,13 @@ fn trace_shows_pushes_and_acknowledgements() {
 fn trace_shows_config_listeners_and_their_md5() {
     let server = Server::start();
     let data = data(&server);
-    publish(&server, "traced.yaml", "1");
-    let listener = client_as(&server, Profile::module("config"));
+    publish_config(&config_client(&server), "traced.yaml", "1");
+    let listener = config_client(&server);
     let contexts = json!([{"dataId": "traced.yaml", "group": "G", "tenant": "",
         "md5": "c4ca4238a0b923820dcc509a6f75849b"}]);
     let listen = json!({"listen": true, "configListenContexts": contexts});
     call(&listener, "ConfigBatchListenRequest", &listen);
-    publish(&server, "traced.yaml", "2");
+    publish_config(&config_client(&server), "traced.yaml", "2");
     listener.next_push(WAIT).expect("told of the change");
     let trace = ["trace", "config", "traced.yaml", "--group", "G", "--json"];
     until("the listener's acknowledgement", || {
@@ -304,14 +297,8 @@ fn trace_shows_config_listeners_and_their_md5() {
         deliveries[0]["outcome"] == "acknowledged" && report["told"][0]["md5"] != report["md5"]
     });
     // A 1.x client that waits for the next change with a long poll.
-    let probe = "Listening-Configs=traced.yaml%02G%02c81e728d9d4c2f636f067f89cc14862c%01";
-    let head = format!(
-        "POST /nacos/v1/cs/configs/listener HTTP/1.1\r\nhost: x\r\nlong-pulling-timeout: 30000\r\n\
-         content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\n\r\n{probe}",
-        probe.len()
-    );
-    let mut poll = RawConnection::connect(&server);
-    poll.send(head.as_bytes());
+    let probe = "traced.yaml%02G%02c81e728d9d4c2f636f067f89cc14862c%01";
+    let _poll = send_poll(&server, probe, LONG_POLL);
     until("the long poll is held", || tool(&data, &trace).json()["long_polls"] == 1);
     assert_eq!(rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
     tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
@@ -348,7 +335,7 @@ fn commands_handle_every_kind_of_directory() {
     let (missing, empty, damaged) = (scratch("missing"), scratch("empty"), scratch("damaged"));
     let missing = missing.path().join("nowhere");
     let mut server = Server::start_with(&["--cores", "0"]);
-    publish(&server, "kept", "content");
+    publish_config(&config_client(&server), "kept", "content");
     let stopped = data(&server);
     assert!(server.terminate().success());
     let raft_dir = damaged.path().join("raft");

@@ -2,7 +2,7 @@
 
 use crate::wire::memory::{publish, service_in};
 use crate::wire::support::*;
-use nacre_client::{ClientError, Profile, instance};
+use nacre_client::{ClientError, instance};
 use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::json;
@@ -107,7 +107,7 @@ fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
 #[test]
 fn concurrent_publishes_do_not_exceed_the_quota() {
     let server = Server::start_with(&["-D", "nacre.quota.stored-bytes=55000"]);
-    let client = client_as(&server, Profile::module("config"));
+    let client = config_client(&server);
     let start = |number| {
         let body =
             json!({"dataId": format!("d{number}"), "group": "g", "content": "x".repeat(10_000)});

@@ -2,9 +2,9 @@
 
 use nacre_api::http_api::route::{Route, Verb};
 use nacre_client::{CallResponse, Client, ClientError, Profile, ServiceName};
-use nacre_testkit::http::get_text;
+use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::server::Server;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -44,6 +44,10 @@ pub fn client(server: &Server) -> Client {
     client_as(server, Profile::default())
 }
 
+pub fn config_client(server: &Server) -> Client {
+    client_as(server, Profile::module("config"))
+}
+
 pub fn client_as(server: &Server, profile: Profile) -> Client {
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(WAIT);
@@ -79,6 +83,19 @@ pub fn expected_outcome(
 
 pub fn call(client: &Client, kind: &str, body: &Value) -> CallResponse {
     client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer")
+}
+
+/// Publishes a config in the group `G` over gRPC, and asserts success.
+pub fn publish_config(client: &Client, data_id: &str, content: &str) {
+    let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
+    let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
+    assert_eq!(response, json!({"resultCode": 200, "errorCode": 0, "success": true}));
+}
+
+/// Sends a GET request, asserts success, and returns the `data` of the response envelope.
+#[track_caller]
+pub fn get_data(server: &Server, path: &str) -> Value {
+    send_ok(server, "GET", path).data()
 }
 
 pub fn metrics(server: &Server) -> String {

@@ -12,7 +12,7 @@ fn get_switches(server: &Server) -> Value {
     send_ok(server, "GET", SWITCHES).json()
 }
 
-fn set_switch(server: &Server, entry: &str, value: &str) {
+pub fn set_switch(server: &Server, entry: &str, value: &str) {
     let response = send_ok(server, "PUT", &format!("{SWITCHES}?entry={entry}&value={value}"));
     assert_eq!(response.text(), "ok", "{entry}={value}");
 }

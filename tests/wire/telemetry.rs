@@ -1,7 +1,7 @@
 //! The latency histograms and their export, and the history for the console's charts.
 
 use crate::wire::support::*;
-use nacre_client::{AckMode, Client, Profile, instance};
+use nacre_client::{AckMode, Client, instance};
 use nacre_loadgen::report::compare::compare;
 use nacre_loadgen::report::file::Run;
 use nacre_testkit::http::send_ok;
@@ -87,7 +87,7 @@ fn push_latency_is_measured_from_change_to_ack() {
     publisher.register(&name, &instance("127.0.0.1", 1, &[])).expect("register");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
 
-    let listener = client_as(&server, Profile::module("config"));
+    let listener = config_client(&server);
     listener.set_ack_mode(AckMode::Manual);
     let context = json!({"dataId": "d", "group": "G", "tenant": "", "md5": ""});
     let listen = json!({"listen": true, "configListenContexts": [context]});

@@ -16,6 +16,7 @@ pub mod nodes;
 pub mod paths;
 pub mod port;
 pub mod prepared;
+pub mod process;
 pub mod random;
 pub mod server;
 pub mod skip;

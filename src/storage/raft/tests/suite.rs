@@ -11,9 +11,8 @@ use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use tempfile::TempDir;
 
 async fn build(disk: Disk) -> (Log, Applier<Toy>) {
     let store = Store::new(disk).unwrap();
@@ -54,30 +53,12 @@ fn a_membership_is_replicated_only_when_it_is_durable() {
     });
 }
 
-/// A temporary directory, removed when dropped.
-pub struct TempDir(pub PathBuf);
-
-impl TempDir {
-    pub fn new(name: &str) -> Self {
-        static NEXT: AtomicUsize = AtomicUsize::new(0);
-        let next = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("nacre-raft-{name}-{}-{next}", std::process::id());
-        Self(std::env::temp_dir().join(name))
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 struct DiskStoreBuilder;
 
 impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for DiskStoreBuilder {
     async fn build(&self) -> Result<(TempDir, Log, Applier<Toy>), StorageError<Types>> {
-        let dir = TempDir::new("suite");
-        let disk = Disk::start(Arc::new(Directory::new(&dir.0).unwrap())).unwrap();
+        let dir = TempDir::new().unwrap();
+        let disk = Disk::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
         let (log, applier) = build(disk).await;
         Ok((dir, log, applier))
     }

@@ -1,0 +1,29 @@
+//! Child processes that do not outlive their test.
+
+use std::ops::{Deref, DerefMut};
+use std::process::Child;
+
+/// A child process that is killed and reaped on drop. In a struct, declare it before the directory
+/// that it uses, because fields are dropped in order.
+pub struct Process(pub Child);
+
+impl Deref for Process {
+    type Target = Child;
+
+    fn deref(&self) -> &Child {
+        &self.0
+    }
+}
+
+impl DerefMut for Process {
+    fn deref_mut(&mut self) -> &mut Child {
+        &mut self.0
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
