@@ -37,9 +37,6 @@ impl Code {
     /// The queried config does not exist. SDKs tell it from its alias by the response type.
     pub const CONFIG_NOT_FOUND: Code = Code::InvalidServerStatus;
 
-    /// The queried config is being changed.
-    pub const CONFIG_QUERY_CONFLICT: Code = Code::InvalidParam;
-
     /// The number on the wire.
     pub const fn number(self) -> i32 {
         self as i32

@@ -78,7 +78,7 @@ macro_rules! requests {
                     | "ConfigChangeNotifyResponse" => Kind::Response,
                     "ServerCheckRequest" => Kind::ServerCheck,
                     "ConnectionSetupRequest" => Kind::ConnectionSetup,
-                    _ => rare_kind(type_name),
+                    _ => lookup_rare_kind(type_name),
                 }
             }
 
@@ -155,15 +155,15 @@ macro_rules! requests {
             /// An error's text is sent to the client. Kinds without a handler are an error too;
             /// callers reject them before parsing.
             pub fn parse(kind: Kind, body: &'a [u8]) -> Result<Option<Request<'a>>, ParseError> {
-                fn one<'a, F: Form<'a>>(
+                fn parse_as<'a, F: Form<'a>>(
                     body: &'a [u8],
                     wrap: fn(F) -> Request<'a>,
                 ) -> Result<Option<Request<'a>>, ParseError> {
                     Ok(form::parse(body)?.map(wrap))
                 }
                 match kind {
-                    Kind::HealthCheck => one(body, |EmptyRequest| Request::HealthCheck),
-                    $(Kind::$variant => one(body, Request::$variant),)*
+                    Kind::HealthCheck => parse_as(body, |EmptyRequest| Request::HealthCheck),
+                    $(Kind::$variant => parse_as(body, Request::$variant),)*
                     _ => Err(ParseError::new("this type is not a request", 0)),
                 }
             }
@@ -264,11 +264,10 @@ impl Kind {
     }
 }
 
-/// The type name of an error response that is not specific to a request type.
 pub const ERROR_RESPONSE: &str = "ErrorResponse";
 
-/// Type names that are rarely sent (`grpc-protocol.md` 11.1 to 11.5).
-fn rare_kind(type_name: &str) -> Kind {
+/// Looks up the type names that are rarely sent (`grpc-protocol.md` 11.1 to 11.5).
+fn lookup_rare_kind(type_name: &str) -> Kind {
     match type_name {
         "ServerLoaderInfoRequest"
         | "ServerReloadRequest"

@@ -47,7 +47,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// An error at the current position.
     #[cold]
     pub(crate) fn error(&self, reason: &'static str) -> ParseError {
         ParseError::new(reason, self.offset)
@@ -79,7 +78,6 @@ impl<'a> Scanner<'a> {
         Err(self.error(TRUNCATED))
     }
 
-    /// Consumes `null` if it is next.
     pub(crate) fn consume_null(&mut self) -> Result<bool, ParseError> {
         if self.peek()? != b'n' {
             return Ok(false);
@@ -286,7 +284,7 @@ impl Nesting {
         true
     }
 
-    /// Whether the innermost level is an object; `None` when no level is open.
+    /// Whether the innermost open level is an object; `None` when no level is open.
     fn top(&self) -> Option<bool> {
         let level = self.depth.checked_sub(1)?;
         Some(self.objects[level as usize / 64] >> (level % 64) & 1 == 1)
@@ -302,7 +300,7 @@ mod tests {
     use super::*;
 
     /// The error of a body and its position; `None` if it is valid.
-    fn error_of(json: &str) -> Option<(&'static str, usize)> {
+    fn parse_error(json: &str) -> Option<(&'static str, usize)> {
         skip(json.as_bytes()).err().map(|error| (error.reason(), error.offset()))
     }
 
@@ -324,7 +322,7 @@ mod tests {
             "{}}",
             "{}garbage",
         ] {
-            assert_eq!(error_of(json), None, "{json}");
+            assert_eq!(parse_error(json), None, "{json}");
         }
     }
 
@@ -376,7 +374,7 @@ mod tests {
             ("\"\\ud800\\u0041\"", "an unpaired surrogate in a string", 1),
             ("\"\\ude00\\ud83d\"", "an unpaired surrogate in a string", 1),
         ] {
-            assert_eq!(error_of(json), Some((reason, at)), "{json}");
+            assert_eq!(parse_error(json), Some((reason, at)), "{json}");
         }
         let error = skip(b"{\"a\":\"\xff\"}").unwrap_err();
         assert_eq!((error.reason(), error.offset()), ("the JSON text is not UTF-8", 6));
@@ -387,18 +385,18 @@ mod tests {
         let arrays = |depth: u32| "[".repeat(depth as usize) + &"]".repeat(depth as usize);
         let objects =
             |depth: u32| "{\"a\":".repeat(depth as usize) + "1" + &"}".repeat(depth as usize);
-        assert_eq!(error_of(&arrays(NESTING_MAX)), None);
-        assert_eq!(error_of(&objects(NESTING_MAX)), None);
+        assert_eq!(parse_error(&arrays(NESTING_MAX)), None);
+        assert_eq!(parse_error(&objects(NESTING_MAX)), None);
         let what = "the JSON text is nested too deeply";
-        assert_eq!(error_of(&arrays(NESTING_MAX + 1)), Some((what, NESTING_MAX as usize)));
-        assert_eq!(error_of(&objects(NESTING_MAX + 1)), Some((what, 5 * NESTING_MAX as usize)));
-        assert_eq!(error_of(&"[".repeat(1 << 20)), Some((what, NESTING_MAX as usize)));
+        assert_eq!(parse_error(&arrays(NESTING_MAX + 1)), Some((what, NESTING_MAX as usize)));
+        assert_eq!(parse_error(&objects(NESTING_MAX + 1)), Some((what, 5 * NESTING_MAX as usize)));
+        assert_eq!(parse_error(&"[".repeat(1 << 20)), Some((what, NESTING_MAX as usize)));
     }
 
     #[test]
     fn overlong_numbers_are_rejected() {
-        assert_eq!(error_of(&"1".repeat(NUMBER_BYTES_MAX)), None);
+        assert_eq!(parse_error(&"1".repeat(NUMBER_BYTES_MAX)), None);
         let error = Some(("a number has too many digits", 0));
-        assert_eq!(error_of(&"1".repeat(NUMBER_BYTES_MAX + 1)), error);
+        assert_eq!(parse_error(&"1".repeat(NUMBER_BYTES_MAX + 1)), error);
     }
 }

@@ -16,16 +16,16 @@ mod naming {
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Keeps the instance registered by reopening the stream whenever it ends.
-async fn hold(mut registry: NamingServiceClient<Channel>, request: HoldInstanceRequest) {
+async fn keep_registered(mut registry: NamingServiceClient<Channel>, request: HoldInstanceRequest) {
     loop {
-        if let Err(status) = held(&mut registry, &request).await {
+        if let Err(status) = hold_until_error(&mut registry, &request).await {
             println!("not registered: {:?}", status.code());
         }
         sleep(RETRY_AFTER).await;
     }
 }
 
-async fn held(
+async fn hold_until_error(
     registry: &mut NamingServiceClient<Channel>,
     request: &HoldInstanceRequest,
 ) -> Result<(), Status> {
@@ -37,30 +37,30 @@ async fn held(
 }
 
 /// Prints the instances now and after each change. Resumes from the last revision on reconnect.
-async fn follow(mut registry: NamingServiceClient<Channel>, service: Service) {
+async fn keep_subscribed(mut registry: NamingServiceClient<Channel>, service: Service) {
     let service = Some(service);
     let mut request = SubscribeRequest { service, ..SubscribeRequest::default() };
     loop {
-        if let Err(status) = followed(&mut registry, &mut request).await {
+        if let Err(status) = subscribe_until_error(&mut registry, &mut request).await {
             println!("not subscribed: {:?}", status.code());
         }
         sleep(RETRY_AFTER).await;
     }
 }
 
-async fn followed(
+async fn subscribe_until_error(
     registry: &mut NamingServiceClient<Channel>,
     request: &mut SubscribeRequest,
 ) -> Result<(), Status> {
     let mut states = registry.subscribe(request.clone()).await?.into_inner();
     while let Some(state) = states.message().await? {
         request.after_revision = state.revision;
-        show(&state.instances);
+        print_instances(&state.instances);
     }
     Ok(())
 }
 
-fn show(instances: &[Instance]) {
+fn print_instances(instances: &[Instance]) {
     let mut addresses: Vec<_> =
         instances.iter().map(|each| format!("{}:{}", each.ip, each.port)).collect();
     addresses.sort();
@@ -78,6 +78,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let service = Service { name: name.clone(), ..Service::default() };
     let instance = Instance { ip: ip.clone(), port: port.parse()?, ..Instance::default() };
     let held = HoldInstanceRequest { service: Some(service.clone()), instance: Some(instance) };
-    tokio::join!(hold(registry.clone(), held), follow(registry, service));
+    tokio::join!(keep_registered(registry.clone(), held), keep_subscribed(registry, service));
     Ok(())
 }
