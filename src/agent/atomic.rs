@@ -46,7 +46,7 @@ pub struct PreparedFile {
 struct TempPath(PathBuf);
 
 /// A hidden file next to `target`. Its extension differs, because some programs load hidden files.
-pub fn sibling(target: &Path, prefix: &str) -> PathBuf {
+pub fn sibling_path(target: &Path, prefix: &str) -> PathBuf {
     let mut name = OsString::from(prefix);
     name.push(target.file_name().unwrap_or_default());
     name.push(SUFFIX);
@@ -124,7 +124,7 @@ impl Replacement {
             copy_acl(source, file)
                 .map_err(|error| io::Error::other(format!("failed to copy the ACL: {error}")))?;
         }
-        // With an ACL, the group's bits are its mask.
+        // If the file has an ACL, the group permission bits represent the ACL mask.
         let mode = self.requested.mode.or(self.old.mode).unwrap_or(DEFAULT_MODE);
         file.set_permissions(Permissions::from_mode(mode))
     }
@@ -149,7 +149,10 @@ fn descriptor_path(file: &File) -> PathBuf {
 }
 
 fn temporary_path(target: &Path) -> PathBuf {
-    sibling(target, &format!("{TEMPORARY_PREFIX}{:0TEMPORARY_DIGITS$x}.", rand::random::<u32>()))
+    sibling_path(
+        target,
+        &format!("{TEMPORARY_PREFIX}{:0TEMPORARY_DIGITS$x}.", rand::random::<u32>()),
+    )
 }
 
 impl PreparedFile {

@@ -19,7 +19,6 @@ use tokio::time::{sleep, timeout};
 
 const MAGIC: &str = "nacre-agent-cache 1";
 
-/// The minimum time between two writes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Without changes, the cache is rewritten this often to record that it is still current.

@@ -80,7 +80,6 @@ impl Client {
         &self.settings.servers
     }
 
-    /// The address of the connected server.
     pub fn server(&self) -> Option<String> {
         self.current
             .borrow()
@@ -215,7 +214,9 @@ impl Client {
                 async { connection.open(path, request, authorization).await?.single().await };
             timeout(wait + self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
         };
-        self.with_auth(connection, attempt).await.map_err(|error| error.name_disabled_module(path))
+        self.with_auth(connection, attempt)
+            .await
+            .map_err(|error| error.explain_disabled_module(path))
     }
 
     /// Passes the responses of a streaming call to `read` until the call fails.
@@ -228,7 +229,9 @@ impl Client {
     ) -> Result<(), CallError> {
         let attempt =
             async |authorization| read(connection.open(path, request, authorization).await?).await;
-        self.with_auth(connection, attempt).await.map_err(|error| error.name_disabled_module(path))
+        self.with_auth(connection, attempt)
+            .await
+            .map_err(|error| error.explain_disabled_module(path))
     }
 
     /// Runs a call, and retries it after a new login if the server rejects the token. The server

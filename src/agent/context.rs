@@ -68,7 +68,6 @@ impl Context {
     }
 }
 
-/// Waits until the value of a watch channel meets a condition.
 pub async fn until<T>(value: &watch::Sender<T>, condition: impl FnMut(&T) -> bool) {
     // The sender is borrowed, so the channel cannot close.
     let _ = value.subscribe().wait_for(condition).await;

@@ -24,7 +24,6 @@ pub const CONNECTIONS_MAX: usize = 512;
 /// Maximum size of a Redis command. This also bounds the recursion of the decoder.
 pub const REDIS_COMMAND_BYTES_MAX: usize = 2_048;
 
-/// Maximum channels and patterns of one Redis connection.
 pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 
 /// Maximum total size of the variables from a config. Linux accepts this under any stack limit.
@@ -36,5 +35,4 @@ pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
 /// Maximum nesting depth of a YAML config, because the parser is recursive.
 pub const YAML_DEPTH_MAX: usize = 32;
 
-/// Maximum log lines queued for standard error.
 pub const LOG_LINES_MAX: usize = 256;

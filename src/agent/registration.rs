@@ -64,12 +64,12 @@ pub async fn maintain(context: Rc<Context>, index: usize) {
         tokio::select! {
             biased;
             () = context.client.closed(&connection) => {}
-            () = maintain_on(&context, index, &connection) => {}
+            () = maintain_on_connection(&context, index, &connection) => {}
         }
     }
 }
 
-async fn maintain_on(context: &Context, index: usize, connection: &Connection) {
+async fn maintain_on_connection(context: &Context, index: usize, connection: &Connection) {
     let (service, state) = (&context.settings.services[index], &context.registrations[index]);
     let mut instance = service.instance.clone();
     if instance.ip.is_empty() {

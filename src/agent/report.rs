@@ -115,7 +115,6 @@ impl Report {
         self.limits.get_or_create(&vec![("limit", limit.name())]).inc();
     }
 
-    /// Lists the current problems as (component, subject, error).
     pub fn problems(&self) -> Vec<(Component, String, String)> {
         let problems = self.problems.borrow();
         problems.iter().map(|((kind, name), error)| (*kind, name.clone(), error.clone())).collect()

@@ -18,7 +18,6 @@ use tokio::time::{sleep, timeout};
 /// How long startup waits for a reachable but unresponsive server, in request timeouts.
 const STARTUP_TIMEOUTS: u32 = 3;
 
-/// Runs the agent on the calling thread. Returns its exit code.
 pub fn run(options: Options) -> Result<u8, Error> {
     let settings = Settings::load(options).map_err(Error::Settings)?;
     if let Some(path) = settings.cache.as_ref().filter(|path| cache::is_other_file(path)) {

@@ -133,7 +133,6 @@ impl Settings {
         files.chain(self.child.iter().flat_map(|child| &child.env)).collect()
     }
 
-    /// The services that files depend on.
     pub fn service_inputs(&self) -> BTreeSet<&Key> {
         self.files.iter().flat_map(|file| &file.services).map(|(_, key)| key).collect()
     }

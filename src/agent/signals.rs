@@ -45,7 +45,6 @@ impl Signals {
         *self.stop_count.borrow() > 0
     }
 
-    /// Forwards the signals in `FORWARDED` to the process. Never completes.
     pub async fn forward(&self, process: &Process) {
         let mut signals = self.forwarded.subscribe();
         loop {

@@ -9,7 +9,6 @@ use std::rc::Rc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 
-/// A config or a service in the agent's namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
     pub group: String,
@@ -201,7 +200,7 @@ impl Store {
         self.current_at_unix_ms.set(time);
     }
 
-    /// Seconds since the data was last current; 0 while it is.
+    /// Seconds since the data was last known to be current; 0 if it is current now.
     pub fn age_seconds(&self) -> Option<u64> {
         self.current_at_unix_ms().map(|time| unix_ms().saturating_sub(time) / 1_000)
     }

@@ -52,7 +52,7 @@ impl From<grpc::CallError> for CallError {
 impl CallError {
     /// Replaces UNIMPLEMENTED with the disabled module that explains it. Every release implements
     /// the config and naming services, unless its function mode disables them.
-    pub fn name_disabled_module(self, path: &str) -> Self {
+    pub fn explain_disabled_module(self, path: &str) -> Self {
         let module = ["config", "naming"].into_iter().find(|it| path.split('.').nth(1) == Some(it));
         let module = module.filter(|_| matches!(self, Self::Status(UNIMPLEMENTED, _)));
         module.map_or(self, Self::Disabled)

@@ -36,7 +36,7 @@ struct State {
 }
 
 pub fn marker_path(path: &Path) -> PathBuf {
-    atomic::sibling(path, ".nacre-reload.")
+    atomic::sibling_path(path, ".nacre-reload.")
 }
 
 /// Whether an earlier run left a reload marker. Also renames a suffixless one of release 0.1.0c.

@@ -28,7 +28,6 @@ pub enum FileError {
     Io(#[from] io::Error),
 }
 
-/// The current values of the file's inputs.
 pub fn inputs(context: &Context, file: &File) -> Values {
     context.store.values(file.configs.iter().map(|it| &it.1), file.services.iter().map(|it| &it.1))
 }

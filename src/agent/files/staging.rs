@@ -11,7 +11,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
-/// A private directory with the candidate. Removed when dropped.
+/// A private directory that holds a new file for validation. Removed on drop.
 pub struct Staging {
     directory: PathBuf,
     pub candidate: PathBuf,

@@ -41,7 +41,6 @@ impl From<InputError> for Error {
     }
 }
 
-/// The variables of a template.
 #[derive(Default, Serialize)]
 pub struct Inputs {
     pub configs: BTreeMap<String, String>,

@@ -31,7 +31,6 @@ impl<'a> Writer<'a> {
         Self { context, file, reloader, written_inputs: Values::default() }
     }
 
-    /// Applies the current inputs.
     pub async fn update(&mut self) -> Result<FileState, FileError> {
         let (context, file) = (self.context, self.file);
         let (inputs, source) = (render::inputs(context, file), render::source(context, file));

@@ -35,7 +35,6 @@ const NOT_LISTED: Rejection =
     (StatusCode::FORBIDDEN, "not listed in the agent's settings; add --config or --watch");
 const NO_DATA: Rejection = (StatusCode::SERVICE_UNAVAILABLE, "no server has sent this yet");
 
-/// The version of Nacos' API, which selects parameter names and the envelope.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Version {
     V1,

@@ -219,7 +219,6 @@ parsed!(SignalName, "SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2 or SIGWI
     }))
 });
 
-/// The action applied to the child when a file or its environment changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnChange {
     None,

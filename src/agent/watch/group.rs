@@ -39,7 +39,8 @@ pub(super) async fn maintain(watch: Watch) {
     let group = Group { watch, members: RefCell::default(), is_complete: Cell::new(false) };
     let (watch, store) = (&group.watch, &group.watch.context.store);
     let cached = store::get(&store.services[&watch.key]).unwrap_or_default();
-    for instances in cached.chunk_by(|a, b| a.service == b.service).take(group.free_watches()) {
+    for instances in cached.chunk_by(|a, b| a.service == b.service).take(group.remaining_watches())
+    {
         let entry = Entry { value: Rc::new(instances.to_vec()), source: Source::Cache };
         group.add(instances[0].service.clone(), Some(entry));
     }
@@ -62,7 +63,7 @@ pub(super) async fn maintain(watch: Watch) {
 
 impl Group {
     /// How many more services can be watched.
-    fn free_watches(&self) -> usize {
+    fn remaining_watches(&self) -> usize {
         WATCHES_MAX.saturating_sub(self.watch.context.store.watches.get())
     }
 
@@ -80,7 +81,7 @@ impl Group {
             names.contains(name) || store::get(&member.slot).is_some_and(|list| !list.is_empty())
         });
         names.retain(|name| !self.members.borrow().contains_key(name));
-        if names.len() > self.free_watches() {
+        if names.len() > self.remaining_watches() {
             self.watch.context.report.count_limit(Limit::Watches);
             return self.watch.fail(format!(
                 "the group has too many services: an agent watches at most {WATCHES_MAX} configs \

@@ -42,7 +42,7 @@ pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
                 && !is_listed(&watch, connection).await?
             {
                 watch.fail(LIST_RETAINED_ERROR);
-                // No server has a better list, so files need not wait for one.
+                // No server has a more complete list, so render the files without waiting.
                 context.store.update(&slot, list.to_vec(), Source::Confirmed);
                 let deadline = retained_until.get().unwrap_or(Instant::now() + retention);
                 retained_until.set(Some(deadline));
