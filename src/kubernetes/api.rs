@@ -22,9 +22,8 @@ pub struct Api {
 type Result<T> = std::result::Result<T, ApiError>;
 
 impl Api {
-    /// Fetches an object. Returns `None` if it does not exist.
     pub fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Value>> {
-        unless_not_found(self.send(collection(kind, namespace).get(name, &GetParams::default())))
+        ignore_not_found(self.send(collection(kind, namespace).get(name, &GetParams::default())))
     }
 
     pub fn list(&self, kind: Kind, namespace: &str, fields: &str) -> Result<Value> {
@@ -56,7 +55,7 @@ impl Api {
         });
         let params = DeleteParams { preconditions, ..DeleteParams::default() };
         let request = collection(kind, &metadata.namespace).delete(&metadata.name, &params);
-        unless_not_found(self.send(request)).map(drop)
+        ignore_not_found(self.send(request)).map(drop)
     }
 
     fn send(
@@ -86,7 +85,7 @@ fn body(object: &Value) -> Vec<u8> {
     object.to_string().into_bytes()
 }
 
-fn unless_not_found(result: Result<Value>) -> Result<Option<Value>> {
+fn ignore_not_found(result: Result<Value>) -> Result<Option<Value>> {
     match result {
         Err(error) if error.status == 404 => Ok(None),
         other => other.map(Some),

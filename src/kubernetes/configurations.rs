@@ -88,7 +88,7 @@ impl Configuration {
 
     /// Returns true if this resource takes precedence over `other` for objects that both cover:
     /// explicit references win, then the lower name.
-    pub fn precedes(&self, other: &Self) -> bool {
+    pub fn takes_precedence_over(&self, other: &Self) -> bool {
         let rank = |it: &Self| (it.spec.object_refs.is_empty(), it.metadata.name.clone());
         !self.metadata.is_terminating()
             && self.check(&other.spec.nacos_server.namespace).is_ok()

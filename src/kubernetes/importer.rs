@@ -11,7 +11,7 @@ use super::limits::{
 };
 use super::objects::{Discovery, Kind, Metadata, Service};
 use super::problems::{Job, Problem};
-use super::publication::{self, ImportRules, Mark, Publication};
+use super::publication::{self, ImportMarker, ImportRules, Publication};
 use super::shard_calls::{ShardCalls, Stopped};
 use super::steps::{self, EPHEMERAL_CONFLICT, Step};
 use super::watch_event::WatchEvent;
@@ -50,7 +50,6 @@ pub struct Importer {
     pub has_synced: bool,
 }
 
-/// The state of the status updates of `ServiceDiscovery` resources.
 pub struct DiscoveryState {
     pub api: Api,
     /// The time of the next status update, if one is scheduled.
@@ -167,7 +166,7 @@ impl Importer {
     }
 
     fn has_instances(&self, object: &str) -> bool {
-        let mark = Mark { key: self.rules.mark, source: object };
+        let mark = ImportMarker { key: self.rules.mark, source: object };
         self.imported.get(object).into_iter().flatten().any(|key| {
             steps::withdraw(key, mark, self.tables.services().get(key).as_deref()) != Step::Done
         })
@@ -271,7 +270,7 @@ impl Importer {
         let desired = self.publication(object);
         let desired_key = desired.as_ref().and_then(steps::service_key);
         let keys = self.imported.remove(object).unwrap_or_default();
-        let mark = Mark { key: self.rules.mark, source: object };
+        let mark = ImportMarker { key: self.rules.mark, source: object };
         let (mut calls, mut remaining) = (Vec::new(), BTreeSet::new());
         for key in keys.into_iter().filter(|key| Some(key) != desired_key.as_ref()) {
             let entry = self.tables.services().get(&key);

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_resolves_only_the_state_it_was_issued_for() {
+    fn conflict_token_is_valid_only_for_the_state_it_was_issued_for() {
         let conflict = |sides| planned_key(sides, CLUSTER, "", true);
         let annotations = [(USE_NACRE.to_owned(), token([&conflict("abc")]))].into();
         let mut items = [conflict("abc"), conflict("adc")];

@@ -12,7 +12,7 @@ pub const DISCOVERY_MARK: &str = KUBERNETES_MARKS[1];
 
 /// The metadata entry that marks imported instances. The importer touches only marked instances.
 #[derive(Debug, Clone, Copy)]
-pub struct Mark<'a> {
+pub struct ImportMarker<'a> {
     pub key: &'static str,
     pub source: &'a str,
 }
@@ -27,10 +27,9 @@ const GROUP_ANNOTATION: &str = "nacos.io/service-group";
 const PORT_ANNOTATION: &str = "nacos.io/service-port";
 const META_ANNOTATION: &str = "nacos.io/service-meta";
 
-/// The import rules, common to all services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportRules {
-    /// The metadata key of the `Mark`.
+    /// The metadata key of the `ImportMarker`.
     pub mark: &'static str,
     pub namespaces: NamespaceMap,
     pub group: String,

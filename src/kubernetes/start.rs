@@ -32,7 +32,8 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
     let api = Api { runtime: runtime.handle().clone(), connection };
-    let mut starter = Starter { api, context, leader, receivers: Vec::new(), watches: Vec::new() };
+    let mut starter =
+        SyncLauncher { api, context, leader, receivers: Vec::new(), watches: Vec::new() };
     let mode = context.tables.modules().local();
     if let Some(config) = &settings.import {
         let scopes = scopes(&[Kind::Service, Kind::Slice], &config.rules.namespaces.scopes());
@@ -81,7 +82,7 @@ fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
     kinds.iter().flat_map(for_kind).collect()
 }
 
-struct Starter<'a> {
+struct SyncLauncher<'a> {
     api: Api,
     context: &'a SyncContext,
     leader: Arc<LeaderTerm>,
@@ -89,14 +90,13 @@ struct Starter<'a> {
     watches: Vec<Arc<Watch>>,
 }
 
-impl Starter<'_> {
+impl SyncLauncher<'_> {
     fn shard_calls(&mut self) -> io::Result<ShardCalls> {
         let (calls, receiver) = shard_calls()?;
         self.receivers.push(receiver);
         Ok(calls)
     }
 
-    /// Adds a watch for each scope, and returns the queue of their events.
     fn add_watches<'s>(
         &mut self,
         scopes: &[Scope],
@@ -178,7 +178,6 @@ impl Starter<'_> {
         Ok(())
     }
 
-    /// Starts the sync of configs with ConfigMaps and Secrets.
     fn start_syncer(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
         let kinds = [Kind::Configuration, Kind::ConfigMap, Kind::Secret];
         let scopes = scopes(&kinds, &namespaces.scopes());

@@ -4,7 +4,7 @@
 //! The instances are persistent, so they survive a restart, a leader change and an API server
 //! outage.
 
-use super::publication::{DISCOVERY_MARK, Instance, Mark, Publication, SETTINGS_MARK};
+use super::publication::{DISCOVERY_MARK, ImportMarker, Instance, Publication, SETTINGS_MARK};
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::{NameError, ServiceKey};
@@ -13,7 +13,6 @@ use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::Entry;
 use std::collections::BTreeMap;
 
-/// The next step for one service.
 #[derive(Debug, PartialEq)]
 pub enum Step {
     /// The service is in sync.
@@ -48,13 +47,13 @@ fn service_name(key: &ServiceKey) -> Name {
 }
 
 /// Whether an instance was imported from this Kubernetes Service.
-fn has_mark(host: &Host, mark: Mark<'_>) -> bool {
+fn has_import_marker(host: &Host, mark: ImportMarker<'_>) -> bool {
     host.metadata_pairs().get(mark.key) == Some(mark.source)
 }
 
 /// Returns true if `nacos-controller` registered the instance and `mark` belongs to the
 /// `ServiceDiscovery` import, which replaces that controller.
-fn is_from_controller(host: &Host, mark: Mark<'_>) -> bool {
+fn is_from_controller(host: &Host, mark: ImportMarker<'_>) -> bool {
     let pairs = host.metadata_pairs();
     mark.key == DISCOVERY_MARK
         && pairs.get(CONTROLLER_MARK) == Some("true")
@@ -62,9 +61,9 @@ fn is_from_controller(host: &Host, mark: Mark<'_>) -> bool {
 }
 
 /// The next step for an imported service. `mark` identifies its instances.
-pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
+pub fn publish(desired: &Publication, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
     let Some(key) = service_key(desired) else { return Step::Rejected(NameError::MESSAGE) };
-    if let Some(step) = prerequisite(&key, entry, desired.instances.is_empty()) {
+    if let Some(step) = prerequisite_step(&key, entry, desired.instances.is_empty()) {
         return step;
     }
     let existing = |ip: &str, port| entry.and_then(|entry| entry.instance(ip, port));
@@ -83,7 +82,8 @@ pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> 
             Some(stored) if is_from_controller(&stored.host, mark) => false,
             // An instance from another source is left unchanged.
             Some(stored) => {
-                !has_mark(&stored.host, mark) || is_up_to_date(&stored.host, instance, weight)
+                !has_import_marker(&stored.host, mark)
+                    || is_up_to_date(&stored.host, instance, weight)
             }
             None => false,
         };
@@ -99,14 +99,13 @@ pub fn publish(desired: &Publication, mark: Mark<'_>, entry: Option<&Entry>) -> 
     }
 }
 
-/// The next step for removing a service's imported instances.
-pub fn withdraw(key: &ServiceKey, mark: Mark<'_>, entry: Option<&Entry>) -> Step {
+pub fn withdraw(key: &ServiceKey, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
     let calls: Vec<_> = deregistrations(key, mark, entry, &BTreeMap::new()).collect();
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 
 /// The step needed before registering instances, if any. An existing service keeps its settings.
-fn prerequisite(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
+fn prerequisite_step(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
     let Some(entry) = entry else {
         let settings = Settings::default();
         let create = Call::Create { name: service_name(key), settings, ephemeral: false };
@@ -148,13 +147,13 @@ fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: 
 
 fn deregistrations<'a>(
     key: &'a ServiceKey,
-    mark: Mark<'a>,
+    mark: ImportMarker<'a>,
     entry: Option<&'a Entry>,
     desired: &'a BTreeMap<(String, i32), Instance>,
 ) -> impl Iterator<Item = Call> + 'a {
     let instances = entry.into_iter().flat_map(|entry| &entry.instances);
     let is_removed = move |host: &&Host| {
-        has_mark(host, mark) && !desired.contains_key(&(host.ip().to_owned(), host.port()))
+        has_import_marker(host, mark) && !desired.contains_key(&(host.ip().to_owned(), host.port()))
     };
     instances.map(|stored| &stored.host).filter(is_removed).map(move |host| {
         let (ip, port) = (host.ip().to_owned(), i64::from(host.port()));

@@ -52,7 +52,7 @@ pub struct SyncPass<'a> {
     /// The term in which `objects` was listed.
     pub term: u64,
     pub unix_ms: u64,
-    /// The monotonic time of `deletions`, to which the pass adds its own.
+    /// The monotonic timestamp at which this pass records its deletions in `deletions`.
     pub now_ms: u64,
     pub deletions: &'a mut DeletionWindow,
     /// Whether this cluster owned the baseline after the last pass. Updated by the pass.
@@ -200,7 +200,9 @@ impl SyncPass<'_> {
         let resources = self.objects.list(Kind::Configuration, Some(namespace));
         let preceding: Vec<_> = resources
             .filter_map(|object| match object {
-                Object::Configuration(other) if other.precedes(self.resource) => Some(other),
+                Object::Configuration(other) if other.takes_precedence_over(self.resource) => {
+                    Some(other)
+                }
                 _ => None,
             })
             .collect();
@@ -399,7 +401,6 @@ impl SyncPass<'_> {
         Ok(results)
     }
 
-    /// Records the result of a write.
     fn finish(&mut self, item: &mut PlannedKey, result: Result<(), WriteError>) {
         let Action::Write { target, forced } = item.action else { return };
         match result {
