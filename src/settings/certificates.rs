@@ -11,13 +11,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of checking the files for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The first byte of a DER file.
 const DER_FIRST_BYTE: u8 = 0x30;
 
-/// A string that `Debug` redacts.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Redacted(pub String);
 
@@ -38,7 +36,6 @@ pub struct Certificates {
     /// Comma-separated TLS versions by their Java names; empty allows all secure ones.
     pub versions: String,
     pub ciphers: String,
-    /// Clients without TLS are served as well.
     pub allows_plaintext: bool,
 }
 
@@ -56,7 +53,6 @@ pub enum TrustSource {
     Store { path: PathBuf, password: Redacted },
 }
 
-/// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientAuthMode {
     None,
@@ -66,7 +62,6 @@ pub enum ClientAuthMode {
     Any,
 }
 
-/// The contents of a port's certificate, key and CA files.
 #[derive(PartialEq, Eq)]
 pub struct CertificateFiles {
     own: Vec<u8>,
@@ -114,12 +109,15 @@ impl Certificates {
         Ok(match self.clients {
             ClientAuthMode::None => ClientAuth::Disabled,
             ClientAuthMode::Any => ClientAuth::RequireAny,
-            ClientAuthMode::Optional => ClientAuth::Optional(self.trusted(files)?),
-            ClientAuthMode::Required => ClientAuth::Required(self.trusted(files)?),
+            ClientAuthMode::Optional => ClientAuth::Optional(self.load_trust_roots(files)?),
+            ClientAuthMode::Required => ClientAuth::Required(self.load_trust_roots(files)?),
         })
     }
 
-    fn trusted(&self, files: &CertificateFiles) -> Result<Vec<CertificateDer<'static>>, String> {
+    fn load_trust_roots(
+        &self,
+        files: &CertificateFiles,
+    ) -> Result<Vec<CertificateDer<'static>>, String> {
         match &self.trusted {
             Some(TrustSource::File(path)) => {
                 tls::certificates(&files.trusted).map_err(with_path(path))

@@ -57,7 +57,7 @@ pub(super) fn warnings(
 }
 
 /// One warning for each disabled feature whose keys are set and not reported yet.
-pub(super) fn inactive(settings: &Settings) -> Vec<String> {
+pub(super) fn inactive_key_warnings(settings: &Settings) -> Vec<String> {
     let mut by_feature = BTreeMap::<_, Vec<_>>::new();
     for IgnoredSetting { name, reason, .. } in &settings.inventory.ignored {
         if let IgnoreReason::Inactive { requires, is_default: false } = reason

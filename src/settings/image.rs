@@ -69,7 +69,7 @@ pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, 
 
 /// Returns true if a variable that is not a known key is meant for Nacos or its images. `has_url`
 /// is true if [`database`] has built a URL from the variables.
-pub fn is_for_nacos(name: &str, value: &str, has_url: bool) -> bool {
+pub fn is_nacos_variable(name: &str, value: &str, has_url: bool) -> bool {
     const PREFIXES: [&str; 12] = [
         "DB_POOL_",
         "IGNORED_INTERFACES",

@@ -133,7 +133,7 @@ impl Inventory {
 fn effective(layers: &Layers, key: &Key) -> Option<EffectiveSetting> {
     let configured = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
     let (value, origin) = match configured {
-        Some((value, origin)) if key.is_sensitive(&value) || layers.is_joined(&origin) => {
+        Some((value, origin)) if key.is_sensitive(&value) || layers.has_joined_line(&origin) => {
             (NOT_SHOWN.to_owned(), origin)
         }
         Some(configured) => configured,
@@ -147,7 +147,6 @@ fn is_published(key: &Key, value: &str) -> bool {
     key.name == keys::TOKEN_KEY.name && super::auth::is_published(value)
 }
 
-/// Why an assignment is ignored; `None` if it has an effect.
 fn ignore_reason(layers: &Layers, assignment: &Assignment) -> Option<IgnoreReason> {
     let value = layers.resolve(&assignment.value.raw).unwrap_or_default();
     let key = match assignment.lookup {
@@ -160,7 +159,7 @@ fn ignore_reason(layers: &Layers, assignment: &Assignment) -> Option<IgnoreReaso
             return Some(IgnoreReason::NotApplicable);
         }
     };
-    if let Some(winner) = layers.overriding(key, &assignment.value) {
+    if let Some(winner) = layers.overriding_value(key, &assignment.value) {
         let differs = !value.is_empty() && layers.resolve(&winner.raw).is_ok_and(|it| it != value);
         let conflicts = differs
             && matches!(

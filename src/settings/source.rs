@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// Where a value was set, as shown in error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
     Default,
@@ -178,7 +177,7 @@ impl Layers {
             let origin = Origin::Environment { name: name.clone() };
             if is_dotted || keys::lookup(name) != KeyLookup::Unknown || is_misspelt(name) {
                 self.add(ENV_LAYER, name, value.clone(), origin);
-            } else if !mapped.contains(name) && image::is_for_nacos(name, value, has_url) {
+            } else if !mapped.contains(name) && image::is_nacos_variable(name, value, has_url) {
                 let raw_value = RawValue { raw: value.clone(), origin, precedence: (ENV_LAYER, 0) };
                 let lookup = KeyLookup::Tolerated(None);
                 self.assignments.push(Assignment { name: name.clone(), lookup, value: raw_value });
@@ -188,7 +187,7 @@ impl Layers {
     }
 
     /// Whether a trailing backslash has joined another setting, perhaps a secret, to this value.
-    pub fn is_joined(&self, origin: &Origin) -> bool {
+    pub fn has_joined_line(&self, origin: &Origin) -> bool {
         matches!(origin, Origin::File { line, .. } if self.joined.binary_search(line).is_ok())
     }
 
@@ -209,7 +208,8 @@ impl Layers {
             KeyLookup::Tolerated(Some(value_type)) => {
                 let value = raw.trim();
                 if !value.is_empty() && !value.contains("${") && !value_type.accepts(value) {
-                    let value = if self.is_joined(&value_set.origin) { NOT_SHOWN } else { value };
+                    let value =
+                        if self.has_joined_line(&value_set.origin) { NOT_SHOWN } else { value };
                     self.invalid_unused.insert(format!("{name}={}", escape_invisible(value)));
                 }
             }
@@ -237,7 +237,7 @@ impl Layers {
     }
 
     /// The names that placeholders in the values of known keys refer to.
-    fn referenced(&self) -> HashSet<String> {
+    fn referenced_names(&self) -> HashSet<String> {
         let referenced = RefCell::new(HashSet::new());
         let find = |name: &str| {
             let (name, value) = self.find(name)?;
@@ -253,12 +253,12 @@ impl Layers {
 
     /// All assignments, except those that have an effect through a placeholder.
     pub fn assignments(&self) -> Vec<&Assignment> {
-        let referenced = self.referenced();
+        let referenced = self.referenced_names();
         self.assignments.iter().filter(|it| !referenced.contains(&it.name)).collect()
     }
 
     /// The value that takes precedence over `value`, if there is one.
-    pub fn overriding(&self, key: &Key, value: &RawValue) -> Option<&RawValue> {
+    pub fn overriding_value(&self, key: &Key, value: &RawValue) -> Option<&RawValue> {
         self.values.get(key.name).filter(|winner| *winner != value)
     }
 
@@ -267,14 +267,14 @@ impl Layers {
         self.active.borrow().contains(key.name)
     }
 
-    /// Records that keys were validated, but have no effect.
+    /// Marks keys as validated but without effect.
     pub fn deactivate(&self, keys: &[&Key]) {
         self.active.borrow_mut().retain(|name| keys.iter().all(|key| key.name != *name));
     }
 
     /// Unknown names, except those that a placeholder of a used value refers to.
     pub fn unknown(&self) -> Vec<(&str, &RawValue)> {
-        let referenced = self.referenced();
+        let referenced = self.referenced_names();
         let unknown = self.unknown.iter().filter(|(name, _)| !referenced.contains(*name));
         unknown.map(|(name, value)| (name.as_str(), value)).collect()
     }

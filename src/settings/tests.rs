@@ -183,7 +183,7 @@ fn reads_auth_switches_and_signing_key() {
 
 /// The properties files of Nacos 1.2.0 to 2.2.0 contain this key.
 #[test]
-fn a_published_key_is_replaced_by_the_generated_one() {
+fn publicly_known_token_key_is_replaced_by_a_generated_key() {
     const PUBLISHED: &str = "SecretKey012345678901234567890123456789012345678901234567890123456789";
     for key in [
         "nacos.core.auth.default.token.secret.key",
