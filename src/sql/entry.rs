@@ -87,10 +87,10 @@ impl Entry {
             false => (sql::CONFIG, sql::GRAYS),
         };
         let (values, mut entry) = (key_values(tenants, key), Self::new(key.clone()));
-        session.each(configs, &values, &mut |row| {
+        session.for_each_row(configs, &values, &mut |row| {
             entry.formals.push(rows::parse_config(row, tenants))
         })?;
-        session.each(grays, &values, &mut |row| match rows::parse_gray(row, tenants) {
+        session.for_each_row(grays, &values, &mut |row| match rows::parse_gray(row, tenants) {
             Ok(gray) => entry.grays.push(gray),
             Err(mark) => entry.invalid_grays.push(mark),
         })?;
@@ -119,22 +119,30 @@ impl Entry {
         let values = batch_key_values(tenants, keys);
         let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
         let index = |mark: &RowMark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
-        session.each(&sql::for_several(sql::CONFIG, CONFIGS_PER_BATCH), &values, &mut |row| {
-            let config = rows::parse_config(row, tenants);
-            if let Some(at) = index(&config.mark) {
-                entries[at].formals.push(config);
-            }
-        })?;
-        session.each(&sql::for_several(sql::GRAYS, CONFIGS_PER_BATCH), &values, &mut |row| {
-            let gray = rows::parse_gray(row, tenants);
-            let Some(at) = index(gray.as_ref().map_or_else(|mark| mark, |it| &it.mark)) else {
-                return;
-            };
-            match gray {
-                Ok(config) => entries[at].grays.push(config),
-                Err(mark) => entries[at].invalid_grays.push(mark),
-            }
-        })?;
+        session.for_each_row(
+            &sql::batch_statement(sql::CONFIG, CONFIGS_PER_BATCH),
+            &values,
+            &mut |row| {
+                let config = rows::parse_config(row, tenants);
+                if let Some(at) = index(&config.mark) {
+                    entries[at].formals.push(config);
+                }
+            },
+        )?;
+        session.for_each_row(
+            &sql::batch_statement(sql::GRAYS, CONFIGS_PER_BATCH),
+            &values,
+            &mut |row| {
+                let gray = rows::parse_gray(row, tenants);
+                let Some(at) = index(gray.as_ref().map_or_else(|mark| mark, |it| &it.mark)) else {
+                    return;
+                };
+                match gray {
+                    Ok(config) => entries[at].grays.push(config),
+                    Err(mark) => entries[at].invalid_grays.push(mark),
+                }
+            },
+        )?;
         Ok(entries)
     }
 
@@ -162,15 +170,17 @@ impl Entry {
         self.variants().map(|(slot, ..)| slot).collect()
     }
 
-    /// The rows without a counterpart that may be leftovers.
+    /// The possibly obsolete rows: those that exist under only one name of the default namespace.
     fn leftover_candidates(&self, tenants: Tenants) -> Vec<(RowId, &Origin)> {
         let slots = self.row_ids();
         let is_alone = |slot: &RowId| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
         let origins = self.formals.iter().map(|row| &row.origin);
         let rows = slots.iter().cloned().zip(origins.chain(self.grays.iter().map(|it| &it.origin)));
-        let has_two_names = tenants.has_two_names(&self.key);
-        rows.filter(|(slot, row)| has_two_names && is_alone(slot) && leftover::is_candidate(row))
-            .collect()
+        let is_stored_under_both_names = tenants.is_stored_under_both_names(&self.key);
+        rows.filter(|(slot, row)| {
+            is_stored_under_both_names && is_alone(slot) && leftover::is_candidate(row)
+        })
+        .collect()
     }
 
     /// Returns true if a row may be a leftover, which only history can decide.

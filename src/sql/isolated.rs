@@ -34,13 +34,13 @@ impl IsolatedSession {
 }
 
 impl Session for IsolatedSession {
-    fn each(
+    fn for_each_row(
         &mut self,
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
     ) -> Result<(), SqlError> {
-        self.call(|session| session.each(statement, values, take))
+        self.call(|session| session.for_each_row(statement, values, take))
     }
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
@@ -73,7 +73,7 @@ mod tests {
     fn a_panic_fails_the_call_and_closes_the_session() {
         let mut session = IsolatedSession::new(Box::new(FakeSession(vec![Vec::new()])));
         assert_eq!(session.is_writable(), Ok(true));
-        let result = session.each("", &[], &mut |_| panic!("a bug"));
+        let result = session.for_each_row("", &[], &mut |_| panic!("a bug"));
         assert!(
             matches!(result, Err(SqlError::ConnectionLost(reason)) if reason.contains("internal error"))
         );

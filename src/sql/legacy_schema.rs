@@ -97,7 +97,7 @@ impl Tables {
 
     fn unsupported_features(&self) -> Option<String> {
         let mut features: Vec<&str> =
-            self.missing().iter().map(|addition| addition.feature).collect();
+            self.missing_additions().iter().map(|addition| addition.feature).collect();
         features.dedup();
         // Without the main table this is not a Nacos schema, which the first statement reports.
         (!features.is_empty() && self.has("config_info", "")).then(|| features.join("; "))
@@ -109,7 +109,7 @@ impl Tables {
         columns.is_some_and(|columns| column.is_empty() || columns.contains(column))
     }
 
-    fn missing(&self) -> Vec<&'static SchemaAddition> {
+    fn missing_additions(&self) -> Vec<&'static SchemaAddition> {
         let all = ADDITIONS.iter();
         // Report a missing table once, not each of its columns.
         let is_relevant =
@@ -158,7 +158,7 @@ pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>,
 }
 
 impl LegacySession {
-    fn adapted(&mut self, statement: &str) -> AdaptedStatement {
+    fn adapted_statement(&mut self, statement: &str) -> AdaptedStatement {
         if let Some(cached) = self.adapted.get(statement) {
             return cached.clone();
         }
@@ -169,15 +169,17 @@ impl LegacySession {
 }
 
 impl Session for LegacySession {
-    fn each(
+    fn for_each_row(
         &mut self,
         statement: &str,
         values: &[Value],
         take: &mut dyn FnMut(Row),
     ) -> Result<(), SqlError> {
-        match self.adapted(statement) {
+        match self.adapted_statement(statement) {
             AdaptedStatement::MissingTable(_) => Ok(()),
-            AdaptedStatement::Rewritten { text, .. } => self.inner.each(&text, values, take),
+            AdaptedStatement::Rewritten { text, .. } => {
+                self.inner.for_each_row(&text, values, take)
+            }
         }
     }
 
@@ -187,7 +189,7 @@ impl Session for LegacySession {
                 format!("the database has an older Nacos schema that cannot store {feature}");
             Err(SqlError::Rejected(reason))
         };
-        let (text, omitted) = match self.adapted(statement) {
+        let (text, omitted) = match self.adapted_statement(statement) {
             AdaptedStatement::MissingTable(feature) => return reject(feature),
             AdaptedStatement::Rewritten { text, omitted } => (text, omitted),
         };
@@ -231,7 +233,9 @@ fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
     let table = table.unwrap_or_default();
     let mut text = statement.to_owned();
     let mut omitted = Vec::new();
-    for addition in tables.missing().into_iter().filter(|addition| addition.table == table) {
+    for addition in
+        tables.missing_additions().into_iter().filter(|addition| addition.table == table)
+    {
         if addition.column.is_empty() {
             let is_read = statement.starts_with("SELECT ");
             let old =
@@ -377,7 +381,7 @@ mod tests {
             {
                 let count = |text: &str| text.matches('?').count();
                 assert_eq!(count(&text) + omitted.len(), count(statement), "{text}");
-                for addition in tables().missing() {
+                for addition in tables().missing_additions() {
                     let uses_table = text.contains(&format!(" {} ", addition.table));
                     let is_constant = text.contains(&format!("'' AS {}", addition.column));
                     let named = !addition.column.is_empty()

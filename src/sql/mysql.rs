@@ -118,7 +118,7 @@ impl MySql {
 }
 
 impl Session for MySql {
-    fn each(
+    fn for_each_row(
         &mut self,
         statement: &str,
         values: &[Value],

@@ -173,7 +173,7 @@ impl Postgres {
 }
 
 impl Session for Postgres {
-    fn each(
+    fn for_each_row(
         &mut self,
         statement: &str,
         values: &[Value],

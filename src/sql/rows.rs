@@ -25,8 +25,8 @@ impl Tenants {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
 
-    /// Whether a config is kept under both names.
-    pub fn has_two_names(&self, key: &ConfigKey) -> bool {
+    /// Whether a config is stored under both names of the default namespace, `''` and `public`.
+    pub fn is_stored_under_both_names(&self, key: &ConfigKey) -> bool {
         self.both && key.name().namespace == PUBLIC
     }
 
@@ -100,7 +100,6 @@ impl RowMark {
     }
 }
 
-/// Names a config in a message.
 pub fn describe_config(key: &ConfigKey) -> String {
     let ConfigName { data_id, group, namespace } = key.name();
     format!("config {data_id:?} (group {group:?}, namespace {namespace:?})")
@@ -113,11 +112,10 @@ pub struct Origin {
     pub modified_ms: u64,
     /// Written by [`COPIER`].
     pub is_copy: bool,
-    /// The MD5 of the content.
     pub md5: Md5,
     /// The column `md5`, which is outdated after an SQL edit of the content alone.
     pub stored_md5: Option<Md5>,
-    /// See [`baseline`].
+    /// The content that this row was copied from; see [`baseline`].
     pub baseline: Option<String>,
 }
 
@@ -129,7 +127,6 @@ pub struct ConfigRow<T> {
     pub value: T,
 }
 
-/// The columns that both tables have.
 struct CommonColumns {
     mark: RowMark,
     origin: Origin,
@@ -244,11 +241,11 @@ pub fn rule_text(rule: Rule<'_>) -> String {
     Json::Object(json).to_string()
 }
 
-/// The members of `ext_info` for the details of a formal config.
+/// The JSON fields of `ext_info` that hold the metadata of a formal (non-gray) config.
 const EXTRAS: [&str; 7] =
     ["type", "config_tags", "src_user", "c_desc", "c_use", "effect", "c_schema"];
 
-/// The member of `ext_info` with the comment on a publish. Nacos does not use it.
+/// The JSON field of `ext_info` that holds a publish's comment. Nacos does not use it.
 const COMMENT: &str = "comment";
 
 /// Encodes the `ext_info` column of a history row.
@@ -302,7 +299,7 @@ pub fn read_comment(text: &str) -> String {
 }
 
 /// NULL if the text is empty, as Nacos stores unset values.
-pub fn or_null(text: &str) -> Value {
+pub fn null_if_empty(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { text.into() }
 }
 

@@ -42,7 +42,6 @@ impl Row {
         Self(values.into_iter())
     }
 
-    /// The columns that were not read yet.
     pub fn remaining(&self) -> &[Value] {
         self.0.as_slice()
     }
@@ -116,7 +115,7 @@ pub trait Session: Send {
     ///
     /// # Errors
     /// After an error, the rows passed so far may be only a part of the result.
-    fn each(
+    fn for_each_row(
         &mut self,
         statement: &str,
         values: &[Value],
@@ -126,7 +125,7 @@ pub trait Session: Send {
     /// Collects all rows. Only for small rows.
     fn read(&mut self, statement: &str, values: &[Value]) -> Result<Vec<Row>, SqlError> {
         let mut rows = Vec::new();
-        self.each(statement, values, &mut |row| rows.push(row))?;
+        self.for_each_row(statement, values, &mut |row| rows.push(row))?;
         Ok(rows)
     }
 
@@ -163,7 +162,7 @@ pub mod fake {
     pub struct FakeSession(pub Vec<Vec<Value>>);
 
     impl Session for FakeSession {
-        fn each(
+        fn for_each_row(
             &mut self,
             _: &str,
             _: &[Value],

@@ -111,7 +111,7 @@ pub const MARKS_OF_CONFIG: [Statement; 2] = [
 ];
 
 /// Rewrites a statement for one config so that it selects `count` configs.
-pub fn for_several(statement: Statement, count: usize) -> String {
+pub fn batch_statement(statement: Statement, count: usize) -> String {
     statement.replace(named!(), &vec![concat!("(", named!(), ")"); count].join(" OR "))
 }
 

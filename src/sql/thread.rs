@@ -57,7 +57,6 @@ pub struct Problems {
     pub listed: Vec<String>,
 }
 
-/// Whether the database can be used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Health {
     #[default]
@@ -135,7 +134,6 @@ struct Worker {
     targets: Vec<Target>,
     tenants: Tenants,
     connection: Option<Connection>,
-    /// True once the initial load has completed.
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
     warned: (Option<String>, i32),
@@ -260,7 +258,7 @@ impl Worker {
             Ok(opened) => {
                 // Rescan everything, because the new server's data may differ.
                 self.watcher.resync();
-                self.warn_about(&opened);
+                self.warn_about_server(&opened);
                 self.check_at = now();
                 self.connection = Some(opened);
                 self.poll_at = now();
@@ -274,7 +272,7 @@ impl Worker {
     }
 
     /// Logs once that a server has an older schema or another time zone.
-    fn warn_about(&mut self, connection: &Connection) {
+    fn warn_about_server(&mut self, connection: &Connection) {
         if let Some(features) =
             connection.unsupported.as_ref().filter(|_| connection.unsupported != self.warned.0)
         {

@@ -36,7 +36,7 @@ struct HistoryTail {
     seen: BTreeSet<u64>,
 }
 
-type SmallRows = BTreeMap<(u8, Box<str>), StoredRow>;
+type SmallTableRows = BTreeMap<(u8, Box<str>), StoredRow>;
 
 #[derive(Debug)]
 pub struct TableWatcher {
@@ -52,7 +52,7 @@ pub struct TableWatcher {
     changed: HashSet<ConfigKey>,
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
-    small_rows: SmallRows,
+    small_rows: SmallTableRows,
     emptied: EmptiedTables,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
@@ -123,7 +123,7 @@ impl TableWatcher {
             // Contents are held in their served form, and never twice: a page may have 1 GB.
             let mut ready = Vec::new();
             let page = [after.into(), CONFIGS_PER_PAGE.into()];
-            session.each(sql::CONFIGS, &page, &mut |row| {
+            session.for_each_row(sql::CONFIGS, &page, &mut |row| {
                 let config = rows::parse_config(row, self.tenants);
                 (count, after) = (count + 1, config.mark.id);
                 self.configs.record(&config.mark);
@@ -135,7 +135,8 @@ impl TableWatcher {
                 entry.formals.push(config);
                 if entry.needs_history() || self.slots.contains_key(&key) {
                     separate.insert(key);
-                } else if entry.formals.len() == 1 && self.tenants.has_two_names(&key) {
+                } else if entry.formals.len() == 1 && self.tenants.is_stored_under_both_names(&key)
+                {
                     unpaired.insert(key, entry);
                 } else {
                     ready.push(self.observe(&entry));
@@ -402,7 +403,7 @@ impl TableWatcher {
         let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
         self.account_problems = accounts.problems;
-        let current: SmallRows =
+        let current: SmallTableRows =
             rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
         let occupancy =
             (Occupancy::new(self.small_rows.values()), Occupancy::new(current.values()));
@@ -425,7 +426,6 @@ fn last_history_id(session: &mut dyn Session) -> Result<u64, SqlError> {
     Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::number))
 }
 
-/// The key of a row of a small table.
 fn small_row_key(row: &StoredRow) -> Option<(u8, Box<str>)> {
     Some(match row {
         StoredRow::Config { .. } => return None,

@@ -4,7 +4,7 @@ use super::{TransactionResult, evaluate, legacy_grays};
 use crate::entry::Entry;
 use crate::legacy_schema::Tables;
 use crate::rows::{
-    COPIER, ConfigRow, Tenants, author, baseline, encode_extras, or_null, rule_text,
+    COPIER, ConfigRow, Tenants, author, baseline, encode_extras, null_if_empty, rule_text,
 };
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
@@ -136,11 +136,11 @@ impl<'a> Writer<'a> {
             formal.md5.to_hex().as_str().into(),
         ];
         let rest = [
-            or_null(details.description),
-            or_null(details.usage),
-            or_null(details.effect),
-            or_null(details.config_type),
-            or_null(details.schema),
+            null_if_empty(details.description),
+            null_if_empty(details.usage),
+            null_if_empty(details.effect),
+            null_if_empty(details.config_type),
+            null_if_empty(details.schema),
             details.encrypted_data_key.into(),
         ];
         for (tenant, author_values) in self.tenant_rows(formal) {

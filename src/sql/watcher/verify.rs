@@ -12,7 +12,7 @@ use crate::statements as sql;
 use nacre_shards::key::ConfigKey;
 use std::time::Instant;
 
-/// The configs that a round has yet to verify.
+/// The configs that remain to be verified against the database.
 #[derive(Debug)]
 pub enum Verification {
     Configs(Vec<ConfigKey>),
@@ -48,7 +48,7 @@ impl TableWatcher {
                 return Ok(!self.is_behind() && self.retries.is_empty() && !awaits_restore);
             }
         };
-        // The keys from `end` on were compared in this call and are undecided.
+        // The keys from `end` on were already compared in this call, without a conclusive result.
         let mut end = keys.len();
         while end > 0 && now.elapsed() < READ_TIME_PER_POLL {
             let start = end.saturating_sub(CONFIGS_PER_BATCH);
@@ -109,8 +109,8 @@ impl TableWatcher {
     ) -> Result<[Vec<RowMark>; 2], SqlError> {
         let (values, mut tables) = (batch_key_values(self.tenants, keys), [Vec::new(), Vec::new()]);
         for (statement, marks) in sql::MARKS_OF_CONFIG.into_iter().zip(&mut tables) {
-            let statement = sql::for_several(statement, CONFIGS_PER_BATCH);
-            session.each(&statement, &values, &mut |mut row| {
+            let statement = sql::batch_statement(statement, CONFIGS_PER_BATCH);
+            session.for_each_row(&statement, &values, &mut |mut row| {
                 marks.push(RowMark::read(&mut row, self.tenants).0);
             })?;
         }
