@@ -38,7 +38,7 @@ use super::types::{Entry, LogId, Membership, Payload, StoredMembership, Types, t
 use crate::at_rest::SmallFileCipher;
 use crate::raft::limits::MEMORY_SHARE_DIVISOR;
 use bytes::Bytes;
-use forward::Leaderless;
+use forward::NoLeaderTracker;
 use nacre_shards::durable::Table;
 use openraft::async_runtime::WatchReceiver;
 use openraft::impls::BasicNode;
@@ -62,9 +62,7 @@ pub struct Settings {
     /// The directory for temporary files, and their cipher.
     pub dir: PathBuf,
     pub cipher: SmallFileCipher,
-    /// Carries requests to the other members.
     pub transport: Rc<dyn Transport>,
-    /// How an empty data directory is initialized.
     pub init_mode: InitMode,
     /// The configured members, which may join without an invitation. Empty on a standalone node.
     pub admitted: Vec<String>,
@@ -85,7 +83,7 @@ pub enum InitMode {
     Forming(Identity),
     /// A node that waits to be added to an existing cluster.
     Joining(Identity),
-    /// The files already exist. If the log is empty, the markers decide.
+    /// The files already exist. If the log is empty, the marker files determine the mode.
     Existing,
 }
 
@@ -107,7 +105,7 @@ impl Default for Settings {
     }
 }
 
-/// This node as a member of the group. Clones are the same member. Lives on the Raft core.
+/// A handle to this node's Raft group. Clones share their state. Used only on the Raft core.
 pub struct Group<M: Machine>(Rc<Inner<M>>);
 
 impl<M: Machine> Clone for Group<M> {
@@ -126,7 +124,7 @@ struct Inner<M: Machine> {
     settings: Settings,
     raft: RefCell<Option<OpenRaft<M>>>,
     queue: Queue<M>,
-    leaderless: Leaderless,
+    leaderless: NoLeaderTracker,
     state: RefCell<State>,
     /// A write failed because the disk was full; the files must be reopened.
     must_reopen: Cell<bool>,
@@ -134,7 +132,6 @@ struct Inner<M: Machine> {
     /// The last checkpoint that was reported to openraft, and whether `trim` is running.
     reported_checkpoint: Cell<Option<LogId>>,
     trimming: Cell<bool>,
-    /// A snapshot that another member is sending.
     incoming: members::IncomingSnapshot,
     peers: Peers,
     leader_contact: Cell<Option<majority::LeaderContact>>,
@@ -181,7 +178,7 @@ impl<M: Machine> Group<M> {
         let identity = opened.identity;
         let may_create = opened.purged.is_none();
         let state = machine::open(store, &mut machine, identity, may_create).await?;
-        let machine::Opened { identity: owner, head, is_loaded } = state;
+        let machine::OpenedStateFile { identity: owner, head, is_loaded } = state;
         if owner != identity {
             return Err(StoreError::Corrupt(format!(
                 "log.wal belongs to node {:016x}, but state.redb to node {:016x}; restore both \
@@ -211,7 +208,7 @@ impl<M: Machine> Group<M> {
             settings,
             raft: RefCell::default(),
             queue: Queue::default(),
-            leaderless: Leaderless::default(),
+            leaderless: NoLeaderTracker::default(),
             state: RefCell::new(State::Starting),
             must_reopen: Cell::new(false),
             driver: RefCell::default(),
@@ -227,7 +224,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn start(inner: Rc<Inner<M>>) -> Result<Self, StoreError> {
-        let alone = inner.replay_alone().await?;
+        let alone = inner.replay_as_sole_voter().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
             // With a full disk no term can be saved, so there is no leader. Still serve reads.
@@ -296,7 +293,7 @@ impl<M: Machine> Group<M> {
     /// Returns true if the log's latest membership, applied or not, has other voters.
     pub async fn has_other_voters(&self) -> Result<bool, StoreError> {
         let entries = self.0.log.entries_after(self.0.applied.last()).await?;
-        Ok(!self.0.is_alone_after(&entries))
+        Ok(!self.0.is_sole_voter_after(&entries))
     }
 
     pub fn status(&self) -> Status {
@@ -373,7 +370,6 @@ fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
     }
 }
 
-/// Random ids of a new node and a new group.
 pub fn fresh_identity() -> std::io::Result<Identity> {
     let bytes: [u8; 24] = random()?;
     let (node, cluster) = bytes.split_at(8);
@@ -442,9 +438,9 @@ impl<M: Machine> Inner<M> {
 
     /// In a group of one, applies all entries of the log. An entry on this node's disk is committed
     /// there, so nothing has to be written first. Returns whether it is a group of one.
-    async fn replay_alone(&self) -> Result<bool, StoreError> {
+    async fn replay_as_sole_voter(&self) -> Result<bool, StoreError> {
         let entries = self.log.entries_after(self.applied.last()).await?;
-        let alone = self.is_alone_after(&entries);
+        let alone = self.is_sole_voter_after(&entries);
         if alone || self.settings.applies_whole_log {
             let mut applier = self.applied.applier().await;
             let entries = entries.into_iter().map(|entry| Ok((entry, None)));
@@ -455,8 +451,8 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Whether this node is the only voter, given the entries that follow the applied ones.
-    fn is_alone_after(&self, entries: &[Entry]) -> bool {
-        let is_mine = |membership: &Membership| is_alone(membership, self.identity.node);
+    fn is_sole_voter_after(&self, entries: &[Entry]) -> bool {
+        let is_mine = |membership: &Membership| is_sole_voter(membership, self.identity.node);
         let last = entries.iter().rev().find_map(|entry| match &entry.payload {
             Payload::Membership(membership) => Some(is_mine(membership)),
             _ => None,
@@ -468,8 +464,8 @@ impl<M: Machine> Inner<M> {
     /// and has applied everything.
     async fn start_raft(&self) -> Result<(), StoreError> {
         // Read the membership from the log, because openraft's metrics do not contain it yet.
-        let alone = self.is_alone_after(&self.log.entries_after(self.applied.last()).await?);
-        let (last, _, vote) = self.log.ends();
+        let alone = self.is_sole_voter_after(&self.log.entries_after(self.applied.last()).await?);
+        let (last, _, vote) = self.log.bounds_and_vote();
         let is_pristine = last.is_none() && vote.is_none() && self.applied.last().is_none();
         let node = self.identity.node;
         let applier = self.applied.applier().await;
@@ -499,7 +495,7 @@ impl<M: Machine> Inner<M> {
             .state(ServerState::Leader, "elected leader of a single-member cluster")
             .await;
         leads.map_err(|error| self.root_cause(&error))?;
-        let (last, ..) = self.log.ends();
+        let (last, ..) = self.log.bounds_and_vote();
         let applied = raft.wait(None).applied_index_at_least(last.index(), "replay the log").await;
         applied.map_err(|error| self.root_cause(&error))?;
         Ok(())
@@ -560,6 +556,6 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-fn is_alone(membership: &Membership, node: u64) -> bool {
+fn is_sole_voter(membership: &Membership, node: u64) -> bool {
     membership.voter_ids().eq([node])
 }

@@ -20,7 +20,7 @@ use std::ops::{Bound, RangeBounds};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// The log of this member. Clones are the same log. Lives on the Raft core.
+/// A handle to this node's Raft log. Clones share their state. Used only on the Raft core.
 #[derive(Clone)]
 pub struct Log(Rc<Inner>);
 
@@ -37,7 +37,7 @@ struct Progress {
     since: Cell<Option<Instant>>,
 }
 
-/// Counts as a pending write until it is dropped.
+/// A guard that counts one write as pending until it is dropped.
 struct PendingWrite(Rc<Progress>);
 
 impl Drop for PendingWrite {
@@ -58,7 +58,6 @@ struct State {
     /// Index of the first entry that is not purged, and the size of each entry from there on.
     first: u64,
     sizes: VecDeque<u32>,
-    /// Total size of the entries in `recent`.
     recent_bytes: usize,
     applied: u64,
 }
@@ -143,14 +142,13 @@ impl Log {
         state.evict();
     }
 
-    /// All entries after `applied`.
     pub async fn entries_after(&self, applied: Option<LogId>) -> Result<Vec<Entry>, StoreError> {
         let read = self.clone().try_get_log_entries(applied.next_index()..).await;
         read.map_err(|error| StoreError::Corrupt(error.to_string()))
     }
 
     /// The last entry, the last purged entry, and the vote.
-    pub fn ends(&self) -> (Option<LogId>, Option<LogId>, Option<Vote>) {
+    pub fn bounds_and_vote(&self) -> (Option<LogId>, Option<LogId>, Option<Vote>) {
         let state = self.0.state.borrow();
         (state.last, state.purged, state.vote)
     }
@@ -305,7 +303,7 @@ impl RaftLogStorage<Types> for Log {
             drop(pending);
             flushed.io_completed(done.map_err(io::Error::from));
         };
-        self.0.store.log_then(append, then).await;
+        self.0.store.submit_log_job(append, then).await;
         Ok(())
     }
 

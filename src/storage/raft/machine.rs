@@ -6,7 +6,7 @@ mod digests;
 mod loader;
 mod outputs;
 
-pub use loader::{Opened, finish, load, open};
+pub use loader::{OpenedStateFile, finish, load, open};
 pub use outputs::OutputGuard;
 
 use super::encoding::unpack;

@@ -76,6 +76,6 @@ impl ChunkSource for CheckpointReader {
 impl Drop for CheckpointReader {
     fn drop(&mut self) {
         let reader = self.reader;
-        self.store.state_later(move |file| file.close_reader(reader));
+        self.store.submit_state_job(move |file| file.close_reader(reader));
     }
 }

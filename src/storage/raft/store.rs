@@ -140,7 +140,6 @@ impl Store {
         }
     }
 
-    /// Delivers the results that have arrived, and returns their number.
     fn drain(&self) -> usize {
         let mut delivered = 0;
         while let Ok((ticket, result)) = self.results.try_recv() {
@@ -176,7 +175,7 @@ impl Store {
     }
 
     /// Runs a job on the log thread. `then` is called with its result, on this core.
-    pub async fn log_then<T: Send + 'static>(
+    pub async fn submit_log_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
         then: impl FnOnce(Result<T, StoreError>) + 'static,
@@ -206,7 +205,7 @@ impl Store {
     }
 
     /// Runs a job on the [`EarlyOpen`] thread and waits for its result.
-    pub async fn early<T: Send + 'static>(
+    pub async fn run_early_open_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
@@ -218,7 +217,7 @@ impl Store {
 
     /// Closes the [`EarlyOpen`] file and ends its thread. Must precede any write to the file.
     pub async fn close_early_reader(&self) {
-        let closed = self.early(|file| {
+        let closed = self.run_early_open_job(|file| {
             file.close();
             Ok(())
         });
@@ -228,7 +227,7 @@ impl Store {
     }
 
     /// Runs a job on the state file's thread without waiting for it.
-    pub fn state_later(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
+    pub fn submit_state_job(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
         let store = self.clone();
         executor::spawn(async move {
             let work = move |file: &mut StateFile| {

@@ -21,9 +21,8 @@ use std::cell::Cell;
 use std::future::Future;
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use toy::{Toy, set_command};
+use toy::{TestMachine, set_command};
 
-/// Runs a future on an executor of its own.
 fn block_on<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::new(1).block_on(work)
 }
@@ -59,19 +58,19 @@ fn disk(files: &SimFiles) -> Disk {
     Disk::start(Arc::new(files.clone()) as Arc<dyn Files>).unwrap()
 }
 
-async fn open(files: &SimFiles) -> Result<Group<Toy>, StoreError> {
+async fn open(files: &SimFiles) -> Result<Group<TestMachine>, StoreError> {
     open_with(files, Settings { reserve_bytes: 0, ..Settings::default() }).await
 }
 
-async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<Toy>, StoreError> {
-    with_timeout(Group::open(disk(files), settings, Toy::default())).await
+async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<TestMachine>, StoreError> {
+    with_timeout(Group::open(disk(files), settings, TestMachine::default())).await
 }
 
-async fn put(group: &Group<Toy>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
+async fn put(group: &Group<TestMachine>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
     with_timeout(group.put(set_command(pairs))).await
 }
 
-fn get(group: &Group<Toy>, key: &str) -> Option<String> {
+fn get(group: &Group<TestMachine>, key: &str) -> Option<String> {
     let text = |value: &Bytes| String::from_utf8(value.to_vec()).unwrap();
     group.with(|toy| toy.values.get(key.as_bytes()).map(text))
 }

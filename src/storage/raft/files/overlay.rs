@@ -53,7 +53,7 @@ fn blocks(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, usize)
     })
 }
 
-fn poisoned<T>(_: T) -> io::Error {
+fn poisoned_lock_error<T>(_: T) -> io::Error {
     io::Error::other("a previous read of this file panicked")
 }
 
@@ -66,7 +66,7 @@ impl StorageBackend for Overlay {
         if offset.saturating_add(out.len() as u64) > self.len()? {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let written = self.written.lock().map_err(poisoned)?;
+        let written = self.written.lock().map_err(poisoned_lock_error)?;
         let mut done = 0;
         for (start, within, bytes) in blocks(offset, out.len()) {
             let part = &mut out[done..done + bytes];
@@ -80,7 +80,7 @@ impl StorageBackend for Overlay {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut written = self.written.lock().map_err(poisoned)?;
+        let mut written = self.written.lock().map_err(poisoned_lock_error)?;
         let old = self.len.swap(len, Ordering::AcqRel);
         // Bytes that were truncated read as zeros if the file grows again.
         for (start, within, bytes) in blocks(len, old.saturating_sub(len) as usize) {
@@ -100,7 +100,7 @@ impl StorageBackend for Overlay {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut written = self.written.lock().map_err(poisoned)?;
+        let mut written = self.written.lock().map_err(poisoned_lock_error)?;
         let mut done = 0;
         for (start, within, bytes) in blocks(offset, data.len()) {
             let block = match written.entry(start) {

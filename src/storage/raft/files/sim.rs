@@ -28,7 +28,6 @@ struct Sim {
     faults: Faults,
 }
 
-/// The faults to simulate from now on.
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
     /// Mutating calls until the power is cut; `None`: no power cut.
@@ -145,7 +144,6 @@ impl Seed {
         mixed ^ (mixed >> 31)
     }
 
-    /// A random number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.number() % bound.max(1)
     }
@@ -156,7 +154,7 @@ impl SimFiles {
         change(&mut self.0.lock().unwrap().faults)
     }
 
-    pub fn is_off(&self) -> bool {
+    pub fn is_powered_off(&self) -> bool {
         self.faults(|faults| faults.calls_left == Some(0))
     }
 
@@ -190,7 +188,6 @@ impl SimFiles {
         SimFiles(Arc::new(Mutex::new(Sim { files, faults: Faults::default() })))
     }
 
-    /// Names and lengths of the files.
     pub fn files(&self) -> Vec<(String, usize)> {
         let sim = self.0.lock().unwrap();
         let entry = |(name, file): (&String, &Arc<Mutex<SimFile>>)| {
@@ -216,7 +213,7 @@ impl SimFiles {
     }
 
     /// Replaces a file with the one from another disk.
-    pub fn take_from(&self, other: &SimFiles, name: &str) {
+    pub fn copy_file_from(&self, other: &SimFiles, name: &str) {
         let file = other.file(name).expect("a file of that name");
         self.0.lock().unwrap().files.insert(name.to_owned(), file);
     }

@@ -205,13 +205,13 @@ impl<M: Machine> Inner<M> {
         if count < required {
             return Err(format!("{count} of the {required} nodes that form the cluster are ready"));
         }
-        let absent = self.placeholders(members).map_err(|error| error.to_string())?;
+        let absent = self.placeholder_nodes(members).map_err(|error| error.to_string())?;
         self.change_voters(raft, ready, replaced, vec![Change::AddNodes(absent)]).await
     }
 
     /// Learners for the listed nodes that have not joined, so that status and metrics report them
     /// as down. A node replaces its placeholder when it joins.
-    fn placeholders(&self, members: &Membership) -> std::io::Result<BTreeMap<u64, BasicNode>> {
+    fn placeholder_nodes(&self, members: &Membership) -> std::io::Result<BTreeMap<u64, BasicNode>> {
         let absent = self.settings.admitted.iter().filter(|at| nodes_at(members, at).is_empty());
         absent
             .map(|at| Ok((u64::from_le_bytes(random()?).max(1), BasicNode { addr: at.clone() })))
@@ -330,7 +330,6 @@ impl<M: Machine> Inner<M> {
 
 const CHANGE_IN_PROGRESS: &str = "another membership or leader change is in progress; retry";
 
-/// The members that are recorded with this address.
 pub(super) fn nodes_at(members: &Membership, address: &str) -> BTreeSet<u64> {
     members.nodes().filter(|(_, at)| at.addr == address).map(|(node, _)| *node).collect()
 }

@@ -19,8 +19,11 @@ impl<M: Machine> Inner<M> {
             _ => return false,
         };
         // A deposed leader may have uncommitted entries that differ.
-        let is_current =
-            self.log.ends().2.is_none_or(|own| own.leader_id.term <= vote.leader_id.term);
+        let is_current = self
+            .log
+            .bounds_and_vote()
+            .2
+            .is_none_or(|own| own.leader_id.term <= vote.leader_id.term);
         let mut ids = id.into_iter().chain(entries.iter().map(|entry| entry.log_id));
         let applied = self.applied.last();
         if is_current && applied.is_some_and(|applied| ids.any(|id| contradicts(&id, &applied))) {

@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 
 /// Tracks how long writes have found no leader, so that later writes wait less.
 #[derive(Debug, Default)]
-pub(super) struct Leaderless {
+pub(super) struct NoLeaderTracker {
     /// The times of the first and the last attempt that found no leader.
     attempts: Cell<Option<(Instant, Instant)>>,
 }
 
-impl Leaderless {
+impl NoLeaderTracker {
     /// Records an attempt that found no leader. Returns true if there has been no leader for
     /// `timeout`. Resets after `timeout` without an attempt.
     fn record_attempt(&self, timeout: Duration) -> bool {
@@ -49,7 +49,7 @@ impl<M: Machine> Inner<M> {
                 Some((node, peer)) => {
                     let lost = async {
                         self.leader_lost(raft, *node, batch.0.len()).await;
-                        Err(interrupted("the leader became unreachable during the request"))
+                        Err(interrupted_error("the leader became unreachable during the request"))
                     };
                     future::or(propose_to(peer, &batch), lost).await?
                 }
@@ -78,7 +78,9 @@ impl<M: Machine> Inner<M> {
             None
         };
         let results = future::or(awaiting.outputs(&id), timeout).await;
-        results.ok_or_else(|| interrupted("the write was committed but not applied on this member"))
+        results.ok_or_else(|| {
+            interrupted_error("the write was committed but not applied on this member")
+        })
     }
 }
 
@@ -98,6 +100,6 @@ async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, Propo
     }
 }
 
-fn interrupted(reason: &str) -> ProposeError {
+fn interrupted_error(reason: &str) -> ProposeError {
     ProposeError::Interrupted(reason.into())
 }

@@ -163,7 +163,7 @@ impl<M: Machine> Inner<M> {
         let election = self.settings.timing.election;
         let target = self.successor(raft, to).await?;
         self.leadership.is_paused.set(true);
-        let last = || self.log.ends().0.index();
+        let last = || self.log.bounds_and_vote().0.index();
         let has_log = || Self::matched_index(raft, target) >= last();
         wait_until(election, || has_log() && self.applied.last().index() >= last()).await;
         if to.is_some() && !has_log() {

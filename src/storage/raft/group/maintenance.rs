@@ -173,6 +173,7 @@ impl<M: Machine> Inner<M> {
             }
             _ => usual,
         };
-        Some(upto?.min(checkpointed)).filter(|upto| Some(*upto) > self.log.ends().1.index())
+        Some(upto?.min(checkpointed))
+            .filter(|upto| Some(*upto) > self.log.bounds_and_vote().1.index())
     }
 }

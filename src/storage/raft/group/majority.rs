@@ -45,7 +45,7 @@ impl<M: Machine> Inner<M> {
         self.leader_contact.get().is_some_and(|contact| contact.term > term)
     }
 
-    /// On the leader: whether a member has responded within this time.
+    /// Whether a member has responded within the given time. Valid only on the leader.
     pub(super) fn has_responded(&self, node: u64, within: Duration) -> bool {
         node == self.identity.node
             || self.peers.last_response(node).is_some_and(|at| now() - at < within)
@@ -62,7 +62,7 @@ impl<M: Machine> Inner<M> {
             })
     }
 
-    /// The leader and a client for it, if it is this member with a quorum, or is in contact.
+    /// The leader and a client for it: this node if it has a quorum, or a recently seen leader.
     pub(super) fn leader(&self, raft: &OpenRaft<M>) -> Option<(u64, Peer)> {
         let metrics = raft.metrics();
         let leader = metrics.borrow_watched().current_leader?;
@@ -81,15 +81,16 @@ impl<M: Machine> Inner<M> {
             return pending().await;
         }
         let grace = LEADER_POLL + processing_time(bytes);
-        let lost = absent_for(grace, || self.has_quorum(raft));
+        let lost = wait_until_absent_for(grace, || self.has_quorum(raft));
         // A deposed leader learns the outcome only from its successor, which may not reach it.
         with_timeout(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
     }
 
-    /// Resolves after the leader timeout plus the processing time of `bytes` without a leader.
+    /// Resolves once there has been no leader for the leader timeout plus the time to process
+    /// `bytes`.
     pub(super) async fn no_leader(&self, raft: &OpenRaft<M>, bytes: usize) {
         let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
-        absent_for(grace, || self.leader(raft).is_some()).await;
+        wait_until_absent_for(grace, || self.leader(raft).is_some()).await;
     }
 
     /// Resolves when `leader` is no longer this member's leader, and a write of this size that was
@@ -98,15 +99,16 @@ impl<M: Machine> Inner<M> {
         // Allow a grace period, because a leader that has handed over still sends its responses.
         let grace = self.settings.timing.election_min();
         let current = || self.leader(raft).map(|(node, _)| node);
-        let unreachable = absent_for(grace + processing_time(bytes), || current() == Some(leader));
+        let unreachable =
+            wait_until_absent_for(grace + processing_time(bytes), || current() == Some(leader));
         // Once a successor is known, allow no extra time for size: later writes are waiting.
-        let replaced = absent_for(grace, || current().is_none_or(|node| node == leader));
+        let replaced = wait_until_absent_for(grace, || current().is_none_or(|node| node == leader));
         future::or(unreachable, replaced).await;
     }
 }
 
 /// Resolves when `is_present` has been false for `grace`.
-pub(super) async fn absent_for(grace: Duration, is_present: impl Fn() -> bool) {
+pub(super) async fn wait_until_absent_for(grace: Duration, is_present: impl Fn() -> bool) {
     let mut absent_since = None;
     while absent_since.is_none_or(|since| now() - since < grace) {
         sleep(LEADER_POLL).await;

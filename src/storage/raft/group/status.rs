@@ -61,9 +61,7 @@ pub struct Status {
     pub membership_index: Option<u64>,
     /// Each member's id, address, and whether it is a voter.
     pub members: Vec<(u64, String, bool)>,
-    /// Index of the last entry in the log.
     pub last_log: Option<u64>,
-    /// Index of the last entry that was applied.
     pub applied: Option<u64>,
     /// Index of the last entry in the durable checkpoint.
     pub checkpointed: Option<u64>,
@@ -80,7 +78,7 @@ impl Status {
 
 impl<M: Machine> Inner<M> {
     pub(super) fn status(&self) -> Status {
-        let (last, purged, vote) = self.log.ends();
+        let (last, purged, vote) = self.log.bounds_and_vote();
         let mut status = Status {
             state: self.state.borrow().clone(),
             role: Role::None,

@@ -42,7 +42,7 @@ impl Digests {
 
 /// Removes the parts of the totals that depend on the release that wrote a record. History rows
 /// exist in two formats, one with the content inline, so only their number is comparable.
-fn canonical(mut totals: Totals) -> Totals {
+fn canonical_totals(mut totals: Totals) -> Totals {
     totals.0.remove(&(Table::HistoryRow as u8));
     if let Some(history) = totals.0.get_mut(&(Table::History as u8)) {
         history.digest = 0;
@@ -64,7 +64,7 @@ impl<M: Machine> Applied<M> {
         executor::spawn(async move {
             // On failure the store records the error, and the group handles it.
             if let Ok(totals) = applied.write_changes(changes).await {
-                applied.digests.push(index, canonical(totals));
+                applied.digests.push(index, canonical_totals(totals));
             }
             applied.digests.in_progress.set(false);
         })
@@ -82,9 +82,9 @@ mod tests {
         inline.add(Table::History as u8, 1, 100);
         apart.add(Table::History as u8, 2, 40);
         apart.add(Table::HistoryRow as u8, 3, 60);
-        assert_eq!(canonical(inline.clone()), canonical(apart.clone()));
+        assert_eq!(canonical_totals(inline.clone()), canonical_totals(apart.clone()));
         apart.add(Table::History as u8, 4, 40);
-        assert_ne!(canonical(inline), canonical(apart));
+        assert_ne!(canonical_totals(inline), canonical_totals(apart));
     }
 
     #[test]

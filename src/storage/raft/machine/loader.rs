@@ -15,7 +15,6 @@ use nacre_shards::durable::Record;
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{Snapshot, storage};
 
-/// Loads the checkpoint into a machine.
 pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
     let read = |cursor, totals| store.state(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
@@ -25,7 +24,7 @@ pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Stor
 
 /// `state.redb` after it was opened.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedStateFile {
     pub identity: Identity,
     pub head: CheckpointMeta,
     /// True if the checkpoint's records are already loaded into the machine.
@@ -39,10 +38,10 @@ pub async fn open<M: Machine>(
     machine: &mut M,
     fresh: Identity,
     may_create: bool,
-) -> Result<Opened, StoreError> {
+) -> Result<OpenedStateFile, StoreError> {
     if !store.has_early_reader() {
         let opened = store.state(move |file| file.open(fresh, may_create, None)).await;
-        return opened.map(|(identity, head)| Opened { identity, head, is_loaded: false });
+        return opened.map(|(identity, head)| OpenedStateFile { identity, head, is_loaded: false });
     }
     let (verified, waiter) = Verified::new();
     let opening = store.state(move |file| file.open(fresh, may_create, Some(verified)));
@@ -56,7 +55,7 @@ pub async fn open<M: Machine>(
     } else {
         machine.clear();
     }
-    Ok(Opened { identity, head, is_loaded })
+    Ok(OpenedStateFile { identity, head, is_loaded })
 }
 
 /// Loads the state while the file is being opened. Returns the head that it read.
@@ -65,13 +64,12 @@ async fn read_early<M: Machine>(
     machine: &mut M,
     waiter: VerifiedWaiter,
 ) -> Result<CheckpointMeta, StoreError> {
-    let head = store.early(move |file| file.open(waiter)).await?;
-    let read = |cursor, totals| store.early(move |file| file.load(cursor, totals));
+    let head = store.run_early_open_job(move |file| file.open(waiter)).await?;
+    let read = |cursor, totals| store.run_early_open_job(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
     Ok(head)
 }
 
-/// Completes loading, after the whole checkpoint has been read.
 pub fn finish(machine: &mut impl Machine) {
     machine.finish_load();
     // The chunks were allocated and freed on different threads, so release their pages explicitly.

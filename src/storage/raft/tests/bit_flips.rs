@@ -75,7 +75,7 @@ fn verify_detects_significant_bit_flips() {
 #[test]
 fn startup_after_bit_flip_fails_or_serves_intact_data() {
     let disk = stopped_node();
-    let values = |group: &Group<Toy>| group.with(|toy| toy.values.clone());
+    let values = |group: &Group<TestMachine>| group.with(|toy| toy.values.clone());
     let intact = block_on(async {
         let group = open(&disk).await.unwrap();
         let intact = values(&group);

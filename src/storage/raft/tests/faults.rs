@@ -40,7 +40,7 @@ fn failed_fsync_rejects_writes_until_restart() {
 
 /// Asserts that acknowledged writes survive this sequence: `fail` makes an fsync fail, the node is
 /// killed and restarted on the same files, and then loses power.
-fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<Toy>)) {
+fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<TestMachine>)) {
     let files = SimFiles::default();
     let old = "o".repeat(3_000);
     let files = block_on(async {

@@ -43,7 +43,7 @@ fn set_format(files: &SimFiles, name: &str, format: u32) {
 }
 
 async fn read_history_row(
-    group: &Group<Toy>,
+    group: &Group<TestMachine>,
     key: &'static str,
 ) -> Result<Option<Bytes>, StoreError> {
     let keys = vec![Bytes::from_static(key.as_bytes())];
@@ -93,7 +93,6 @@ fn disk_only_records_are_read_on_demand() {
     }
 }
 
-/// Converts the log to the file format of earlier versions.
 fn convert_to_legacy_log(files: &SimFiles) {
     let shared = StoreContext {
         files: Arc::new(files.clone()),
@@ -147,11 +146,11 @@ fn legacy_log_conversion_survives_power_loss() {
         copy.faults(|faults| faults.calls_left = Some(calls));
         let stopped = block_on(async {
             let group = open(&copy).await;
-            let is_off = copy.is_off();
+            let is_powered_off = copy.is_powered_off();
             if let Ok(group) = group {
                 with_timeout(group.stop()).await;
             }
-            is_off
+            is_powered_off
         });
         let copy = copy.after_power_cut(&mut Seed(calls));
         block_on(async {

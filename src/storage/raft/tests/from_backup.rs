@@ -1,6 +1,6 @@
 //! Tests of creating a node from a backup.
 
-use super::toy::{Toy, set_command};
+use super::toy::{TestMachine, set_command};
 use super::{block_on, with_timeout};
 use crate::raft::files::sim::SimFiles;
 use crate::raft::from_backup::{RestoreMeta, create};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// A backup of a group with some keys: its metadata and its chunks.
 async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     let disk = Disk::start(Arc::new(SimFiles::default())).unwrap();
-    let group = Group::open(disk, Settings::default(), Toy::default()).await.unwrap();
+    let group = Group::open(disk, Settings::default(), TestMachine::default()).await.unwrap();
     let long = "v".repeat(20_000);
     for number in 0..200 {
         group.put(set_command(&[(&format!("k{number}"), &long)])).await.unwrap();
@@ -45,7 +45,8 @@ fn restored_group_has_backup_data_and_accepts_writes() {
         let identity = create(Arc::new(files.clone()), meta.clone(), whole).unwrap();
         for round in 0..2 {
             let disk = Disk::start(Arc::new(files.clone())).unwrap();
-            let group = Group::open(disk, Settings::default(), Toy::default()).await.unwrap();
+            let group =
+                Group::open(disk, Settings::default(), TestMachine::default()).await.unwrap();
             let status = group.status();
             assert_eq!((status.node, status.members.len()), (identity.node, 1));
             assert!(status.term > meta.term && status.applied > Some(meta.index));

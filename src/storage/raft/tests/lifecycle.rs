@@ -153,7 +153,7 @@ fn files_of_different_nodes_are_rejected() {
     for files in [&one, &other] {
         block_on(async { open(files).await.unwrap().stop().await });
     }
-    one.take_from(&other, "state.redb");
+    one.copy_file_from(&other, "state.redb");
     let error = block_on(async { open(&one).await.err().unwrap() });
     assert!(
         matches!(&error, StoreError::Corrupt(text) if text.contains("the same data directory"))

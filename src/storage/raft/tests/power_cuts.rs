@@ -19,7 +19,12 @@ const WRITERS: usize = 4;
 type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
-async fn run_writer(group: Group<Toy>, writer: usize, mut seed: Seed, ranges: ExpectedRanges) {
+async fn run_writer(
+    group: Group<TestMachine>,
+    writer: usize,
+    mut seed: Seed,
+    ranges: ExpectedRanges,
+) {
     loop {
         let number = {
             let mut ranges = ranges.borrow_mut();
@@ -39,7 +44,7 @@ async fn run_writer(group: Group<Toy>, writer: usize, mut seed: Seed, ranges: Ex
 }
 
 /// Writes checkpoints and purges the log while there are writers.
-async fn run_maintenance(group: Group<Toy>, writing: Rc<()>, mut seed: Seed) {
+async fn run_maintenance(group: Group<TestMachine>, writing: Rc<()>, mut seed: Seed) {
     while Rc::strong_count(&writing) > 1 {
         for _ in 0..seed.below(20) {
             CoreRuntime::sleep(Duration::from_micros(50)).await;
@@ -50,7 +55,7 @@ async fn run_maintenance(group: Group<Toy>, writing: Rc<()>, mut seed: Seed) {
     }
 }
 
-fn check(group: &Group<Toy>, ranges: &ExpectedRanges) {
+fn check(group: &Group<TestMachine>, ranges: &ExpectedRanges) {
     for (writer, (acknowledged, proposed)) in &mut *ranges.borrow_mut() {
         let number = |key: &str| {
             get(group, &format!("{writer}/{key}"))
@@ -103,11 +108,14 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
             }
             Err(error) => {
                 let has_failed = files.faults(|faults| faults.syncs_left != fails);
-                assert!(files.is_off() || has_failed, "cut {cut}: refused to start: {error}");
+                assert!(
+                    files.is_powered_off() || has_failed,
+                    "cut {cut}: refused to start: {error}"
+                );
             }
         }
         // After a failed fsync the machine may keep running, so a restart sees unsynced pages.
-        let keeps_running = !files.is_off() && cut + 1 < CUTS_PER_DISK;
+        let keeps_running = !files.is_powered_off() && cut + 1 < CUTS_PER_DISK;
         files = if keeps_running { after_kill(&files) } else { files.after_power_cut(seed) };
     }
     let group = match open(&files).await {

@@ -1,6 +1,6 @@
 //! openraft's test suite for log storage and state machines, and our additions to its contract.
 
-use super::{SimFiles, Toy, block_on, disk};
+use super::{SimFiles, TestMachine, block_on, disk};
 use crate::raft::files::Directory;
 use crate::raft::log::Log;
 use crate::raft::machine::{Applied, Applier};
@@ -14,21 +14,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-async fn build(disk: Disk) -> (Log, Applier<Toy>) {
+async fn build(disk: Disk) -> (Log, Applier<TestMachine>) {
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
     let opened = store.log(move |file| file.open(identity, false)).await.unwrap();
     let (_, head) = store.state(move |file| file.open(identity, true, None)).await.unwrap();
     let log = Log::new(store.clone(), opened, head.applied).unwrap();
-    let toy = Toy::default();
+    let toy = TestMachine::default();
     let applied = Applied::new(store, log.clone(), toy, head.applied, head.membership).unwrap();
     (log, applied.applier().await)
 }
 
 struct SimStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<Toy>> for SimStoreBuilder {
-    async fn build(&self) -> Result<((), Log, Applier<Toy>), StorageError<Types>> {
+impl StoreBuilder<Types, Log, Applier<TestMachine>> for SimStoreBuilder {
+    async fn build(&self) -> Result<((), Log, Applier<TestMachine>), StorageError<Types>> {
         let (log, applier) = build(disk(&SimFiles::default())).await;
         Ok(((), log, applier))
     }
@@ -55,8 +55,8 @@ fn a_membership_is_replicated_only_when_it_is_durable() {
 
 struct DiskStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for DiskStoreBuilder {
-    async fn build(&self) -> Result<(TempDir, Log, Applier<Toy>), StorageError<Types>> {
+impl StoreBuilder<Types, Log, Applier<TestMachine>, TempDir> for DiskStoreBuilder {
+    async fn build(&self) -> Result<(TempDir, Log, Applier<TestMachine>), StorageError<Types>> {
         let dir = TempDir::new().unwrap();
         let disk = Disk::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
         let (log, applier) = build(disk).await;

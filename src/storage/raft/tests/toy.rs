@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub const DISK_ONLY_PREFIX: &[u8] = b"past.";
 
 #[derive(Debug, Default)]
-pub struct Toy {
+pub struct TestMachine {
     pub values: BTreeMap<Bytes, Bytes>,
     /// Log positions of all commands that this instance has applied.
     pub positions: Vec<u64>,
@@ -25,7 +25,7 @@ pub fn set_command(pairs: &[(&str, &str)]) -> Bytes {
     Bytes::from(lines.join("\n"))
 }
 
-impl Machine for Toy {
+impl Machine for TestMachine {
     /// The number of keys after the command.
     type Output = u64;
 

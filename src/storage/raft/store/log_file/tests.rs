@@ -127,7 +127,6 @@ fn reports_corruption_and_drops_torn_tail() {
     assert!(message.contains("commits 29 to 29"), "{message}");
 }
 
-/// The expected contents of the log.
 #[derive(Debug, Default, Clone)]
 struct Model {
     entries: Vec<StoredEntry>,
@@ -257,7 +256,7 @@ fn acknowledged_operations_survive_power_cuts() {
                     after = check_recovered(&opened, &before, &after);
                     run_until_end(log, &mut before, &mut after, term, &mut seed);
                 }
-                Err(error) => assert!(files.is_off(), "life {run}: {error}"),
+                Err(error) => assert!(files.is_powered_off(), "life {run}: {error}"),
             }
             files = files.after_power_cut(&mut seed);
         }
