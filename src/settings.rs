@@ -60,12 +60,10 @@ pub const CORES_MAX: usize = 128;
 /// Largest number of addresses. Each one needs a listener on every core.
 pub const ADDRESSES_MAX: usize = 16;
 
-/// The input of [`Settings::read`].
 #[derive(Debug, Default)]
 pub struct Sources {
     /// The command-line flags, each as key, value and the original flag text.
     pub flags: Vec<(String, String, String)>,
-    /// Names and values of the environment variables.
     pub environment: Vec<(String, String)>,
     /// The path of the properties file, and its contents.
     pub file: Option<(PathBuf, Vec<u8>)>,
@@ -83,9 +81,7 @@ pub struct Sources {
 pub struct Settings {
     /// The modules that this node serves.
     pub function_mode: FunctionMode,
-    /// Addresses of the HTTP port.
     pub http: Vec<SocketAddr>,
-    /// Addresses of the gRPC port.
     pub grpc: Vec<SocketAddr>,
     /// Prefix of HTTP paths: empty, or with a slash at the beginning and none at the end.
     pub context_path: String,
@@ -106,7 +102,6 @@ pub struct Settings {
     pub auth: AuthSettings,
     pub config: ConfigSettings,
     pub plugins: Plugins,
-    /// The external database, if there is one.
     pub database: Option<DatabaseSettings>,
     /// `None` if the node runs alone.
     pub cluster: Option<ClusterSettings>,
@@ -118,21 +113,16 @@ pub struct Settings {
     pub address_server_list: Option<String>,
     pub tls: TlsSettings,
     pub xds: XdsSettings,
-    /// `None`: the AI registry is disabled.
     #[cfg(feature = "ai")]
     pub ai: Option<ai::AiSettings>,
-    /// `None`: no DNS.
     #[cfg(feature = "dns")]
     pub dns: Option<nacre_dns::DnsSettings>,
-    /// `None`: no Kubernetes sync.
     #[cfg(feature = "kubernetes")]
     pub kubernetes: Option<nacre_kubernetes::SyncSettings>,
-    /// `None`: no scheduled backups.
     pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
     pub inventory: Inventory,
-    /// Warnings for the log.
     pub warnings: Vec<String>,
 }
 
@@ -244,7 +234,6 @@ impl Settings {
         self.function_mode.serves(module)
     }
 
-    /// Addresses that speak gRPC.
     pub fn grpc_ports(&self) -> Vec<SocketAddr> {
         self.grpc.iter().chain(&self.xds.addresses).copied().collect()
     }
@@ -257,7 +246,6 @@ impl Settings {
         false
     }
 
-    /// Addresses of the AI registry's own port.
     pub fn registry_addresses(&self) -> &[SocketAddr] {
         #[cfg(feature = "ai")]
         if let Some(ai) = &self.ai {
@@ -323,7 +311,7 @@ impl Settings {
         let database = settings.database.as_ref();
         settings.warnings.extend(database::variable_warnings(&sources.environment, database));
         settings.warnings.append(&mut reader.warnings);
-        settings.warnings.extend(ignored::inactive(&settings));
+        settings.warnings.extend(ignored::inactive_key_warnings(&settings));
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
     }
 
@@ -342,7 +330,6 @@ impl Settings {
     }
 }
 
-/// The error for a file with an invalid format.
 pub fn file_error(path: &Path, reason: &str) -> SettingError {
     SettingError {
         key: String::new(),
@@ -594,7 +581,7 @@ impl Reader<'_> {
     }
 
     fn push_error(&mut self, mut error: SettingError) {
-        if self.layers.is_joined(&error.origin) {
+        if self.layers.has_joined_line(&error.origin) {
             error.value = NOT_SHOWN.to_owned();
             error.reason = "invalid value: a trailing backslash joins the next setting".to_owned();
         }
