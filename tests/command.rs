@@ -47,7 +47,6 @@ impl Sandbox {
     }
 }
 
-/// A running server; killed on drop if it still runs.
 struct Server {
     child: Process,
     log: BufReader<std::process::ChildStderr>,

@@ -95,7 +95,7 @@ on_both! {
     a_stalled_database_times_out_and_recovers
     logins_work_after_a_late_database
     names_are_compared_exactly
-    no_author_hides_a_change_from_history
+    history_lists_changes_regardless_of_author_name
 }
 
 /// MySQL only: PostgreSQL's client library already tries every address.

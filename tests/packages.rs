@@ -56,7 +56,6 @@ fn build_package(script: &str, dir: &Directory) -> PathBuf {
     PathBuf::from(printed.lines().last().expect("its path"))
 }
 
-/// Repacks the package with an older version number.
 fn repack_as_older(package: &Path, dir: &Path) {
     let files = dir.join("files");
     run(Command::new("dpkg-deb").arg("-R").args([package, &files]));

@@ -77,7 +77,7 @@ judged! {
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_an_outage_it_noticed;
+        reregisters_after_a_detected_outage;
     rust_0_8_3 is "rust-0.8.3" (slow):
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe

@@ -10,7 +10,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// The nice value of background threads.
 const BACKGROUND_NICE: &str = "10";
 
 /// Maximum number of config exports to run until a thread with `BACKGROUND_NICE` appears.
@@ -19,7 +18,6 @@ const EXPORTS_MAX: usize = 100;
 /// System calls that container engines block by default and `seccomp/nacre.json` allows.
 const IO_URING_CALLS: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_uring_setup"];
 
-/// The exit code when the host lacks something that the server needs.
 const EXIT_UNSUPPORTED_HOST: i32 = 4;
 
 fn tuning_file(file: &str) -> PathBuf {

@@ -61,7 +61,7 @@ impl DataDir {
         });
     }
 
-    fn tool(&self, arguments: &[&str]) -> Output {
+    fn run_command(&self, arguments: &[&str]) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_nacre"));
         command.env_clear().args(arguments).arg("--data").arg(&self.0);
         command.output().expect("the command runs")
@@ -84,16 +84,16 @@ fn intact_directory_verifies_and_is_not_modified() {
     data.run_node();
     let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.0.join(DIR).join(name)));
     let before = read().map(Result::unwrap);
-    let verified = data.tool(&["verify"]);
+    let verified = data.run_command(&["verify"]);
     assert_eq!(verified.status.code(), Some(0), "{}", output_text(&verified));
     assert!(output_text(&verified).contains("100 records"), "{}", output_text(&verified));
-    let inspected = data.tool(&["inspect", "--json"]);
+    let inspected = data.run_command(&["inspect", "--json"]);
     assert_eq!(inspected.status.code(), Some(0), "{}", output_text(&inspected));
     let report: serde_json::Value = serde_json::from_slice(&inspected.stdout).unwrap();
     assert_eq!(report["log"]["commands"], 100);
     assert_eq!(report["state"]["families"]["config"]["records"], 100);
     assert_eq!(report["state"]["applied"], report["log"]["last"]);
-    assert!(output_text(&data.tool(&["inspect"])).contains("commands: 100"));
+    assert!(output_text(&data.run_command(&["inspect"])).contains("commands: 100"));
     assert_eq!(read().map(Result::unwrap), before, "looking changes nothing");
 }
 
@@ -110,13 +110,13 @@ fn corrupt_byte_is_reported_with_its_file() {
         let mut flipped = original.clone();
         flipped[at + 100] ^= 4;
         fs::write(&path, &flipped).unwrap();
-        let verified = data.tool(&["verify"]);
+        let verified = data.run_command(&["verify"]);
         assert_eq!(verified.status.code(), Some(1), "{}", output_text(&verified));
         assert!(output_text(&verified).contains(name), "{}", output_text(&verified));
         assert!(output_text(&verified).contains("What to do"), "{}", output_text(&verified));
         fs::write(&path, &original).unwrap();
     }
-    assert_eq!(data.tool(&["verify"]).status.code(), Some(0));
+    assert_eq!(data.run_command(&["verify"]).status.code(), Some(0));
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn garbage_is_reported_without_a_crash() {
     half[4_096..].copy_from_slice(&noise[4_096..]);
     for bytes in [&noise[..], &half, &original[..original.len() / 2], &original[..100], b""] {
         fs::write(&path, bytes).unwrap();
-        let verified = data.tool(&["verify"]);
+        let verified = data.run_command(&["verify"]);
         assert_eq!(verified.status.code(), Some(1), "{}", output_text(&verified));
         assert!(output_text(&verified).contains("state.redb"), "{}", output_text(&verified));
     }
@@ -139,15 +139,15 @@ fn garbage_is_reported_without_a_crash() {
 #[test]
 fn missing_or_locked_directory_exits_with_2() {
     let data = DataDir::new("none");
-    assert_eq!(data.tool(&["verify"]).status.code(), Some(2), "no directory");
+    assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no directory");
     assert!(!data.0.exists(), "and none is made");
     fs::create_dir_all(&data.0).unwrap();
-    assert_eq!(data.tool(&["verify"]).status.code(), Some(2), "no files");
+    assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no files");
     data.run_node();
     let lock = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
-    let rejected = data.tool(&["inspect"]);
+    let rejected = data.run_command(&["inspect"]);
     assert_eq!(rejected.status.code(), Some(2));
     assert!(output_text(&rejected).contains("in use"), "{}", output_text(&rejected));
     drop(lock);
-    assert_eq!(data.tool(&["inspect"]).status.code(), Some(0));
+    assert_eq!(data.run_command(&["inspect"]).status.code(), Some(0));
 }

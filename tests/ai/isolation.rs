@@ -256,7 +256,7 @@ fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
         |http: &Http| http.grpc().call("ServiceListRequest", list.clone())["serviceNames"].clone();
     assert_eq!([&other, &owner].map(names), [json!(["open"]), json!(["hidden::1", "open"])]);
 
-    // The instance on port 1 outlives the server.
+    // The instance on port 1 stays registered after the MCP server is deleted.
     owner.delete("/v3/admin/ai/mcp", &scope[..2]).data();
     let lists =
         |http: &Http| http.get("/v1/ns/instance/list", &service).text().contains("127.0.0.1");

@@ -68,7 +68,6 @@ fn endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u1
     grpc.call("McpServerEndpointRequest", request)
 }
 
-/// Extracts the field `member` from each item of an array.
 pub fn column(items: &Value, member: &str) -> Value {
     items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }

@@ -3,6 +3,7 @@
 mod archives;
 mod cli;
 
+use crate::ai::mcp::column;
 use crate::ai::support::*;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -62,11 +63,6 @@ fn publish(http: &Http, name: &str, files: &[(&str, &[u8])]) {
 
 fn set_public(http: &Http, name: &str) {
     http.put(&path("scope"), &[("skillName", name), ("scope", "PUBLIC")]).data();
-}
-
-/// Extracts the field `member` from each item of an array.
-fn column(items: &Value, member: &str) -> Value {
-    items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }
 
 #[test]

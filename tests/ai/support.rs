@@ -229,7 +229,6 @@ impl Http {
         self.with_header("casMd5", md5.as_str().unwrap_or("none")).post(STORAGE, &fields).data();
     }
 
-    /// The value of a series in the node's metrics.
     pub fn metric(&self, series: &str) -> u64 {
         let reply = self.get("/metrics", &[]);
         let value =
@@ -237,7 +236,6 @@ impl Http {
         value.unwrap_or_else(|| panic!("no series {series}")).parse().expect("a count")
     }
 
-    /// Opens a gRPC connection for the AI module with this client's credentials.
     pub fn grpc(&self) -> Grpc {
         let mut profile = Profile::module("ai");
         profile.headers.extend(self.headers.iter().cloned());

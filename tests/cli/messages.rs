@@ -8,7 +8,6 @@ use nacre_testkit::wait::until;
 
 const PASSWORD: &str = "correct-horse-battery";
 
-/// Returns a CLI that runs local commands on the server's data directory.
 fn local_cli(server: &Server) -> Cli {
     Cli::new(&server.address()).with("NACRE_DATA", server.home().join("data").to_str().unwrap())
 }

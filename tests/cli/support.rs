@@ -20,7 +20,6 @@ pub struct Output {
     pub stderr: String,
 }
 
-/// A running command; killed when dropped.
 pub struct RunningCommand {
     child: Process,
     logs: Directory,
@@ -114,7 +113,6 @@ impl RunningCommand {
         until(text, || self.output().stdout.contains(text));
     }
 
-    /// Waits for the exit code.
     pub fn code(&mut self) -> Option<i32> {
         until(&self.line, || self.child.try_wait().unwrap().is_some());
         self.child.wait().unwrap().code()

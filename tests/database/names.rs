@@ -64,7 +64,7 @@ pub fn names_are_compared_exactly(engine: &mut Engine) {
     assert_eq!(engine.sql("SELECT role FROM roles"), ["Ops"]);
 }
 
-pub fn no_author_hides_a_change_from_history(engine: &mut Engine) {
+pub fn history_lists_changes_regardless_of_author_name(engine: &mut Engine) {
     let node = node(engine, &[]);
     let authors =
         ["nacos_namespace_migrate", "nacos_namespace_migrate%20", "NACOS_namespace_migrate"];

@@ -136,7 +136,6 @@ fn headers_interoperate_with_h2_in_both_directions() {
     }
 }
 
-/// Echoes messages; returns when the client closes the connection.
 async fn serve_echo(mut io: DuplexStream) {
     let mut codec = Codec::new(limits());
     let mut connection = Connection::new(0);

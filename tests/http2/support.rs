@@ -92,7 +92,6 @@ pub fn window_update(stream: u32, increment: u32) -> Vec<u8> {
     frame(WINDOW_UPDATE, 0, stream, &increment.to_be_bytes())
 }
 
-/// A gRPC service that records its events.
 #[derive(Default)]
 pub struct RecordingService {
     pub events: Vec<String>,

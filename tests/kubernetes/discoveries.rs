@@ -1,6 +1,6 @@
 //! `ServiceDiscovery` resources of `nacos-controller`.
 
-use crate::kubernetes::outgoing::{published, register};
+use crate::kubernetes::outgoing::{exported_addresses, register};
 use crate::kubernetes::support::{
     DISCOVERIES, Namespace, SERVICES, addresses_in, instance_list_in, request_ok, service, until,
     wait_for_alert,
@@ -44,9 +44,9 @@ fn deleted_imported_service_is_not_republished_to_kubernetes() {
     kube.delete(SERVICES, "orders");
     until("its instances are removed", || orders().is_empty());
     register(&node, "later", "192.0.2.9");
-    until("a later change is published", || published(&kube, "later") == ["192.0.2.9"]);
+    until("a later change is published", || exported_addresses(&kube, "later") == ["192.0.2.9"]);
     register(&node, "zulu", "192.0.2.9");
-    until("the next one is published", || published(&kube, "zulu") == ["192.0.2.9"]);
+    until("the next one is published", || exported_addresses(&kube, "zulu") == ["192.0.2.9"]);
     kube.add(SERVICES, "orders", service());
     until("the new Service is imported", || orders().len() == 1);
 }

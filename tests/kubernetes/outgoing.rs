@@ -31,7 +31,7 @@ fn deregister(node: &Server, service: &str, ip: &str) {
 }
 
 /// The addresses in the slices of a Service.
-pub fn published(kube: &Namespace, name: &str) -> Vec<String> {
+pub fn exported_addresses(kube: &Namespace, name: &str) -> Vec<String> {
     let slices = kube.list(SLICES);
     let is_own = |slice: &&Value| slice["metadata"]["labels"]["kubernetes.io/service-name"] == name;
     let endpoints = slices.iter().filter(is_own).flat_map(|slice| slice["endpoints"].as_array());
@@ -45,7 +45,7 @@ fn instances_become_endpoints_and_are_removed() {
     let Some(kube) = Namespace::create() else { return };
     let mut node = kube.start(&[PUBLISH, "enabled=true", "namespaces=NS=prod"]);
     let has = |expected: &[&str]| {
-        until(&format!("{expected:?}"), || published(&kube, "order-service") == expected);
+        until(&format!("{expected:?}"), || exported_addresses(&kube, "order-service") == expected);
     };
     register(&node, "Order.Service", "192.0.2.2");
     register(&node, "Order.Service", "192.0.2.1");
@@ -62,7 +62,7 @@ fn instances_become_endpoints_and_are_removed() {
     let metadata = kube.get(SLICES, SLICE)["metadata"].take();
     assert_eq!(metadata["labels"]["team"], "shop");
     assert_eq!(metadata["annotations"], added["annotations"]);
-    // Drift is repaired.
+    // Changes made in Kubernetes while the node is down are reverted.
     node.kill();
     kube.patch(SLICES, SLICE, &json!({"endpoints": []}));
     node.start_again();
@@ -110,7 +110,7 @@ fn objects_of_other_owners_are_never_changed() {
     for service in ["orders", "users", "mine"] {
         register(&node, service, "192.0.2.9");
     }
-    until("its own service is published", || published(&kube, "mine") == ["192.0.2.9"]);
+    until("its own service is published", || exported_addresses(&kube, "mine") == ["192.0.2.9"]);
     for name in ["orders", "users"] {
         until(name, || kube.has_problem(&node, name, "error"));
     }
@@ -123,15 +123,15 @@ fn a_service_that_a_user_takes_over_is_not_deleted() {
     let Some(kube) = Namespace::create() else { return };
     let node = kube.start(&[PUBLISH]);
     register(&node, "orders", "192.0.2.1");
-    until("it is published", || published(&kube, "orders").len() == 1);
+    until("it is published", || exported_addresses(&kube, "orders").len() == 1);
     let spec = json!({"selector": {"app": "orders"}, "ipFamilyPolicy": "SingleStack", "ipFamilies": ["IPv4"]});
     kube.patch(SERVICES, "orders", &json!({ "spec": spec }));
     let taken_over = kube.get(SERVICES, "orders");
-    until("nacre withdraws its slices", || published(&kube, "orders").is_empty());
+    until("nacre withdraws its slices", || exported_addresses(&kube, "orders").is_empty());
     deregister(&node, "orders", "192.0.2.1");
     request_ok(&node, "DELETE", "ns/service?namespaceId=prod&serviceName=orders");
     register(&node, "zulu", "192.0.2.9");
-    until("a later change is published", || published(&kube, "zulu").len() == 1);
+    until("a later change is published", || exported_addresses(&kube, "zulu").len() == 1);
     assert_eq!(kube.get(SERVICES, "orders"), taken_over);
 }
 
@@ -141,11 +141,11 @@ fn name_collisions_are_reported_and_host_names_are_not_published() {
     let node = kube.start(&[PUBLISH]);
     register(&node, "a-host", "localhost");
     register(&node, "order.api", "192.0.2.1");
-    until("the first is published", || published(&kube, "order-api") == ["192.0.2.1"]);
+    until("the first is published", || exported_addresses(&kube, "order-api") == ["192.0.2.1"]);
     register(&node, "order_api", "192.0.2.2");
     until("the log names it", || node.log_tail().contains("published: DEFAULT_GROUP@@order_api"));
     until("the metrics name it", || kube.has_problem(&node, "order-api", "error"));
-    assert_eq!(published(&kube, "order-api"), ["192.0.2.1"]);
+    assert_eq!(exported_addresses(&kube, "order-api"), ["192.0.2.1"]);
     assert!(kube.get(SERVICES, "a-host").is_null());
 }
 
@@ -155,7 +155,7 @@ fn wiped_node_deletes_no_service_without_confirmation() {
     let mut node = kube.start(&[PUBLISH]);
     for name in ["orders", "users"] {
         register(&node, name, "192.0.2.1");
-        until(name, || published(&kube, name).len() == 1);
+        until(name, || exported_addresses(&kube, name).len() == 1);
     }
     node.kill();
     let before = (kube.list(SERVICES), kube.list(SLICES));

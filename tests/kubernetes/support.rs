@@ -92,7 +92,6 @@ impl Namespace {
         self.api.create(&self.path(kind), &object);
     }
 
-    /// Applies a JSON merge patch.
     pub fn patch(&self, kind: Kind, name: &str, patch: &Value) {
         let path = format!("{}/{name}", self.path(kind));
         let (status, body) = self.api.request("PATCH", &path, Some(patch));

@@ -24,7 +24,7 @@ const ROUNDS: usize = 6;
 /// The configs that all writers edit.
 const SHARED_IDS: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
 
-/// Killed when dropped.
+/// A running `nacre bridge`; killed on drop.
 struct Bridge(Child);
 
 impl Drop for Bridge {

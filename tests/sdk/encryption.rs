@@ -35,7 +35,7 @@ fn build_plugin() -> Directory {
 }
 
 /// Sends a request for the config and returns the response body.
-fn over_http(server: &Server, method: &str, more: &str) -> String {
+fn config_request(server: &Server, method: &str, more: &str) -> String {
     let path = format!("/nacos/v1/cs/configs?dataId={DATA_ID}&group={GROUP}{more}");
     send(server, method, &path).text().to_owned()
 }
@@ -51,7 +51,7 @@ fn encrypted_configs_round_trip_between_http_and_java() {
 
     with_plugin.listen(DATA_ID);
     let escaped: String = SECRET.bytes().map(|byte| format!("%{byte:02X}")).collect();
-    assert_eq!(over_http(&server, "POST", &format!("&content={escaped}")), "true");
+    assert_eq!(config_request(&server, "POST", &format!("&content={escaped}")), "true");
     with_plugin.wait_content(DATA_ID, Some(SECRET));
     assert_eq!(with_plugin.get(DATA_ID).as_deref(), Some(SECRET));
     let stored = without_plugin.get(DATA_ID).expect("the stored text");
@@ -59,12 +59,12 @@ fn encrypted_configs_round_trip_between_http_and_java() {
 
     let other = format!("{SECRET}# by Java\n");
     with_plugin.publish(DATA_ID, &other);
-    assert_eq!(over_http(&server, "GET", ""), other);
+    assert_eq!(config_request(&server, "GET", ""), other);
     assert_ne!(without_plugin.get(DATA_ID).as_deref(), Some(&*other), "it is stored encrypted");
 
     // A client without the plugin writes and reads plaintext, as with a Nacos server without one.
     without_plugin.publish(DATA_ID, SECRET);
     assert_eq!(without_plugin.get(DATA_ID).as_deref(), Some(SECRET));
-    assert_eq!(over_http(&server, "GET", ""), SECRET);
+    assert_eq!(config_request(&server, "GET", ""), SECRET);
     assert_eq!(with_plugin.get(DATA_ID).as_deref(), Some(SECRET));
 }

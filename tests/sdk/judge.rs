@@ -92,7 +92,6 @@ pub fn is_rust(sdk: &str) -> bool {
     sdk.contains("rust")
 }
 
-/// The directory of an SDK's built driver.
 pub fn driver_dir(sdk: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk)
 }
@@ -109,14 +108,12 @@ pub struct SdkDriver {
 }
 
 impl SdkDriver {
-    /// Starts the SDK and connects it to `server`.
     pub fn connect(sdk: &str, server: &Server) -> Self {
         let mut driver = Self::start(sdk);
         driver.call_ok("connect", json!({"server": server.address()}));
         driver
     }
 
-    /// Starts the SDK and connects it to `server` with credentials.
     pub fn connect_as(sdk: &str, server: &Server, username: &str, password: &str) -> Self {
         let mut driver = Self::start(sdk);
         driver.add_client(server, username, password);
@@ -205,7 +202,6 @@ impl SdkDriver {
         self.call_ok("register", instance_request(service, instance));
     }
 
-    /// Registers an instance. Returns the SDK's error if it is rejected.
     pub fn try_register(&mut self, service: &str, instance: &Instance) -> Result<(), String> {
         self.call("register", instance_request(service, instance)).map(drop)
     }

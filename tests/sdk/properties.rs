@@ -146,7 +146,7 @@ pub fn redoes_after_restart(sdk: &str) {
 /// 2.0.11 needs that: it treats the 301 that every server returns for the HealthCheck of an unknown
 /// connection as success. So it misses a restart between two of its checks, 5 s apart, until the
 /// application's next call.
-pub fn redoes_after_an_outage_it_noticed(sdk: &str) {
+pub fn reregisters_after_a_detected_outage(sdk: &str) {
     check_redo(sdk, SdkDriver::wait_for_outage);
 }
 

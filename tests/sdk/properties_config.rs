@@ -10,7 +10,6 @@ use nacre_testkit::http::{get_json, metric};
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::Server;
 
-/// Lowercase hex MD5 of the content "one".
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 /// An address that no SDK in these tests reports.
 const OTHER_IP: &str = "192.0.2.77";
@@ -48,7 +47,7 @@ pub fn run_on(sdk: &str, mut server: Server) {
 
     server.kill();
     if sdk == "python-2.0.11" {
-        // See `properties::redoes_after_an_outage_it_noticed`.
+        // See `properties::reregisters_after_a_detected_outage`.
         clients.writer.wait_for_outage();
         clients.listener.wait_for_outage();
     }
@@ -238,8 +237,8 @@ fn other_client(server: &Server) -> OtherClient {
 
 impl OtherClient {
     fn call(&self, kind: &str, body: &Value) -> Value {
-        let response = self.0.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
-        response.json().expect("answers are JSON")
+        let response = self.0.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response");
+        response.json().expect("a JSON response")
     }
 
     fn get(&self, data_id: &str) -> Option<String> {

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::sdk::judge::{GROUP, Instance, Instances, SdkDriver, instance_set};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::Server;
+use nacre_testkit::wait::until;
 
 /// A little more than twice the time after which an instance without heartbeats is unhealthy.
 const HEARTBEAT_DURATION: Duration = Duration::from_secs(35);
@@ -63,12 +64,7 @@ pub fn is_notified_by_datagram(sdk: &str) {
     provider.register("orders", &first);
     consumer.wait_push("orders", &instance_set(&[&first]));
     let series = r#"nacre_datagrams_total{outcome="acknowledged"}"#;
-    let acknowledged = || metric(&server, series).unwrap_or_default();
-    let deadline = Instant::now() + nacre_testkit::wait::WAIT;
-    while acknowledged() < 1.0 {
-        assert!(Instant::now() < deadline, "{sdk} acknowledged no datagram");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    until("a datagram is acknowledged", || metric(&server, series) >= Some(1.0));
 }
 
 /// Heartbeats keep an instance healthy beyond its expiry timeout.
@@ -161,12 +157,7 @@ pub fn config_operations_work(sdk: &str) {
 }
 
 fn wait_for_long_poll(server: &Server) {
-    let deadline = Instant::now() + nacre_testkit::wait::WAIT;
-    let is_pending = || metric(server, "nacre_config_long_polls") == Some(1.0);
-    while !is_pending() {
-        assert!(Instant::now() < deadline, "nobody polls");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("a long poll is held", || metric(server, "nacre_config_long_polls") == Some(1.0));
 }
 
 /// After the server was killed and started again, heartbeats restore the registered instances.

@@ -14,12 +14,10 @@ const SDK: &str = "go-2.3.2";
 
 const START_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 
-/// A running proxy; killed when dropped.
 struct Proxy {
     _child: Process,
     /// The HTTP port for SDKs; their gRPC port is 1000 higher.
     port: u16,
-    /// The port of the typed API.
     typed: u16,
     _home: Directory,
 }

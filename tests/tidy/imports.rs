@@ -57,7 +57,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The directories of the crates that make up the server.
 fn crates(sources: &[Source]) -> Vec<&str> {
     let roots = sources.iter().filter_map(|source| source.path.strip_suffix("/lib.rs"));
     roots.filter(|root| root.starts_with("src") || root.starts_with("shards")).collect()

@@ -39,10 +39,10 @@ fn listed_files(text: &str) -> Vec<String> {
 fn entry_exists(dir: &Path, name: &str) -> bool {
     let module_file = dir.with_extension("rs");
     module_file.file_name().is_some_and(|module_file| module_file == name) && module_file.exists()
-        || ["", "src"].iter().any(|below| is_in(&dir.join(below), name))
+        || ["", "src"].iter().any(|below| exists_in(&dir.join(below), name))
 }
 
-fn is_in(dir: &Path, name: &str) -> bool {
+fn exists_in(dir: &Path, name: &str) -> bool {
     let (before, after) = name.rsplit_once('/').unwrap_or(("", name));
     if after.is_empty() {
         return dir.join(before).is_dir();

@@ -7,7 +7,6 @@ use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
-/// The directory of `Lookup.java` and `lookup.c`.
 const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
 
 /// A generous timeout that only guards against hangs.

@@ -78,7 +78,7 @@ fn query(client: &Client, token: &str, namespace: &str) -> String {
     let body = json!({ "dataId": "d", "group": "G", "tenant": namespace }).to_string();
     let headers = [("accessToken", token)];
     let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &headers);
-    let response: Value = response.expect("an answer").json().expect("JSON");
+    let response: Value = response.expect("a response").json().expect("JSON");
     response["message"].as_str().unwrap_or_default().to_owned()
 }
 

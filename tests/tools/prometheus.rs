@@ -81,7 +81,6 @@ fn promtool_accepts_the_metrics() {
     assert!(!output.is_empty(), "the other page has Nacos' names, too");
 }
 
-/// A Prometheus server; killed on drop.
 pub struct Prometheus {
     child: Process,
     port: u16,

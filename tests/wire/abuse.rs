@@ -38,7 +38,7 @@ fn closed_series(reason: &str) -> String {
 fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     // Use two shards, so that the warm-up reaches the buffers of all of them.
     let server = Server::start_with(&["-D", "nacre.shards=2"]);
-    let honest = HonestClient::start(&server);
+    let honest = WellBehavedClient::start(&server);
     let alone = honest.p99_latency(Duration::from_millis(500));
     let attack = |_| time_until_closed(&server, opening, &flood);
     let mut after: Vec<_> = (0..WARMUP_ATTACKS).map(attack).collect();
@@ -87,13 +87,13 @@ fn has_ended(peer: &mut RawPeer) -> bool {
 }
 
 /// A well-behaved client that sends health checks continuously.
-struct HonestClient {
+struct WellBehavedClient {
     stopped: Arc<AtomicBool>,
     latencies: std::sync::mpsc::Receiver<Duration>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
-impl HonestClient {
+impl WellBehavedClient {
     fn start(server: &Server) -> Self {
         let client = client(server);
         let stopped = Arc::new(AtomicBool::new(false));
@@ -122,7 +122,7 @@ impl HonestClient {
     }
 }
 
-impl Drop for HonestClient {
+impl Drop for WellBehavedClient {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::Relaxed);
         let served = self.thread.take().expect("joined once").join();

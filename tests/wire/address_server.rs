@@ -9,7 +9,6 @@ use nacre_testkit::server::Server;
 
 const NODES_PATH: &str = "/nacos/v1/as/nodes";
 
-/// Sends a request and returns the status and the body.
 fn request(server: &Server, method: &str, target: &str) -> (u16, String) {
     let response = send(server, method, target);
     (response.status, response.text().to_owned())

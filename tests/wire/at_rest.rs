@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// Must not appear on disk in plaintext.
+/// A config content that must not appear on disk in plaintext.
 const SECRET: &str = "a-very-secret-password";
 
 /// A mock KMS that "encrypts" by adding a numeric key, so ciphertexts of different keys differ.

@@ -38,7 +38,6 @@ impl AuthServer {
         send(&self.server, method, target, form, token)
     }
 
-    /// Sends a request as administrator; it must succeed.
     pub fn admin_ok(&self, method: &str, target: &str, form: &str) {
         let response = self.send(method, target, form, &self.admin);
         assert_eq!(response.status, 200, "{method} {target}: {}", response.text());

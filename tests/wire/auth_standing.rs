@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 
-/// Number of reader connections per test.
 const CONNECTIONS: usize = 4;
 const SERVICE_PUSH: &str = "NotifySubscriberRequest";
 const CONFIG_PUSH: &str = "ConfigChangeNotifyRequest";

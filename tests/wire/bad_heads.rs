@@ -34,7 +34,6 @@ impl RawRequest {
         http
     }
 
-    /// Sends the bytes on a new connection and returns the response.
     pub fn send(server: &Server, bytes: &[u8]) -> Option<Response> {
         Self::begin(server, bytes).response()
     }

@@ -70,7 +70,7 @@ impl Values {
         Self { random: Random::new(seed), texts }
     }
 
-    fn texts(&mut self) -> Vec<String> {
+    fn boundary_strings(&mut self) -> Vec<String> {
         pick(&mut self.random, &self.texts, 3)
     }
 

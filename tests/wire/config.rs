@@ -10,13 +10,12 @@ const NOTIFY: &str = "ConfigChangeNotifyRequest";
 const FUZZY_SYNC: &str = "ConfigFuzzyWatchSyncRequest";
 const FUZZY_CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
-/// Connects a config client that reports `ip` as its address.
 fn client_with_ip(server: &Server, ip: &str) -> Client {
     client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::module("config") })
 }
 
 fn call_json(client: &Client, kind: &str, body: Value) -> Value {
-    call(client, kind, &body).json().expect("answers are JSON")
+    call(client, kind, &body).json().expect("a JSON response")
 }
 
 /// Publishes a config; `more` holds extra request fields.

@@ -356,7 +356,7 @@ fn grpc_and_http_listeners_are_listed() {
         assert_eq!(other["listenersStatus"], json!({}));
     }
     send_ok(&server, "DELETE", &format!("{CONFIGS}?dataId=who-listens&group=G"));
-    assert_eq!(pending.response().expect("told").text(), "who-listens%02G%01\n");
+    assert_eq!(pending.response().expect("a push").text(), "who-listens%02G%01\n");
 }
 
 #[test]

@@ -58,7 +58,7 @@ pub const LONG_POLL: &str = "Long-Pulling-Timeout: 30000\r\n";
 pub const LONG_POLLS_GAUGE: &str = "nacre_config_long_polls";
 
 fn poll_once(server: &Server, records: &str, headers: &str) -> Response {
-    send_poll(server, records, headers).response().expect("an answer")
+    send_poll(server, records, headers).response().expect("a response")
 }
 
 #[test]
@@ -207,14 +207,18 @@ fn long_poll_returns_immediately_or_on_change() {
     let mut pending = send_poll(&server, &pending, LONG_POLL);
     until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     publish_ok(&server, "http_poll_2", "new");
-    let response = pending.response().expect("told");
+    let response = pending.response().expect("a push");
     assert_eq!(response.text(), "http_poll_2%02G%01\n", "that one and no other");
     // The connection stays usable.
     assert_eq!(pending.request("GET", &target("http_poll_2", "")).text(), "new");
     let mut pending = send_poll(&server, &current, LONG_POLL);
     until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     send_ok(&server, "DELETE", &target("http_poll", ""));
-    assert_eq!(pending.response().expect("told").text(), "http_poll%02G%01\n", "gone is a change");
+    assert_eq!(
+        pending.response().expect("a push").text(),
+        "http_poll%02G%01\n",
+        "gone is a change"
+    );
 }
 
 /// Needs its own server: the gauge counts the polls of all tests.
@@ -229,7 +233,7 @@ fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     until_metric(&server, LONG_POLLS_GAUGE, 3.0);
     drop(disconnected);
     until("who left is forgotten", || metric(&server, LONG_POLLS_GAUGE) == 2.0);
-    let response = shortest.response().expect("an answer");
+    let response = shortest.response().expect("a response");
     assert_eq!((response.status, response.text()), (200, ""));
     assert_lasted(started_at.elapsed(), Duration::from_secs(10));
     server.send_sigterm();
@@ -272,7 +276,7 @@ fn http_and_grpc_share_the_same_configs() {
     until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     let body = json!({"dataId": "http_both", "group": "G", "tenant": "", "content": "over gRPC"});
     call(&client, "ConfigPublishRequest", &body);
-    assert_eq!(pending.response().expect("told").text(), "http_both%02G%02public%01\n");
+    assert_eq!(pending.response().expect("a push").text(), "http_both%02G%02public%01\n");
     assert_eq!(content(&server, "http_both").as_deref(), Some("over gRPC"));
     let body = json!({"dataId": "http_both", "group": "G", "tenant": ""});
     call(&client, "ConfigRemoveRequest", &body);
@@ -383,7 +387,7 @@ fn content_is_limited_to_exactly_10_mib() {
     let head = format!("POST {CONFIGS} HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n");
     let mut http = RawConnection::connect(&server);
     http.send(head.as_bytes());
-    assert_eq!(http.response().expect("an answer").status, 413);
+    assert_eq!(http.response().expect("a response").status, 413);
 }
 
 #[test]

@@ -424,7 +424,7 @@ fn expired_deadline_returns_deadline_exceeded() {
 /// measured, because the kernel acknowledges a connection's first segments immediately anyway.
 const NAGLE_CALLS: u32 = 200;
 const NAGLE_MEASURED: usize = 100;
-/// Half of the kernel's minimum delayed-ACK timeout.
+/// Limit of the median latency: half of the kernel's minimum delayed-ACK timeout.
 const NAGLE_MEDIAN_MAX: Duration = Duration::from_millis(20);
 
 #[test]

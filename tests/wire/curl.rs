@@ -21,7 +21,6 @@ use Expected::{Json, Rejection, Text};
 /// An example and its expected response. The examples of one list are run in order.
 type Example = (&'static str, Expected);
 
-/// Status and body.
 type Reply = (u16, String);
 
 fn run_curl(server: &Server, example: &str, extra_args: &str) -> Reply {
@@ -41,16 +40,19 @@ pub fn has_curl() -> bool {
 }
 
 /// Whether `actual` contains all of `expected`.
-fn includes(actual: &Value, expected: &Value) -> bool {
+fn contains_json(actual: &Value, expected: &Value) -> bool {
     match (actual, expected) {
         (Value::Object(actual), Value::Object(expected)) => {
             expected.iter().all(|(key, expected)| {
-                actual.get(key).is_some_and(|actual| includes(actual, expected))
+                actual.get(key).is_some_and(|actual| contains_json(actual, expected))
             })
         }
         (Value::Array(actual), Value::Array(expected)) => {
             actual.len() == expected.len()
-                && actual.iter().zip(expected).all(|(actual, expected)| includes(actual, expected))
+                && actual
+                    .iter()
+                    .zip(expected)
+                    .all(|(actual, expected)| contains_json(actual, expected))
         }
         _ => actual == expected,
     }
@@ -61,7 +63,7 @@ fn assert_reply(example: &str, (status, body): &Reply, expected: &Expected) {
         Text(text) => *status == 200 && body == text,
         Json(pattern) => {
             let actual = serde_json::from_str(body).unwrap_or_default();
-            *status == 200 && includes(&actual, pattern)
+            *status == 200 && contains_json(&actual, pattern)
         }
         Rejection(pattern, part) => status == pattern && body.contains(part),
     };
@@ -69,7 +71,7 @@ fn assert_reply(example: &str, (status, body): &Reply, expected: &Expected) {
 }
 
 /// <https://nacos.io/docs/v1/open-api>: configuration.
-fn v1_config() -> Vec<Example> {
+fn v1_config_examples() -> Vec<Example> {
     vec![
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=nacos.example&\
@@ -121,8 +123,7 @@ fn v1_config() -> Vec<Example> {
     ]
 }
 
-/// Examples of the v1 open API: instances and heartbeats.
-fn v1_instances() -> Vec<Example> {
+fn v1_instance_examples() -> Vec<Example> {
     vec![
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v1/ns/instance?port=8848&healthy=true&\
@@ -187,8 +188,7 @@ fn v1_instances() -> Vec<Example> {
     ]
 }
 
-/// Examples of the v1 open API: services, switches, namespaces.
-fn v1_services() -> Vec<Example> {
+fn v1_service_examples() -> Vec<Example> {
     vec![
         (
             "curl -X POST '127.0.0.1:8848/nacos/v1/ns/service?serviceName=nacos.test.4&\
@@ -252,7 +252,7 @@ fn v1_services() -> Vec<Example> {
 }
 
 /// <https://nacos.io/docs/v2/guide/user/open-api>.
-fn v2() -> Vec<Example> {
+fn v2_examples() -> Vec<Example> {
     let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
         (
@@ -283,8 +283,7 @@ fn v2() -> Vec<Example> {
     ]
 }
 
-/// Examples of the v2 open API: naming and namespaces.
-fn v2_naming() -> Vec<Example> {
+fn v2_naming_examples() -> Vec<Example> {
     let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
@@ -342,7 +341,7 @@ fn v2_naming() -> Vec<Example> {
 }
 
 /// <https://nacos.io/docs/v3.0/quickstart/quick-start>, and examples of the administrators' API.
-fn v3() -> Vec<Example> {
+fn v3_examples() -> Vec<Example> {
     let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     vec![
         (
@@ -414,10 +413,17 @@ fn public_examples() -> Vec<Example> {
 }
 
 fn protected_examples() -> Vec<Example> {
-    [v1_config(), v1_instances(), v1_services(), v2(), v2_naming(), v3()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        v1_config_examples(),
+        v1_instance_examples(),
+        v1_service_examples(),
+        v2_examples(),
+        v2_naming_examples(),
+        v3_examples(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 #[test]

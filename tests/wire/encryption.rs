@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 const KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
 const CIPHERTEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
 
-/// The config as gRPC clients get it.
 fn query_over_grpc(client: &Client, data_id: &str) -> Value {
     let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
     call(client, "ConfigQueryRequest", &body).json().expect("JSON")

@@ -21,7 +21,6 @@ const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 /// A webhook receiver. It responds only to the requests that the test accepts.
 struct Receiver(Port);
 
-/// One webhook request.
 struct Event {
     request: MockRequest,
     body: Value,
@@ -61,7 +60,6 @@ impl Event {
         self.header("webhook-id")
     }
 
-    /// Returns a header's value, or an empty string if it is missing.
     fn header(&self, name: &str) -> &str {
         self.request.header(name).unwrap_or_default()
     }

@@ -59,7 +59,7 @@ fn a_large_config_has_the_same_content_and_md5_in_every_api() {
 #[test]
 fn a_config_above_the_log_limit_is_rejected_as_too_large() {
     let server = Server::start_with(&["-D", "nacre.shards=1"]);
-    // Within `maxContent`, which counts characters.
+    // The content is within `maxContent`, because that limit counts characters, not bytes.
     assert_eq!(publish(&server, "a", "c", &"中".repeat(9 * MB / 2)).status, 413);
     until_metric(&server, r#"nacre_store_refused_total{reason="too_large"}"#, 1.0);
 }

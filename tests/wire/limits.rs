@@ -16,7 +16,6 @@ use std::time::Duration;
 const STREAMS_MAX: u32 = 256;
 /// Maximum subscriptions, and maximum publications, per connection (`shards/src/limits.rs`).
 const PER_CONNECTION_MAX: usize = 50_000;
-/// Maximum fuzzy watches per connection.
 const FUZZY_WATCHES_MAX: usize = 64;
 const REFUSED_STREAM: u32 = 7;
 
@@ -129,20 +128,21 @@ fn subscriptions_of_one_connection_are_bounded() {
     assert_eq!(result_codes(&repeated), (200, 0), "a known one is no new one");
 }
 
+fn registration_body(number: usize) -> String {
+    let body = json!({
+        "serviceName": format!("s{number}"), "groupName": "G", "type": "registerInstance",
+        "instance": {"ip": "10.0.0.1", "port": 1},
+    });
+    body.to_string()
+}
+
 #[test]
 fn publications_of_one_connection_are_bounded() {
     let server = Server::start();
     let mut caller = BatchCaller::new(&server);
-    let register = |number: usize| {
-        let body = json!({
-            "serviceName": format!("s{number}"), "groupName": "G", "type": "registerInstance",
-            "instance": {"ip": "10.0.0.1", "port": 1},
-        });
-        body.to_string()
-    };
-    let last = caller.call_all("InstanceRequest", PER_CONNECTION_MAX, register);
+    let last = caller.call_all("InstanceRequest", PER_CONNECTION_MAX, registration_body);
     assert_eq!(result_codes(&last), (200, 0));
-    let over = caller.call_all("InstanceRequest", 1, |_| register(PER_CONNECTION_MAX));
+    let over = caller.call_all("InstanceRequest", 1, |_| registration_body(PER_CONNECTION_MAX));
     assert_eq!(result_codes(&over), (500, 503), "{over}");
     until_metric(&server, &limit_metric("publications_per_connection"), 1.0);
     let gauge = stable_metric(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
@@ -323,14 +323,7 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
         "nacos.naming.fuzzy.watch.max.pattern.match.service.count=100000",
     ]);
     let mut caller = BatchCaller::new(&server);
-    let register = |number: usize| {
-        let body = json!({
-            "serviceName": format!("s{number}"), "groupName": "G", "type": "registerInstance",
-            "instance": {"ip": "10.0.0.1", "port": 1},
-        });
-        body.to_string()
-    };
-    let last = caller.call_all("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, register);
+    let last = caller.call_all("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, registration_body);
     assert_eq!(result_codes(&last), (200, 0));
     let watcher = client(&server);
     // It does not matter whether the response arrives before the connection closes.

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 /// The idle time in most tests here; the default is twenty times as long.
 const IDLE_MS: u64 = 1_000;
-/// How long a client may take to respond to the detection request.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_IDLE: Duration = Duration::from_secs(20);
 

@@ -44,7 +44,7 @@ fn discovery_lists_all_or_by_namespace_or_service() {
     let all = ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80", "10.0.0.5:81"];
     for (path, expected) in [
         ("", &all[..]),
-        // Only the path counts, not the query.
+        // The namespace in the query string is ignored; only the path selects one.
         ("?namespaceId=dev", &all),
         ("/", &all),
         ("/namespaceId/dev", &all[..3]),

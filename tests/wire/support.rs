@@ -22,7 +22,6 @@ pub fn rows_with_ai() -> Vec<Route> {
     nacre_api::http_api::rows().iter().copied().chain(ai).collect()
 }
 
-/// Asserts that a delay was not too short.
 pub fn assert_lasted(elapsed: Duration, min: Duration) {
     assert!(elapsed + TIMER_TOLERANCE >= min, "{elapsed:?}, not {min:?}");
 }
@@ -66,7 +65,7 @@ pub fn service(name: &str) -> ServiceName {
 
 /// A response's type, `resultCode`, `errorCode` and message.
 pub fn outcome(response: &CallResponse) -> (String, i64, i64, String) {
-    let body = response.json().expect("answers are JSON");
+    let body = response.json().expect("a JSON response");
     let number = |key: &str| body[key].as_i64().expect("a number");
     let text = body["message"].as_str().unwrap_or_default().to_owned();
     (response.kind.clone(), number("resultCode"), number("errorCode"), text)
@@ -82,7 +81,7 @@ pub fn expected_outcome(
 }
 
 pub fn call(client: &Client, kind: &str, body: &Value) -> CallResponse {
-    client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer")
+    client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response")
 }
 
 /// Publishes a config in the group `G` over gRPC, and asserts success.

@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 const HISTOGRAMS: &str = "/nacos/v3/admin/core/ops/histograms";
 
-/// How long a slow client waits before it acknowledges a push.
 const ACK_DELAY: Duration = Duration::from_millis(40);
 
 /// Exports the histograms and reads them from a file, as `nacre-loadgen compare` does.
@@ -23,7 +22,6 @@ fn export(server: &Server) -> Run {
     Run::read(&path).expect("a result file")
 }
 
-/// The number of values of a series, and their maximum.
 fn count_and_max(run: &Run, name: &str) -> (u64, Duration) {
     let Some((_, slices)) = run.series.iter().find(|(tag, _)| tag == name) else {
         return (0, Duration::ZERO);

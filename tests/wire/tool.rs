@@ -25,14 +25,12 @@ impl ToolOutput {
         json.unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
-    /// Asserts that the command succeeded, and returns its output.
     #[track_caller]
     pub fn expect_ok(self) -> String {
         assert_eq!(self.exit, 0, "{}", self.text);
         self.text
     }
 
-    /// Asserts the exit code, and that the output contains `part`.
     #[track_caller]
     pub fn assert_exit(self, exit: i32, part: &str) {
         assert_eq!(self.exit, exit, "{}", self.text);

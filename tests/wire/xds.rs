@@ -48,7 +48,6 @@ const ISTIOD_TYPES: [&str; 16] = [
     "networking.istio.io/v1/WorkloadGroup",
 ];
 
-/// An open stream whose responses are of type `R`.
 struct Stream<R>(GrpcStream<R>);
 
 impl<R: Message + Default> Stream<R> {
@@ -64,7 +63,6 @@ impl<R: Message + Default> Stream<R> {
         self.0.send(message).expect("send");
     }
 
-    /// Returns the next response, or `None` on timeout.
     fn next_within(&mut self, timeout: Duration) -> Option<R> {
         match self.0.next(timeout) {
             Ok(response) => Some(response),

@@ -27,7 +27,6 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
 }
 
-/// Builds a console request for a config.
 pub fn console_request(
     server: &Server,
     method: &str,
@@ -118,7 +117,6 @@ impl Scenario {
         rows.filter(|row| row["publishType"] == "formal").map(after).collect()
     }
 
-    /// Calls the AI registry's prompt API.
     pub(super) fn prompt_api(&self, method: &str, path: &str, query: &[(&str, &str)]) -> Value {
         let request =
             http::request(&self.node, method, &format!("/nacos/v3/admin/ai/prompt/{path}"));

@@ -153,7 +153,6 @@ impl Agent {
         self.log()
     }
 
-    /// Waits for the exit, and returns its code.
     pub fn wait(&mut self) -> Option<i32> {
         until("the agent exits", || self.child.try_wait().expect("wait").is_some());
         self.child.wait().expect("wait").code()

@@ -47,7 +47,6 @@ impl Node {
         send_with(&self.server, method, &format!("/nacos{target}"), &lines, b"")
     }
 
-    /// Sends a request as the administrator; it must succeed.
     pub fn admin_ok(&self, method: &str, target: &str) -> Response {
         let response = self.send(method, target, &self.admin);
         assert_eq!(response.status, 200, "{method} {target}: {}", response.text());

@@ -23,7 +23,6 @@ impl Certificates {
         self.0.path().join("made").join(format!("{name}.pem")).display().to_string()
     }
 
-    /// The server's arguments for TLS on the gRPC port.
     pub fn grpc(&self) -> Vec<String> {
         as_arguments(&[
             (format!("{GRPC}.enableTls"), "true".to_owned()),
@@ -32,7 +31,6 @@ impl Certificates {
         ])
     }
 
-    /// The server's arguments for mutual TLS on the gRPC port.
     pub fn mutual_grpc(&self) -> Vec<String> {
         let more = as_arguments(&[
             (format!("{GRPC}.mutualAuthEnable"), "true".to_owned()),

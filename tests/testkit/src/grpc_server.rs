@@ -12,7 +12,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::oneshot;
 
-/// The mock's response to a call.
 pub enum Reply {
     Message(Vec<u8>),
     /// A gRPC status other than 0.

@@ -203,7 +203,6 @@ impl Request {
         self
     }
 
-    /// Sets a URL-encoded form as the body.
     pub fn form(self, fields: &[(&str, &str)]) -> Self {
         self.header("content-type", "application/x-www-form-urlencoded").body(encode(fields))
     }

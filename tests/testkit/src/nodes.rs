@@ -12,9 +12,7 @@ pub struct Nodes {
     pub nodes: Vec<Server>,
     /// Directory with the cluster secret file.
     home: Directory,
-    /// Extra settings of all nodes.
     settings: Vec<String>,
-    /// The binary that new nodes run.
     binary: PathBuf,
 }
 
@@ -101,7 +99,6 @@ impl Nodes {
         Server::spawn_as(self.binary.clone(), port, &arguments)
     }
 
-    /// Replaces the cluster secret file.
     pub fn set_secret(&self, text: &str) {
         write_secret(&self.home, text);
     }

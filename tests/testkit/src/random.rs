@@ -1,6 +1,6 @@
 //! A small random number generator: the seed reproduces all choices of a run.
 
-/// SplitMix64.
+/// A seeded pseudorandom number generator (SplitMix64).
 pub struct Random(u64);
 
 impl Random {
@@ -13,7 +13,6 @@ impl Random {
         mix(self.0)
     }
 
-    /// A random number in `0..end`.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next_u64() % end
     }

@@ -26,7 +26,6 @@ const PORT_LAST: u16 = 31_000;
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
 /// Timeout for starting or stopping the server. It is generous and only guards against hangs.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
-/// Polling interval while the server starts or stops.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A variable in a server's environment that sets its `RLIMIT_DATA` in bytes.
@@ -96,7 +95,6 @@ impl Server {
         self.binary = binary;
     }
 
-    /// Waits until the server is ready.
     pub fn wait(&mut self) {
         if let Err(reason) = self.wait_until_serving() {
             panic!("{reason}\n{}", self.log_tail());

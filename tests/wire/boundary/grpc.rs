@@ -45,7 +45,6 @@ pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what:
     peer.expect(WAIT, |frame| is_response(frame.head.kind)).expect(what);
 }
 
-/// A message whose names and addresses are valid.
 pub fn valid_message(descriptor: &MessageDescriptor) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields().filter(|field| !field.is_list() && !field.is_map()) {
@@ -63,8 +62,10 @@ pub fn valid_message(descriptor: &MessageDescriptor) -> DynamicMessage {
 
 fn scalar_values(kind: &FieldKind, values: &mut Values) -> Vec<Field> {
     match kind {
-        FieldKind::String => values.texts().into_iter().map(Field::String).collect(),
-        FieldKind::Bytes => values.texts().into_iter().map(|it| Field::Bytes(it.into())).collect(),
+        FieldKind::String => values.boundary_strings().into_iter().map(Field::String).collect(),
+        FieldKind::Bytes => {
+            values.boundary_strings().into_iter().map(|it| Field::Bytes(it.into())).collect()
+        }
         FieldKind::Bool => vec![Field::Bool(true), Field::Bool(false)],
         FieldKind::Double => {
             [f64::NAN, f64::INFINITY, -1.0, f64::MIN_POSITIVE].map(Field::F64).into()
@@ -84,7 +85,7 @@ fn field_values(field: &FieldDescriptor, values: &mut Values) -> Vec<Field> {
     if field.is_map() {
         let pair =
             |key: &str, value: &str| (MapKey::String(key.into()), Field::String(value.into()));
-        let texts = values.texts();
+        let texts = values.boundary_strings();
         let one = texts.iter().map(|text| Field::Map([pair(text, text)].into()));
         let many = (0..ELEMENTS_MAX).map(|key| pair(&key.to_string(), ""));
         return one.chain([Field::Map(many.collect())]).collect();
@@ -147,7 +148,7 @@ fn xds_resource_names_handle_boundary_values() {
     let send = |server: &Server, values: &mut Values| {
         let mut requests = 0;
         for (kind, text) in
-            TYPES.iter().flat_map(|it| values.texts().into_iter().map(move |t| (it, t)))
+            TYPES.iter().flat_map(|it| values.boundary_strings().into_iter().map(move |t| (it, t)))
         {
             let request = DiscoveryRequest {
                 type_url: format!("type.googleapis.com/envoy.config.{kind}"),
@@ -171,12 +172,12 @@ pub fn recorded_requests() -> BTreeMap<(String, String), Value> {
     for text in files.iter().map(|file| std::fs::read_to_string(file).unwrap()) {
         for mut sample in text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
             let mut body = sample["body"].take();
-            for pointer in pointers(&body).iter().filter(|pointer| pointer.ends_with("/ip")) {
+            for pointer in json_pointers(&body).iter().filter(|pointer| pointer.ends_with("/ip")) {
                 *body.pointer_mut(pointer).unwrap() = IP.into();
             }
             let key = (sample["type"].as_str().unwrap().to_owned(), body["type"].to_string());
             let current = largest.entry(key).or_default();
-            if pointers(&body).len() >= pointers(current).len() {
+            if json_pointers(&body).len() >= json_pointers(current).len() {
                 *current = body;
             }
         }
@@ -186,7 +187,7 @@ pub fn recorded_requests() -> BTreeMap<(String, String), Value> {
 }
 
 /// The JSON pointers of all members, and of the first element of each array.
-pub fn pointers(value: &Value) -> Vec<String> {
+pub fn json_pointers(value: &Value) -> Vec<String> {
     let children: Vec<(&str, &Value)> = match value {
         Value::Object(members) => members.iter().map(|(key, it)| (key.as_str(), it)).collect(),
         Value::Array(items) => items.first().map(|first| ("0", first)).into_iter().collect(),
@@ -194,7 +195,8 @@ pub fn pointers(value: &Value) -> Vec<String> {
     };
     let child_pointers = |(key, child): (&str, &Value)| {
         let pointer = format!("/{}", key.replace('~', "~0").replace('/', "~1"));
-        let nested: Vec<_> = pointers(child).iter().map(|it| format!("{pointer}{it}")).collect();
+        let nested: Vec<_> =
+            json_pointers(child).iter().map(|it| format!("{pointer}{it}")).collect();
         nested.into_iter().chain([pointer])
     };
     children.into_iter().flat_map(child_pointers).collect()
@@ -206,15 +208,15 @@ fn json_values(recorded: &Value, values: &mut Values) -> Vec<Value> {
         Value::Number(_) => values.numbers().into_iter().map(number).collect(),
         Value::Bool(flag) => vec![json!(!flag)],
         Value::Array(_) => {
-            let one = values.texts().into_iter().map(|text| json!([text]));
+            let one = values.boundary_strings().into_iter().map(|text| json!([text]));
             one.chain([json!([]), json!([null]), json!(vec![json!({}); ELEMENTS_MAX])]).collect()
         }
         Value::Object(_) => {
             let many = (0..ELEMENTS_MAX).map(|key| (key.to_string(), json!(""))).collect();
-            let one = values.texts().into_iter().map(|text| json!({ &text: text }));
+            let one = values.boundary_strings().into_iter().map(|text| json!({ &text: text }));
             one.chain([json!({}), Value::Object(many)]).collect()
         }
-        _ => values.texts().into_iter().map(Value::String).collect(),
+        _ => values.boundary_strings().into_iter().map(Value::String).collect(),
     };
     all.push(Value::Null);
     all
@@ -231,7 +233,7 @@ fn every_nacos_request_field_handles_boundary_values() {
         let mut requests = 0;
         for ((kind, _), body) in &recorded {
             let client = client(server);
-            for pointer in pointers(body) {
+            for pointer in json_pointers(body) {
                 for value in json_values(body.pointer(&pointer).unwrap(), values) {
                     let what = format!("{kind} with {pointer}={}", abbreviated(&value.to_string()));
                     let mut body = body.clone();
@@ -240,7 +242,7 @@ fn every_nacos_request_field_handles_boundary_values() {
                     requests += 1;
                 }
             }
-            for text in values.texts() {
+            for text in values.boundary_strings() {
                 let headers = ["app", "accessToken", "Vipserver-Tag"].map(|name| (name, &*text));
                 let profile = Profile {
                     version: text.clone(),

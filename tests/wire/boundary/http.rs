@@ -60,7 +60,6 @@ pub fn parameters(operation: &Value) -> Vec<Parameter> {
     all
 }
 
-/// The target, header lines and body of a request.
 pub fn build_request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
     let (mut path, mut lines) = (path.to_owned(), String::new());
     let (mut query, mut json) = (Vec::new(), None);
@@ -116,7 +115,9 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
             let (method, all) = (method.to_ascii_uppercase(), parameters(operation));
             create_objects(&mut http, "");
             for tested in &all {
-                for value in if tested.is_number { values.numbers() } else { values.texts() } {
+                for value in
+                    if tested.is_number { values.numbers() } else { values.boundary_strings() }
+                {
                     let tested = Parameter { value, ..tested.clone() };
                     let others = all.iter().filter(|it| it.is_required && it.name != tested.name);
                     let sent: Vec<_> = others.chain([&tested]).collect();

@@ -1,7 +1,7 @@
 //! Sends each route and gRPC method its largest allowed request, made of many small elements, with
 //! and without permission, to a node with 256 MiB. The node must respond and stay up.
 
-use super::grpc::{call_with, pointers, recorded_requests, valid_message};
+use super::grpc::{call_with, json_pointers, recorded_requests, valid_message};
 use super::http::{Parameter, build_request, create_objects, parameters};
 use crate::wire::memory::limited_server_with;
 use crate::wire::support::*;
@@ -223,7 +223,7 @@ fn every_nacos_request_survives_its_largest_form() {
     let (node, [guest, admin]) = limited_node();
     let mut requests = 0;
     for ((kind, _), body) in recorded_requests() {
-        for pointer in pointers(&body) {
+        for pointer in json_pointers(&body) {
             for value in large_values(&pointer, body.pointer(&pointer).unwrap()) {
                 let mut body = body.clone();
                 *body.pointer_mut(&pointer).unwrap() = "PLACEHOLDER".into();

@@ -49,7 +49,7 @@ impl Streams {
         self.peer.send_frame(kind::WINDOW_UPDATE, 0, stream, &bytes.to_be_bytes()).unwrap();
     }
 
-    fn credit(&mut self, stream: u32, bytes: u32) {
+    fn grant_credit(&mut self, stream: u32, bytes: u32) {
         match self.uncredited.remove(&stream).unwrap_or(0) + bytes {
             total @ CREDIT_BYTES.. => self.grant(stream, total),
             total => _ = self.uncredited.insert(stream, total),
@@ -93,8 +93,8 @@ impl Streams {
             if frame.head.kind == kind::DATA {
                 self.buffers[frame.head.stream as usize / 2].extend_from_slice(&frame.payload);
                 if !self.has_unlimited_credit {
-                    self.credit(0, frame.payload.len() as u32);
-                    self.credit(frame.head.stream, frame.payload.len() as u32);
+                    self.grant_credit(0, frame.payload.len() as u32);
+                    self.grant_credit(frame.head.stream, frame.payload.len() as u32);
                 }
             }
         }

@@ -9,14 +9,14 @@ use nacos_sdk::api::error::Error;
 use nacos_sdk::api::props::ClientProps;
 use serde_json::{Value, json};
 
-use crate::{Outcome, Request, say};
+use crate::{Outcome, Request, emit};
 
 /// Prints the config changes that the SDK reports.
 struct Listener;
 
 impl ConfigChangeListener for Listener {
     fn notify(&self, config: ConfigResponse) {
-        say(&json!({"event": "config", "data_id": config.data_id(), "content": config.content()}));
+        emit(&json!({"event": "config", "data_id": config.data_id(), "content": config.content()}));
     }
 }
 
@@ -28,7 +28,7 @@ pub struct Config {
 
 impl Config {
     /// Executes a request. `None` if it is not a config operation.
-    pub async fn carry_out(&mut self, request: &Request) -> Option<Outcome> {
+    pub async fn execute(&mut self, request: &Request) -> Option<Outcome> {
         let outcome = match request.op.as_str() {
             "connect_config" => self.connect(request).await,
             "address" => local_ipaddress::get().map(Value::from).ok_or("no address".to_owned()),

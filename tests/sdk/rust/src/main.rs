@@ -57,12 +57,12 @@ struct Listener {
 impl NamingEventListener for Listener {
     fn event(&self, event: Arc<NamingChangeEvent>) {
         let hosts = hosts(event.instances.as_deref().unwrap_or_default());
-        say(&json!({"event": "push", "service": self.service, "hosts": hosts}));
+        emit(&json!({"event": "push", "service": self.service, "hosts": hosts}));
     }
 }
 
 #[derive(Default)]
-struct Judge {
+struct Driver {
     config: config::Config,
     naming: Option<NamingService>,
     listeners: HashMap<(String, Option<String>), Arc<Listener>>,
@@ -70,20 +70,20 @@ struct Judge {
 
 #[tokio::main]
 async fn main() {
-    let mut judge = Judge::default();
+    let mut driver = Driver::default();
     let mut lines = BufReader::new(stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         let request: Request = match serde_json::from_str(&line) {
             Ok(request) => request,
             Err(error) => {
-                say(&json!({"id": 0, "ok": false, "error": error.to_string()}));
+                emit(&json!({"id": 0, "ok": false, "error": error.to_string()}));
                 continue;
             }
         };
         let id = request.id;
-        match judge.carry_out(request).await {
-            Ok(result) => say(&json!({"id": id, "ok": true, "result": result})),
-            Err(error) => say(&json!({"id": id, "ok": false, "error": error})),
+        match driver.execute(request).await {
+            Ok(result) => emit(&json!({"id": id, "ok": true, "result": result})),
+            Err(error) => emit(&json!({"id": id, "ok": false, "error": error})),
         }
     }
     // Exit immediately, so that the instances disappear with the connection, as in a crash.
@@ -91,15 +91,15 @@ async fn main() {
 }
 
 /// Writes one line atomically, because listeners run on the SDK's own threads.
-fn say(message: &Value) {
+fn emit(message: &Value) {
     let mut out = std::io::stdout().lock();
     if writeln!(out, "{message}").and_then(|()| out.flush()).is_err() {
         std::process::exit(1);
     }
 }
 
-impl Judge {
-    async fn carry_out(&mut self, request: Request) -> Outcome {
+impl Driver {
+    async fn execute(&mut self, request: Request) -> Outcome {
         if request.op == "connect" {
             return self.connect(&request).await;
         }
@@ -107,32 +107,32 @@ impl Judge {
             self.naming = None;
             return Ok(Value::Null);
         }
-        if let Some(outcome) = self.config.carry_out(&request).await {
+        if let Some(outcome) = self.config.execute(&request).await {
             return outcome;
         }
         let naming = self.naming.clone().ok_or("not connected")?;
         let Request { service, group, .. } = &request;
         let (service, group) = (service.clone(), group.clone());
         match request.op.as_str() {
-            "register" => {
-                done(naming.register_instance(service, group, instance(request.address)).await)
-            }
+            "register" => to_outcome(
+                naming.register_instance(service, group, instance(request.address)).await,
+            ),
             "batch_register" => {
                 let all = request.instances.into_iter().map(instance).collect();
-                done(naming.batch_register_instance(service, group, all).await)
+                to_outcome(naming.batch_register_instance(service, group, all).await)
             }
-            "deregister" => {
-                done(naming.deregister_instance(service, group, instance(request.address)).await)
-            }
+            "deregister" => to_outcome(
+                naming.deregister_instance(service, group, instance(request.address)).await,
+            ),
             "subscribe" => {
                 let listener = Arc::new(Listener { service: service.clone() });
                 self.listeners.insert((service.clone(), group.clone()), listener.clone());
-                done(naming.subscribe(service, group, Vec::new(), listener).await)
+                to_outcome(naming.subscribe(service, group, Vec::new(), listener).await)
             }
             "unsubscribe" => {
                 let key = (service.clone(), group.clone());
                 let listener = self.listeners.remove(&key).ok_or("not subscribed")?;
-                done(naming.unsubscribe(service, group, Vec::new(), listener).await)
+                to_outcome(naming.unsubscribe(service, group, Vec::new(), listener).await)
             }
             "query" => naming
                 .get_all_instances(service, group, Vec::new(), false)
@@ -186,7 +186,7 @@ async fn timed_unary(naming: &NamingService, calls: usize, group: Option<String>
     Ok(json!({"p50_us": took_us[calls / 2], "p99_us": took_us[calls * 99 / 100]}))
 }
 
-fn done(outcome: nacos_sdk::api::error::Result<()>) -> Outcome {
+fn to_outcome(outcome: nacos_sdk::api::error::Result<()>) -> Outcome {
     outcome.map(|()| Value::Null).map_err(|error| error.to_string())
 }
 

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// A request that awaits its response.
 pub struct MockRequest {
     pub method: String,
     /// The path and the query.
@@ -103,7 +102,6 @@ impl MockServer {
         self.port
     }
 
-    /// The number of connections accepted so far.
     pub fn connections(&self) -> usize {
         self.connections.load(SeqCst)
     }

@@ -52,7 +52,6 @@ impl Disk {
     }
 }
 
-/// Replaces the directory `to` with a copy of `from`.
 pub fn copy_directory(from: &Path, to: &Path) {
     remove_directory(to);
     let status = Command::new("cp").arg("-a").args([from, to]).status().expect("run cp");

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub const HTTP_PORT: u16 = 10_848;
 const SDK_AGENT: &str = "Nacos-Java-Client:v1.4.8";
 const GRPC_PORT: u16 = HTTP_PORT + 1_000;
-/// Longer than the server's own timeout of a small write.
+/// The request timeout, which exceeds the server's own timeout for a small write.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]

@@ -61,7 +61,6 @@ impl Rule {
         Self { age: Some(age), ..self }
     }
 
-    /// Returns this rule with source and destination swapped.
     pub fn reversed(self) -> Self {
         Self { from: self.to, to: self.from, ..self }
     }

@@ -217,7 +217,6 @@ impl Network {
         self.update_listeners();
     }
 
-    /// Bytes that all other nodes have sent to `node`.
     pub fn bytes_sent_to(&self, node: usize) -> u64 {
         let state = self.state.lock();
         state.bytes.iter().filter(|((_, to), _)| *to == node).map(|(_, bytes)| bytes).sum()

@@ -79,7 +79,6 @@ impl Node {
         format!("{}:{HTTP_PORT}", advertised(self.endpoint.ip()))
     }
 
-    /// Gives a stopped node a new address.
     pub fn change_address(&mut self) {
         assert!(self.process.is_none(), "node {} is running", self.index);
         self.endpoint = Endpoint::new(self.network.allocate_ip());

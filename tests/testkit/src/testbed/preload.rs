@@ -20,7 +20,6 @@ pub fn build_library(source: &str) -> PathBuf {
     library
 }
 
-/// Adds a library to the command's `LD_PRELOAD`.
 pub fn preload(command: &mut Command, library: &Path) {
     let earlier = command.get_envs().find(|(name, _)| *name == "LD_PRELOAD").and_then(|it| it.1);
     let libraries = std::env::join_paths(earlier.into_iter().chain([library.as_os_str()]));

@@ -15,15 +15,15 @@ const INODE_OFFSET: usize = 84;
 /// because reading `/proc/net/tcp` is slow while other tests hold many sockets.
 pub fn socket_inode(local: SocketAddrV4, remote: SocketAddrV4) -> Option<u32> {
     let mut request = Vec::new();
-    // nlmsghdr
+    // The netlink header (`nlmsghdr`).
     request.extend(REQUEST_BYTES.to_ne_bytes());
     request.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     request.extend(NLM_F_REQUEST.to_ne_bytes());
     request.extend([0; 8]);
-    // inet_diag_req_v2: any state
+    // The request (`inet_diag_req_v2`), for sockets in any state.
     request.extend([libc::AF_INET as u8, libc::IPPROTO_TCP as u8, 0, 0]);
     request.extend([0xff; 4]);
-    // inet_diag_sockid: any interface, no cookie
+    // The socket ID (`inet_diag_sockid`): any interface, no cookie.
     request.extend([local, remote].iter().flat_map(|address| address.port().to_be_bytes()));
     for address in [local, remote] {
         request.extend(address.ip().octets());
@@ -43,7 +43,6 @@ pub fn socket_inode(local: SocketAddrV4, remote: SocketAddrV4) -> Option<u32> {
     inode.filter(|_| response[4..6] == SOCK_DIAG_BY_FAMILY.to_ne_bytes())
 }
 
-/// Whether the process has the socket open.
 pub fn owns_socket(pid: u32, inode: u32) -> bool {
     let name = format!("socket:[{inode}]");
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
