@@ -3,12 +3,13 @@
 mod ai;
 mod config;
 
+use nacre_testkit::process::Process;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -91,7 +92,6 @@ pub fn is_rust(sdk: &str) -> bool {
     sdk.contains("rust")
 }
 
-/// The directory of an SDK's built driver.
 pub fn driver_dir(sdk: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk)
 }
@@ -99,7 +99,7 @@ pub fn driver_dir(sdk: &str) -> PathBuf {
 /// A running SDK. Dropping it kills the process, and the connection ends.
 pub struct SdkDriver {
     sdk: String,
-    child: Child,
+    _child: Process,
     stdin: ChildStdin,
     lines: Receiver<Value>,
     pushes: VecDeque<Value>,
@@ -108,14 +108,12 @@ pub struct SdkDriver {
 }
 
 impl SdkDriver {
-    /// Starts the SDK and connects it to `server`.
     pub fn connect(sdk: &str, server: &Server) -> Self {
         let mut driver = Self::start(sdk);
         driver.call_ok("connect", json!({"server": server.address()}));
         driver
     }
 
-    /// Starts the SDK and connects it to `server` with credentials.
     pub fn connect_as(sdk: &str, server: &Server, username: &str, password: &str) -> Self {
         let mut driver = Self::start(sdk);
         driver.add_client(server, username, password);
@@ -165,7 +163,8 @@ impl SdkDriver {
         let stdout = BufReader::new(child.stdout.take().expect("a piped stdout"));
         let (sender, lines) = sync_channel(LINES_MAX);
         std::thread::spawn(move || forward(stdout, &sender));
-        Self { sdk: sdk.to_owned(), child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
+        let (sdk, _child) = (sdk.to_owned(), Process(child));
+        Self { sdk, _child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
     }
 
     pub fn call(&mut self, op: &str, mut request: Value) -> Result<Value, String> {
@@ -203,7 +202,6 @@ impl SdkDriver {
         self.call_ok("register", instance_request(service, instance));
     }
 
-    /// Registers an instance. Returns the SDK's error if it is rejected.
     pub fn try_register(&mut self, service: &str, instance: &Instance) -> Result<(), String> {
         self.call("register", instance_request(service, instance)).map(drop)
     }
@@ -361,13 +359,6 @@ impl SdkDriver {
 
     fn stderr(&self) -> String {
         fs::read_to_string(self.home.path().join("stderr")).unwrap_or_default()
-    }
-}
-
-impl Drop for SdkDriver {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

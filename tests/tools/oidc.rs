@@ -2,10 +2,11 @@
 
 use crate::tools::{has_tool, run};
 use nacre_client::{Client, Profile};
+use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
 /// The provider's secret for all clients (`oidc/provider.mjs`), with characters that need escapes.
 const SECRET: &str = "secret of the tests: + & %";
@@ -13,7 +14,7 @@ const SECRET: &str = "secret of the tests: + & %";
 const POLLS_MAX: u32 = 400;
 
 struct Provider {
-    child: Child,
+    _child: Process,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
     issuer: String,
@@ -34,7 +35,7 @@ impl Provider {
             .expect("run the provider");
         let stdin = child.stdin.take().expect("a pipe");
         let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut provider = Self { child, stdin, stdout, issuer: String::new() };
+        let mut provider = Self { _child: Process(child), stdin, stdout, issuer: String::new() };
         provider.issuer = provider.read_line();
         Some(provider)
     }
@@ -72,19 +73,12 @@ impl Provider {
     }
 }
 
-impl Drop for Provider {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 /// The message in the response to a config query with this token.
 fn query(client: &Client, token: &str, namespace: &str) -> String {
     let body = json!({ "dataId": "d", "group": "G", "tenant": namespace }).to_string();
     let headers = [("accessToken", token)];
     let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &headers);
-    let response: Value = response.expect("an answer").json().expect("JSON");
+    let response: Value = response.expect("a response").json().expect("JSON");
     response["message"].as_str().unwrap_or_default().to_owned()
 }
 

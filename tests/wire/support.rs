@@ -2,9 +2,9 @@
 
 use nacre_api::http_api::route::{Route, Verb};
 use nacre_client::{CallResponse, Client, ClientError, Profile, ServiceName};
-use nacre_testkit::http::get_text;
+use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::server::Server;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,6 @@ pub fn rows_with_ai() -> Vec<Route> {
     nacre_api::http_api::rows().iter().copied().chain(ai).collect()
 }
 
-/// Asserts that a delay was not too short.
 pub fn assert_lasted(elapsed: Duration, min: Duration) {
     assert!(elapsed + TIMER_TOLERANCE >= min, "{elapsed:?}, not {min:?}");
 }
@@ -44,6 +43,10 @@ pub fn client(server: &Server) -> Client {
     client_as(server, Profile::default())
 }
 
+pub fn config_client(server: &Server) -> Client {
+    client_as(server, Profile::module("config"))
+}
+
 pub fn client_as(server: &Server, profile: Profile) -> Client {
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(WAIT);
@@ -62,7 +65,7 @@ pub fn service(name: &str) -> ServiceName {
 
 /// A response's type, `resultCode`, `errorCode` and message.
 pub fn outcome(response: &CallResponse) -> (String, i64, i64, String) {
-    let body = response.json().expect("answers are JSON");
+    let body = response.json().expect("a JSON response");
     let number = |key: &str| body[key].as_i64().expect("a number");
     let text = body["message"].as_str().unwrap_or_default().to_owned();
     (response.kind.clone(), number("resultCode"), number("errorCode"), text)
@@ -78,7 +81,20 @@ pub fn expected_outcome(
 }
 
 pub fn call(client: &Client, kind: &str, body: &Value) -> CallResponse {
-    client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer")
+    client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response")
+}
+
+/// Publishes a config in the group `G` over gRPC, and asserts success.
+pub fn publish_config(client: &Client, data_id: &str, content: &str) {
+    let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
+    let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
+    assert_eq!(response, json!({"resultCode": 200, "errorCode": 0, "success": true}));
+}
+
+/// Sends a GET request, asserts success, and returns the `data` of the response envelope.
+#[track_caller]
+pub fn get_data(server: &Server, path: &str) -> Value {
+    send_ok(server, "GET", path).data()
 }
 
 pub fn metrics(server: &Server) -> String {

@@ -1,7 +1,7 @@
 //! The latency histograms and their export, and the history for the console's charts.
 
 use crate::wire::support::*;
-use nacre_client::{AckMode, Client, Profile, instance};
+use nacre_client::{AckMode, Client, instance};
 use nacre_loadgen::report::compare::compare;
 use nacre_loadgen::report::file::Run;
 use nacre_testkit::http::send_ok;
@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 const HISTOGRAMS: &str = "/nacos/v3/admin/core/ops/histograms";
 
-/// How long a slow client waits before it acknowledges a push.
 const ACK_DELAY: Duration = Duration::from_millis(40);
 
 /// Exports the histograms and reads them from a file, as `nacre-loadgen compare` does.
@@ -23,7 +22,6 @@ fn export(server: &Server) -> Run {
     Run::read(&path).expect("a result file")
 }
 
-/// The number of values of a series, and their maximum.
 fn count_and_max(run: &Run, name: &str) -> (u64, Duration) {
     let Some((_, slices)) = run.series.iter().find(|(tag, _)| tag == name) else {
         return (0, Duration::ZERO);
@@ -87,7 +85,7 @@ fn push_latency_is_measured_from_change_to_ack() {
     publisher.register(&name, &instance("127.0.0.1", 1, &[])).expect("register");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
 
-    let listener = client_as(&server, Profile::module("config"));
+    let listener = config_client(&server);
     listener.set_ack_mode(AckMode::Manual);
     let context = json!({"dataId": "d", "group": "G", "tenant": "", "md5": ""});
     let listen = json!({"listen": true, "configListenContexts": [context]});

@@ -1,6 +1,6 @@
 //! openraft's test suite for log storage and state machines, and our additions to its contract.
 
-use super::{SimFiles, Toy, block_on, disk};
+use super::{SimFiles, TestMachine, block_on, disk};
 use crate::raft::files::Directory;
 use crate::raft::log::Log;
 use crate::raft::machine::{Applied, Applier};
@@ -11,25 +11,24 @@ use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use tempfile::TempDir;
 
-async fn build(disk: Disk) -> (Log, Applier<Toy>) {
+async fn build(disk: Disk) -> (Log, Applier<TestMachine>) {
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
     let opened = store.log(move |file| file.open(identity, false)).await.unwrap();
     let (_, head) = store.state(move |file| file.open(identity, true, None)).await.unwrap();
     let log = Log::new(store.clone(), opened, head.applied).unwrap();
-    let toy = Toy::default();
+    let toy = TestMachine::default();
     let applied = Applied::new(store, log.clone(), toy, head.applied, head.membership).unwrap();
     (log, applied.applier().await)
 }
 
 struct SimStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<Toy>> for SimStoreBuilder {
-    async fn build(&self) -> Result<((), Log, Applier<Toy>), StorageError<Types>> {
+impl StoreBuilder<Types, Log, Applier<TestMachine>> for SimStoreBuilder {
+    async fn build(&self) -> Result<((), Log, Applier<TestMachine>), StorageError<Types>> {
         let (log, applier) = build(disk(&SimFiles::default())).await;
         Ok(((), log, applier))
     }
@@ -54,30 +53,12 @@ fn a_membership_is_replicated_only_when_it_is_durable() {
     });
 }
 
-/// A temporary directory, removed when dropped.
-pub struct TempDir(pub PathBuf);
-
-impl TempDir {
-    pub fn new(name: &str) -> Self {
-        static NEXT: AtomicUsize = AtomicUsize::new(0);
-        let next = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("nacre-raft-{name}-{}-{next}", std::process::id());
-        Self(std::env::temp_dir().join(name))
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 struct DiskStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<Toy>, TempDir> for DiskStoreBuilder {
-    async fn build(&self) -> Result<(TempDir, Log, Applier<Toy>), StorageError<Types>> {
-        let dir = TempDir::new("suite");
-        let disk = Disk::start(Arc::new(Directory::new(&dir.0).unwrap())).unwrap();
+impl StoreBuilder<Types, Log, Applier<TestMachine>, TempDir> for DiskStoreBuilder {
+    async fn build(&self) -> Result<(TempDir, Log, Applier<TestMachine>), StorageError<Types>> {
+        let dir = TempDir::new().unwrap();
+        let disk = Disk::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
         let (log, applier) = build(disk).await;
         Ok((dir, log, applier))
     }
