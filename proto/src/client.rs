@@ -12,13 +12,12 @@ use crate::payload::{Any, Metadata, Payload};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, HashMap};
 
-/// A message with a type name on the wire.
 pub trait NamedMessage: Serialize + DeserializeOwned {
     /// The type name sent in `Metadata.type`.
     const NAME: &'static str;
 }
 
-/// Wraps a message as clients do: `headers` go into the metadata.
+/// Wraps a message in a `Payload`, with `headers` in its metadata, as the SDKs do.
 pub fn payload<M: NamedMessage>(message: &M, client_ip: &str, headers: &[(&str, &str)]) -> Payload {
     let pairs = headers.iter().map(|(key, value)| ((*key).into(), (*value).into()));
     let headers: HashMap<String, String> = pairs.collect();
@@ -37,7 +36,6 @@ pub fn body(payload: &Payload) -> &[u8] {
     payload.body.as_ref().map_or(&[], |any| &any.value)
 }
 
-/// A string map, such as `metadata` and `labels`.
 pub type Map = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -118,7 +116,6 @@ pub struct ServiceInfo {
     pub valid: bool,
 }
 
-/// One service name in a sync of a fuzzy watch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct FuzzyContext {
@@ -128,7 +125,6 @@ pub struct FuzzyContext {
     pub changed_type: String,
 }
 
-/// One config name in a sync of a fuzzy watch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ConfigContext {

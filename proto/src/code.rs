@@ -34,10 +34,9 @@ macro_rules! codes {
 }
 
 impl Code {
-    /// The queried config does not exist. SDKs tell it from its alias by the response type.
+    /// The queried config does not exist. SDKs distinguish this use of 300 by the response type.
     pub const CONFIG_NOT_FOUND: Code = Code::InvalidServerStatus;
 
-    /// The number on the wire.
     pub const fn number(self) -> i32 {
         self as i32
     }

@@ -10,7 +10,7 @@ pub struct ParseError(Box<ErrorDetail>);
 struct ErrorDetail {
     /// Description of the error, without a trailing period.
     reason: &'static str,
-    /// The member being parsed, as spelled on the wire; `None` outside of any known member.
+    /// The JSON field being parsed, as spelled on the wire; `None` outside of any known field.
     member: Option<&'static str>,
     /// Byte offset from the start of the body.
     offset: usize,

@@ -38,7 +38,7 @@ impl<'a> Fields<'a> {
         }
         let (number, wire_type) = self.tag()?;
         if wire_type == 2 {
-            return Ok(Some(Field { number, bytes: Some(self.delimited()?) }));
+            return Ok(Some(Field { number, bytes: Some(self.read_delimited()?) }));
         }
         self.skip(number, wire_type, GROUP_DEPTH_MAX)?;
         Ok(Some(Field { number, bytes: None }))
@@ -78,7 +78,7 @@ impl<'a> Fields<'a> {
     }
 
     #[inline]
-    fn delimited(&mut self) -> Result<&'a [u8], PayloadError> {
+    fn read_delimited(&mut self) -> Result<&'a [u8], PayloadError> {
         let length = usize::try_from(self.varint()?).map_err(|_| PayloadError::Truncated)?;
         self.take(length)
     }
@@ -95,7 +95,7 @@ impl<'a> Fields<'a> {
         match wire_type {
             0 => self.varint().map(drop),
             1 => self.take(8).map(drop),
-            2 => self.delimited().map(drop),
+            2 => self.read_delimited().map(drop),
             3 => self.skip_group(number, depth),
             5 => self.take(4).map(drop),
             _ => Err(PayloadError::Malformed),

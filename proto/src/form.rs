@@ -5,7 +5,7 @@ use crate::scan::Scanner;
 
 /// A struct read from a JSON object. Absent members keep their `Default`, which matches Jackson's.
 pub(crate) trait Form<'a>: Default {
-    /// Reads the value of one member, or skips it if the name is unknown.
+    /// Reads the value of one JSON field, or skips it if the field is unknown.
     fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError>;
 }
 

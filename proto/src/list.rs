@@ -1,6 +1,6 @@
 //! Parses lists in user input. Items are trimmed, and empty ones are skipped.
 
-/// White space, and the invisible characters that come with copied text.
+/// Matches white space, and the invisible characters that pasted text often contains.
 fn is_blank(char: char) -> bool {
     char.is_whitespace() || matches!(char, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }

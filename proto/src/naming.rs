@@ -15,7 +15,6 @@ pub struct Instance<'a> {
     pub ip: Option<Text<'a>>,
     /// Not range-checked here; validation later requires 0..=65535.
     pub port: i64,
-    /// Share of traffic; 1.0 when absent.
     pub weight: f64,
     pub healthy: bool,
     /// Disabled instances receive no traffic.
@@ -140,7 +139,6 @@ pub struct SubscribeServiceRequest<'a> {
     pub namespace: Option<Text<'a>>,
     pub service_name: Option<Text<'a>>,
     pub group_name: Option<Text<'a>>,
-    /// True subscribes, false ends the subscription.
     pub subscribe: bool,
     /// Comma-separated clusters.
     pub clusters: Option<Text<'a>>,

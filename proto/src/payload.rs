@@ -51,7 +51,6 @@ pub enum PayloadError {
     Malformed,
     /// Groups nested deeper than any encoder produces.
     TooDeep,
-    /// The named field is not UTF-8.
     NotUtf8(&'static str),
     /// More than [`HEADERS_MAX`] headers.
     TooManyHeaders,
@@ -130,8 +129,8 @@ impl<'a> PayloadView<'a> {
         let mut fields = Fields(bytes);
         while let Some(field) = fields.next()? {
             match (field.number, field.bytes) {
-                (3, Some(kind)) => self.kind = text(kind, "type")?,
-                (8, Some(ip)) => self.client_ip = text(ip, "clientIp")?,
+                (3, Some(kind)) => self.kind = decode_utf8(kind, "type")?,
+                (8, Some(ip)) => self.client_ip = decode_utf8(ip, "clientIp")?,
                 (7, Some(entry)) => {
                     parse_header(entry)?;
                     headers += 1;
@@ -146,7 +145,7 @@ impl<'a> PayloadView<'a> {
         let mut fields = Fields(bytes);
         while let Some(field) = fields.next()? {
             match (field.number, field.bytes) {
-                (1, Some(url)) => drop(text(url, "type_url")?),
+                (1, Some(url)) => drop(decode_utf8(url, "type_url")?),
                 (2, Some(value)) => self.body = value,
                 _ => {}
             }
@@ -205,7 +204,7 @@ impl<'a> Iterator for RawHeaders<'a> {
 /// Parses one entry of the header map and checks that it is UTF-8.
 fn parse_header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
     let (key, value) = parse_entry(bytes)?;
-    Ok((text(key, "header name")?, text(value, "header value")?))
+    Ok((decode_utf8(key, "header name")?, decode_utf8(value, "header value")?))
 }
 
 /// Parses one entry of the header map. Absent parts are empty; of repeated ones the last wins.
@@ -222,7 +221,7 @@ fn parse_entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
     Ok((key, value))
 }
 
-fn text<'a>(bytes: &'a [u8], member: &'static str) -> Result<&'a str, PayloadError> {
+fn decode_utf8<'a>(bytes: &'a [u8], member: &'static str) -> Result<&'a str, PayloadError> {
     std::str::from_utf8(bytes).map_err(|_| PayloadError::NotUtf8(member))
 }
 

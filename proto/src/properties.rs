@@ -11,7 +11,6 @@ use std::fmt;
 /// Maximum file size, so that a wrong file is not read at startup. Nacos' own has 15 KiB.
 pub const FILE_BYTES_MAX: usize = 1024 * 1024;
 
-/// One `key = value` entry and its line range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Property {
     /// The first line of the entry, counted from 1.
@@ -23,7 +22,6 @@ pub struct Property {
     pub value: String,
 }
 
-/// The text is not in the properties format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropertiesError {
     /// Counted from 1.

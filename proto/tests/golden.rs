@@ -159,7 +159,7 @@ fn round_trip<M: NamedMessage>(sample: &Sample) -> Value {
     serde_json::to_value(message).unwrap()
 }
 
-/// Compares member by member; members that Nacos wrote as null may be absent in ours.
+/// Compares JSON field by field. Fields that Nacos wrote as null may be absent in nacre's output.
 fn assert_same_json(ours: &Value, recorded: &Value, sample: &Sample) {
     match (ours, recorded) {
         (Value::Object(ours), Value::Object(recorded)) => {

@@ -90,7 +90,7 @@ proptest! {
 }
 
 /// A JSON tree with keys and values that occur in requests.
-fn tree() -> impl Strategy<Value = Value> {
+fn arb_json_tree() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
         any::<bool>().prop_map(Value::from),
@@ -139,7 +139,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn parsed_requests_match_the_json_tree(tree in tree(), pretty: bool) {
+    fn parsed_requests_match_the_json_tree(tree in arb_json_tree(), pretty: bool) {
         let body = if pretty {
             serde_json::to_vec_pretty(&tree)
         } else {

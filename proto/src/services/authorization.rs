@@ -16,7 +16,7 @@ mod tests {
     use super::*;
     use prost::Message;
 
-    /// The inputs are encoded as grpc-go writes them.
+    /// The test's responses are encoded as grpc-go encodes them.
     #[test]
     fn only_ok_response_allows_request() {
         for (bytes, allows) in [

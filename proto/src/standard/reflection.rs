@@ -17,7 +17,6 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 const NOT_FOUND: i32 = 5;
 const INVALID_ARGUMENT: i32 = 3;
 
-/// A schema, indexed for reflection requests.
 #[derive(Debug, Default)]
 pub struct Schema {
     files: Vec<File>,
@@ -87,7 +86,6 @@ impl Schema {
         &self.services
     }
 
-    /// Responds to one request of a reflection stream.
     pub fn respond(&self, request: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = ServerReflectionRequest::decode(request)?;
         let response = match &request.message_request {
