@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use usage::{Amount, Usage};
 
-/// Up to this share of the capacity, any state may grow.
+/// Below this percentage of the memory capacity, state may grow without restriction.
 const STATE_PERCENT: u64 = 50;
 
 /// Up to this share of the capacity, small namespaces may grow and users and namespaces be created.
@@ -59,7 +59,6 @@ pub enum BudgetRejection {
 }
 
 impl BudgetRejection {
-    /// The error message for the client.
     pub const fn message(self) -> &'static str {
         match self {
             Self::Memory => {
@@ -260,7 +259,6 @@ impl Budget {
         rejection
     }
 
-    /// Number of requests rejected for this reason.
     pub fn rejections(&self, rejection: BudgetRejection) -> u64 {
         self.rejections[rejection as usize].load(Relaxed)
     }

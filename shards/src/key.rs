@@ -28,7 +28,6 @@ impl ConnKey {
         Self { home, slot: u32::MAX, generation: ticket }
     }
 
-    /// Returns the ticket if this key was built by [`ConnKey::from_ticket`].
     pub const fn ticket(self) -> Option<u32> {
         match self.slot {
             u32::MAX => Some(self.generation),
@@ -90,7 +89,6 @@ impl From<ConnKey> for ClientKey {
 /// Maximum bytes of one part of a name, regardless of the parameter check.
 pub const NAME_PART_BYTES_MAX: usize = u16::MAX as usize;
 
-/// An invalid service or config name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NameError;
 

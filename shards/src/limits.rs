@@ -51,7 +51,7 @@ pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
     expiry_ms: 500,
 };
 
-/// Subscriptions checked in one turn, pushed to or not. A check costs a tenth of a push.
+/// Maximum subscriptions checked per event loop iteration. A check costs a tenth of a push.
 pub const VISITS_PER_TURN_MAX: usize = 8 * PUSHES_PER_TURN_MAX;
 
 /// Timers checked in one turn; the rest waits for later turns. A check costs a tenth of a
@@ -182,7 +182,7 @@ pub const BASELINES_PER_CONFIG_MAX: usize = 8;
 /// depends on this value, so changing it needs a new cluster version.
 pub const APPLIES_PER_SOURCE_MAX: usize = 128;
 
-/// Bytes of the group or the revision of an apply. Longer ones are rejected.
+/// Maximum length of the group or the revision that `config apply` records.
 pub const APPLY_TEXT_BYTES_MAX: usize = 256;
 
 /// Metrics queries in progress on one core; each waits for clients. Beyond it: 503.
@@ -237,8 +237,8 @@ pub const CLUSTERS_BYTES_MAX: usize = 8_192;
 /// Longer ones are refused.
 pub const FUZZY_PATTERN_BYTES_MAX: usize = 4_096;
 
-/// Bytes of a `ServiceListResponse`: what an SDK's gRPC accepts. A larger page is refused, with the
-/// advice to request smaller pages.
+/// Maximum size of a `ServiceListResponse`, equal to the SDKs' gRPC message limit. Larger pages are
+/// rejected with the advice to reduce the page size.
 pub const LIST_BYTES_MAX: usize = 10 * 1_024 * 1_024;
 
 /// Changes sent to one home core in a turn, even if the queue has more capacity. Each may build a
@@ -290,17 +290,18 @@ pub const CHECKS_PER_HOST_MAX: usize = 32;
 /// the others. Further ones are retried a moment later.
 pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 
-/// Health checks started in one turn. Each is some ten system calls, about 20 µs.
+/// Maximum health checks started per event loop iteration. Each takes about 10 system calls, or 20
+/// µs.
 pub const CHECKS_STARTED_MAX: usize = 64;
 
 /// Commands of one owner core's health checks and cleaners that wait for queue capacity. Beyond it,
 /// health changes are rejected, and cleaners retry later.
 pub const PROPOSALS_WAITING_MAX: usize = 256;
 
-/// Queued proposals that are sent in one turn. Clients' calls use the same queue.
+/// Maximum queued proposals sent per event loop iteration. Client calls share the queue.
 pub const PROPOSALS_PER_DRAIN_MAX: usize = 16;
 
-/// Changes of health in one command, about 64 KiB.
+/// Maximum number of health changes in one Raft command (about 64 KiB).
 pub const HEALTH_CHANGES_MAX: usize = 1_024;
 
 /// Instance overrides that one command removes. The next scan removes the rest.
@@ -317,7 +318,7 @@ pub const POLLERS_PER_CORE_MAX: usize = 65_536;
 /// Stored bytes of a poller's user agent, such as `Nacos-Java-Client:v1.4.8`. Excess is truncated.
 pub const AGENT_BYTES_MAX: usize = 64;
 
-/// Datagrams sent in one turn. Each is a system call of some 5 µs.
+/// Maximum datagrams sent per event loop iteration. Each takes a system call of about 5 µs.
 pub const DATAGRAMS_PER_TURN_MAX: usize = 64;
 
 /// Maximum unacknowledged datagrams to one poller. The poller is then removed until its client
@@ -446,8 +447,8 @@ pub const HELLO_RETRY_MS: u64 = 100;
 /// Maximum peer ids. Each incarnation of another node holds one until its publications expire.
 pub const PEERS_MAX: u8 = 255;
 
-/// Milliseconds for which a starting node waits for the instances of a member that is connected or
-/// down. Then it serves what it has.
+/// How long a starting node waits for the instances of a member that is connected or down, before
+/// it serves without them.
 pub const TAKE_OVER_MS: u64 = 5_000;
 
 /// Milliseconds after which a starting node asks its peers to relay the instances of members that
@@ -484,7 +485,7 @@ pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
 /// to reconnect, so that it retries.
 pub const REJECTED_RECONNECT_MS: u64 = 10_000;
 
-/// Bytes of a lock's name and of its owner; longer ones are invalid.
+/// Maximum length of a lock's name and of its owner.
 pub const LOCK_NAME_BYTES_MAX: usize = 512;
 pub const LOCK_OWNER_BYTES_MAX: usize = 256;
 
@@ -495,7 +496,7 @@ pub const LOCK_LEASE_MS_MAX: u32 = 1_800_000;
 /// Holders and waiters of all locks of the cluster. Listing and disconnects scan at most this many.
 pub const LOCK_CLAIMS_MAX: u32 = 100_000;
 
-/// Waiters of one lock. Each acquisition scans them.
+/// Maximum number of waiters per lock. Each acquisition scans all of them.
 pub const LOCK_WAITERS_MAX: u32 = 1_024;
 
 /// Milliseconds of a stall of this process after which clients may have failed over: SDK requests

@@ -56,7 +56,6 @@ const BUCKETS: usize = 2_048;
 const _: () = assert!(BUCKETS.is_multiple_of(64), "the bitmap has whole words");
 const _: () = assert!(size_of::<Timer>() == 8, "a million connections keep a million of these");
 
-/// The timer wheel of one core.
 #[derive(Debug)]
 pub struct Wheel {
     buckets: Box<[Vec<Timer>]>,
@@ -132,7 +131,6 @@ impl Wheel {
         open.or_else(|| self.next_occupied()).map(|tick| tick * BUCKET_MS)
     }
 
-    /// Returns true if [`Wheel::next_due`] would return an entry now.
     pub fn is_due(&self, now_ms: u64) -> bool {
         self.next_ms().is_some_and(|at_ms| at_ms <= now_ms)
     }

@@ -37,7 +37,6 @@ pub enum Denial {
 }
 
 impl Denial {
-    /// The error text for the client, on gRPC and HTTP.
     pub const fn text(self) -> &'static str {
         match self {
             Denial::BadCredentials => {

@@ -17,7 +17,6 @@ pub(crate) fn naming<'a>(
     Some((action, Resource::Item { namespace, group, kind: ResourceKind::Naming, name }))
 }
 
-/// Returns the permission required for a config.
 pub(crate) fn config<'a>(
     action: Action,
     tenant: &'a Option<Text<'_>>,

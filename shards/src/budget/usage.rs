@@ -45,7 +45,6 @@ impl Amount {
         Self { watches, ..Self::default() }
     }
 
-    /// The estimated memory in bytes.
     pub fn bytes(self) -> i64 {
         self.stored_bytes + self.instance_bytes
     }
@@ -125,7 +124,6 @@ impl Default for Usage {
 }
 
 impl Usage {
-    /// Returns a namespace's total usage on this node.
     pub fn get(&self, namespace: &str) -> Amount {
         let bucket = self.bucket(namespace).load();
         let accounts = bucket.iter().filter_map(Weak::upgrade);
@@ -175,7 +173,6 @@ impl Ledger {
         Self { usage, accounts: HashMap::default(), unreported_bytes: 0, has_empty_account: false }
     }
 
-    /// Returns true if this ledger reports to `usage`.
     pub fn belongs_to(&self, usage: &Arc<Usage>) -> bool {
         Arc::ptr_eq(&self.usage, usage)
     }

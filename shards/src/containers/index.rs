@@ -34,12 +34,12 @@ const _: () = assert!(size_of::<IndexEntry>() == 8, "a million subscriptions hav
 impl IndexEntry {
     /// Spreads the 32 bits over 64: `hashbrown` takes the position from the low bits and compares
     /// the high ones, so both must depend on the hash.
-    fn spread(hash: u32) -> u64 {
+    fn widen_hash(hash: u32) -> u64 {
         u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 
     fn table_hash(&self) -> u64 {
-        Self::spread(self.hash)
+        Self::widen_hash(self.hash)
     }
 }
 
@@ -68,7 +68,7 @@ impl Index {
     {
         let hash = self.hash(key);
         let is_match = |entry: &IndexEntry| entry.hash == hash && has_key(entry.number);
-        self.table.find(IndexEntry::spread(hash), is_match).map(|entry| entry.number)
+        self.table.find(IndexEntry::widen_hash(hash), is_match).map(|entry| entry.number)
     }
 
     /// Adds the number of a key that is not in the table. If the table is full and a quarter of it
@@ -84,7 +84,7 @@ impl Index {
 
     /// Removes a key, if present. Rebuilds the table once removals exceed half of its length.
     pub fn remove<K: Hash + ?Sized>(&mut self, key: &K, number: u32) {
-        let spread = IndexEntry::spread(self.hash(key));
+        let spread = IndexEntry::widen_hash(self.hash(key));
         let Ok(entry) = self.table.find_entry(spread, |entry| entry.number == number) else {
             return;
         };

@@ -9,7 +9,6 @@ use std::hash::Hash;
 /// Maps each distinct value to a record number.
 #[derive(Debug)]
 pub struct Interner<T> {
-    /// Each value with its reference count.
     records: Slab<(T, u32)>,
     numbers: Index,
 }
@@ -30,7 +29,6 @@ impl<T: Hash + Eq> Interner<T> {
         number
     }
 
-    /// Drops a reference.
     pub fn release(&mut self, number: u32) {
         let (value, references) = &mut self.records[number];
         *references -= 1;

@@ -90,7 +90,6 @@ impl PackedList {
     }
 }
 
-/// Reads a list from front to back.
 #[derive(Debug)]
 pub struct Cursor<'a> {
     rest: &'a [u8],

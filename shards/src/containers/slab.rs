@@ -27,7 +27,6 @@ impl<T> Default for Slab<T> {
 }
 
 impl<T> Slab<T> {
-    /// Bytes of one record as stored.
     pub const ENTRY_BYTES: usize = size_of::<Entry<T>>();
 
     /// Stores a record and returns its index, reusing the most recently freed one.

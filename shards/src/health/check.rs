@@ -32,7 +32,6 @@ pub enum ProbeOutcome {
     DatabaseError,
     /// The probe queried `read_only`, and the database is read-only.
     ReadOnly,
-    /// The connection was refused.
     Refused,
     /// Any other error.
     Failed,

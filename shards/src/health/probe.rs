@@ -23,7 +23,6 @@ pub enum Probe {
     Query(Arc<Query>),
 }
 
-/// The request of an HTTP check.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Get {
     /// Starts with a slash, and contains no character that ends a request line.
@@ -34,7 +33,6 @@ pub struct Get {
     pub headers: Box<str>,
 }
 
-/// The login and command of a MySQL check.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Query {
     pub user: Box<str>,

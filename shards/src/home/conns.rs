@@ -33,7 +33,6 @@ use crate::message::waiter::Waiter;
 use ahash::RandomState;
 use std::collections::VecDeque;
 
-/// The connections of one home core.
 pub struct Connections {
     table: ConnectionTable,
     profiles: Interner<Profile>,
@@ -43,7 +42,7 @@ pub struct Connections {
     reset_cursor: u32,
     /// Running time in ms until which a disconnect is attributed to a stall of this process.
     stall_window_until_ms: u64,
-    /// Closed connections with more publications than are withdrawn in one turn.
+    /// Closed connections whose publications take several event loop iterations to withdraw.
     withdrawals: VecDeque<setup::Withdrawal>,
 }
 

@@ -32,9 +32,7 @@ use std::collections::VecDeque;
 pub struct Subscriptions<M: PushModule> {
     records: Slab<Subscription<M>>,
     topics: Slab<SubscribedTopic<M>>,
-    /// Index of `records` by connection slot and topic.
     by_pair: Index,
-    /// Index of `topics` by key.
     by_key: Index,
     /// Subscriptions to check for a due push. May contain stale indexes, which are harmless.
     ready: VecDeque<u32>,
@@ -50,7 +48,7 @@ pub struct Subscriptions<M: PushModule> {
     withheld: Vec<u32>,
 }
 
-/// How many more pushes (`left`) and subscriber checks (`visits`) the current drain may make.
+/// The number of pushes (`left`) and subscriber checks (`visits`) left in this iteration.
 pub(crate) struct PushBudget {
     pub left: usize,
     visits: usize,

@@ -6,7 +6,6 @@ use crate::message::result::CallResult;
 use crate::time::Now;
 use std::collections::VecDeque;
 
-/// The node's lifecycle phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     Starting,

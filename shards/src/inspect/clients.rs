@@ -151,13 +151,11 @@ impl Subscriptions<Services> {
         })
     }
 
-    /// The subscribers of the service with this index, if it matches the filter.
     fn subscribers_at(&self, filter: &ServiceFilter, number: u32) -> Option<&[u32]> {
         let service = self.topics().get(number)?;
         filter.matches(&service.key).then_some(&service.subscribers[..])
     }
 
-    /// The range of service indexes to visit.
     fn subscribed_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
             ServiceFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
@@ -190,7 +188,6 @@ impl Subscriptions<Configs> {
 }
 
 impl OwnerState {
-    /// Lists the instances that a connection publishes for these services.
     pub(crate) fn inspect_publications(
         &self,
         conn: ConnKey,
@@ -336,13 +333,11 @@ impl OwnerState {
         })
     }
 
-    /// The pollers of the service in this slot, if it matches.
     fn pollers_at(&self, filter: &ServiceFilter, slot: u32) -> Option<&[u32]> {
         let service = self.services().at(slot).filter(|service| filter.matches(&service.key))?;
         Some(&service.pollers.as_ref()?.0)
     }
 
-    /// The range of service slots to visit.
     fn polled_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
             ServiceFilter::One(key) => {
@@ -408,7 +403,6 @@ pub(crate) fn subscribers(
     InspectionReply::SubscriberRows { rows: page.rows, next: (!done).then_some(at) }
 }
 
-/// Rows collected for one response.
 struct RowPage {
     rows: Vec<SubscriberRow>,
     rows_max: usize,

@@ -13,7 +13,6 @@ pub struct Body {
 }
 
 impl Body {
-    /// A message with error code 0.
     pub const fn new(kind: &'static str, json: Json) -> Self {
         Self { kind, json, error_code: 0 }
     }
@@ -30,7 +29,7 @@ pub enum Json {
     Shared { before: InlineBytes, shared: Bytes, after: Cow<'static, [u8]> },
 }
 
-/// A few bytes without a heap allocation: the part of a push before the shared middle.
+/// A small inline buffer for the per-client prefix that precedes a push's shared body.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct InlineBytes {
     len: u8,

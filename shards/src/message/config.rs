@@ -80,7 +80,7 @@ pub struct BatchRequest {
     pub namespace: String,
     /// The source whose baselines are recorded. Empty: none.
     pub source: String,
-    /// The entry for the source's log.
+    /// The entry to append to the source's log of `config apply` runs.
     pub apply: Option<Apply<String>>,
     /// Checks the batch, but does not propose it.
     pub dry_run: bool,
@@ -107,7 +107,7 @@ pub enum BatchAction {
 }
 
 impl BatchItem {
-    /// The name as sent.
+    /// The config's name as the client sent it.
     pub fn name(&self) -> ConfigName<'_> {
         let ConfigPublishRequest { data_id, group, tenant, .. } = &self.request;
         let [data_id, group, namespace] =
@@ -142,7 +142,6 @@ pub struct WriteSource {
     pub purpose: Purpose,
 }
 
-/// Selects listeners by config or by client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListenerFilter {
     /// The client addresses that listen to a config, with the MD5 of their copy.
@@ -176,7 +175,6 @@ pub struct ClientQuery {
     pub config: Option<Box<str>>,
 }
 
-/// A parsed long poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Poll {
     pub items: Vec<PollItem>,
@@ -187,7 +185,6 @@ pub struct Poll {
     pub hold_ms: Option<u32>,
 }
 
-/// One config in a long poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PollItem {
     pub key: ConfigKey,

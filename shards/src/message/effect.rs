@@ -26,7 +26,6 @@ pub enum CloseReason {
     Redirected,
     /// The connection's user was deleted or got a new password.
     Revoked,
-    /// The server is stopping.
     Stopping,
 }
 

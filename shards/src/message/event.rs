@@ -30,16 +30,13 @@ impl Kind {
     ];
 }
 
-/// The cause of an instance change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// A request from a client or an operator.
     Request,
-    /// The client's connection ended.
     Disconnect,
     /// The client's heartbeats stopped or resumed.
     Heartbeat,
-    /// The result of health checks.
     HealthCheck,
     /// Another node replicated the change, or left the cluster.
     Node,
@@ -106,13 +103,11 @@ impl EventFilter {
 /// A position in the journal of one core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// Unique id of the journal.
     pub journal: u64,
     /// Number of the next event.
     pub number: u64,
 }
 
-/// A reader's request for events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventRead {
     /// `None`: a new reader, which receives the position of the journal's end.

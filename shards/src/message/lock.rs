@@ -44,7 +44,6 @@ pub enum LockAction {
     CancelWait,
 }
 
-/// The connection of a Nacos client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockConnection {
     /// The connection id, unique in the process.

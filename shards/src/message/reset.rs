@@ -10,15 +10,14 @@ pub struct Reset {
     pub to: Option<ServerAddr>,
 }
 
-/// Selects the connections that a [`Reset`] redirects.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ResetScope {
     Listed(Vec<ConnKey>),
     /// This many connections, chosen round-robin.
     Any(usize),
-    /// As many subscribers and fuzzy watchers of services as the limit of one request allows.
+    /// Subscribers and fuzzy watchers of services, up to the per-request limit.
     Subscribers,
-    /// As many clients as one request allows; those that ignore the redirect stay connected.
+    /// Any clients, up to the per-request limit. Those that ignore the redirect stay connected.
     Optional,
 }
 

@@ -69,10 +69,8 @@ pub fn validate_params(params: &Params<'_>, metadata_units_max: usize) -> Result
     Ok(())
 }
 
-/// The error text for a port out of range.
 pub const BAD_PORT: &str = "Param 'port' is illegal, the value should be between 0 and 65535.";
 
-/// The error text for a value over its length.
 pub fn too_long(name: &str, max: usize) -> String {
     format!("Param '{name}' is illegal, the param length should not exceed {max}.")
 }
@@ -105,7 +103,6 @@ fn check_field(
     Ok(())
 }
 
-/// Returns true if `text` is empty or only white space.
 pub fn is_blank(text: &str) -> bool {
     !text.as_bytes().first().is_some_and(u8::is_ascii_graphic)
         && text.chars().all(char::is_whitespace)

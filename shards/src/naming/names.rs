@@ -97,7 +97,7 @@ impl BlockText {
             }
             let end = self.names[at].end as usize;
             if offset + len > end {
-                // A match that spans two names is in neither.
+                // Ignore a match that spans two adjacent names.
                 (at, start) = (at + 1, end);
                 continue;
             }

@@ -37,7 +37,6 @@ struct Entry {
 // There is one `Entry` per publication, so keep it small.
 const _: () = assert!(size_of::<Entry>() <= 24);
 
-/// The effect of [`Publishers::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PutOutcome {
     Inserted,
@@ -51,12 +50,10 @@ impl Publishers {
         self.live_count == 0
     }
 
-    /// Number of clients that publish.
     pub fn len(&self) -> usize {
         self.live_count as usize
     }
 
-    /// Number of publications with [`Flags::RETAINED`].
     pub fn retained(&self) -> usize {
         self.retained as usize
     }

@@ -30,7 +30,7 @@ pub struct Entry {
 /// Explicit settings of a service, made through the API or the console.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExplicitSettings {
-    /// Revision of the whole replicated state when this last changed.
+    /// The revision of the replicated state at this entry's last change.
     pub revision: u64,
     /// True if the service was created for ephemeral instances.
     pub ephemeral: bool,
@@ -109,7 +109,7 @@ pub struct Override {
     pub ip: Box<str>,
     pub port: i32,
     pub cluster: Box<str>,
-    /// Revision of the whole replicated state when it last changed.
+    /// The revision of the replicated state at this instance's last change.
     pub revision: u64,
     pub weight: Option<f64>,
     pub enabled: Option<bool>,
@@ -183,14 +183,12 @@ impl Checker {
     }
 }
 
-/// One instance to be health-checked.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CheckTarget {
     pub ip: Box<str>,
     /// The instance's own port.
     pub port: i32,
     pub cluster: Box<str>,
-    /// The port to connect to.
     pub check_port: i32,
     pub checker: Checker,
     /// The gRPC service to check, if the instance requests that instead of a TCP connection.
@@ -311,7 +309,6 @@ pub fn set_key(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'st
     }
 }
 
-/// Encodes the pairs as a JSON object of strings.
 pub fn pairs_json(pairs: &Pairs<'_>) -> String {
     let mut out = vec![b'{'];
     for (at, (key, value)) in pairs.iter().enumerate() {

@@ -36,7 +36,6 @@ pub struct NamingSettings {
     /// `nacre.naming.redirect-grace-ms`: how long the instances of a redirected client stay listed
     /// after its connection has ended.
     pub redirect_grace_ms: u64,
-    /// Enables the index of services by DNS label.
     pub index_dns_labels: bool,
     /// The addresses that health checks may connect to.
     pub probe_policy: Policy,

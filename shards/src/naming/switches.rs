@@ -125,7 +125,9 @@ impl From<SwitchError> for std::borrow::Cow<'static, str> {
 impl Switches {
     pub fn set(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         if value.len() > SWITCH_VALUE_BYTES_MAX {
-            return Err(invalid(format!("value is longer than {SWITCH_VALUE_BYTES_MAX} bytes")));
+            return Err(invalid_value(format!(
+                "value is longer than {SWITCH_VALUE_BYTES_MAX} bytes"
+            )));
         }
         match entry {
             "pushVersion" => self.set_push_version(value),
@@ -144,7 +146,7 @@ impl Switches {
             "distroThreshold" => {
                 let threshold: f32 = value.trim().parse().map_err(|_| not_a_number(value))?;
                 if threshold.is_nan() || threshold <= 0.0 {
-                    return Err(invalid(format!(
+                    return Err(invalid_value(format!(
                         "distroThreshold can not be zero or negative: {value}"
                     )));
                 }
@@ -217,30 +219,32 @@ impl Switches {
     }
 
     fn set_push_version(&mut self, value: &str) -> Result<(), SwitchError> {
-        let error = || invalid("illegal push version, must be <java|python|c|go|csharp>:<x.y.z>");
+        let error =
+            || invalid_value("illegal push version, must be <java|python|c|go|csharp>:<x.y.z>");
         let (client, version) = value.split_once(':').ok_or_else(error)?;
         let at = PUSH_CLIENTS.iter().position(|name| *name == client).ok_or_else(error)?;
         let mut parts = version.split('.');
         let is_number = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
         if parts.clone().count() != 3 || !parts.all(is_number) {
-            return Err(invalid("illegal version, must match: ^\\d+\\.\\d+\\.\\d+$"));
+            return Err(invalid_value("illegal version, must match: ^\\d+\\.\\d+\\.\\d+$"));
         }
         self.push_versions[at] = version.into();
         Ok(())
     }
 
     fn set_interval(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
-        let params = HealthParams::parse(value).map_err(|error| invalid(error.to_string()))?;
+        let params =
+            HealthParams::parse(value).map_err(|error| invalid_value(error.to_string()))?;
         let HealthParams { max, min, factor } =
-            params.ok_or_else(|| invalid("null is no health params"))?;
+            params.ok_or_else(|| invalid_value("null is no health params"))?;
         if max < 3_000 {
-            return Err(invalid("max check time for http or tcp is too small(<3000)"));
+            return Err(invalid_value("max check time for http or tcp is too small(<3000)"));
         }
         if min < 500 {
-            return Err(invalid("min check time for http or tcp is too small(<500)"));
+            return Err(invalid_value("min check time for http or tcp is too small(<500)"));
         }
         if !(0.0..=1.0).contains(&factor) {
-            return Err(invalid("malformed factor"));
+            return Err(invalid_value("malformed factor"));
         }
         // Both fit: the parser accepts only values of Java's int.
         let interval = CheckInterval { max_ms: max.max(min) as u32, min_ms: min as u32, factor };
@@ -257,7 +261,7 @@ fn truncated(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
-fn invalid(reason: impl Into<String>) -> SwitchError {
+fn invalid_value(reason: impl Into<String>) -> SwitchError {
     SwitchError::InvalidValue(reason.into())
 }
 
@@ -267,21 +271,22 @@ fn not_a_number(value: &str) -> SwitchError {
 
 fn parse_integer(value: &str, min: i64, too_small: &str) -> Result<i64, SwitchError> {
     let number: i64 = value.trim().parse().map_err(|_| not_a_number(value))?;
-    if number < min { Err(invalid(too_small)) } else { Ok(number) }
+    if number < min { Err(invalid_value(too_small)) } else { Ok(number) }
 }
 
 fn parse_limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
     let mut urls = Vec::new();
     for item in value.split(',').map(str::trim).filter(|item| !item.is_empty()) {
-        let (url, code) =
-            item.split_once(':').ok_or_else(|| invalid("malformed limitedUrlMap: url:status,…"))?;
+        let (url, code) = item
+            .split_once(':')
+            .ok_or_else(|| invalid_value("malformed limitedUrlMap: url:status,…"))?;
         if url.is_empty() {
-            return Err(invalid("url can not be empty"));
+            return Err(invalid_value("url can not be empty"));
         }
         match code.trim().parse::<u16>() {
-            Ok(200) => return Err(invalid("illegal normal status code: 200")),
+            Ok(200) => return Err(invalid_value("illegal normal status code: 200")),
             Ok(code @ 100..1_000) => urls.push((url.into(), code)),
-            _ => return Err(invalid(format!("illegal status code: {}", truncated(code)))),
+            _ => return Err(invalid_value(format!("illegal status code: {}", truncated(code)))),
         }
     }
     Ok(urls.into())
@@ -295,7 +300,7 @@ fn parse_status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     }
     let status = STATUSES.iter().find(|status| **status == value);
     status.map(|status| Some(*status)).ok_or_else(|| {
-        invalid(format!("illegal server status, must be one of {}", STATUSES.join(", ")))
+        invalid_value(format!("illegal server status, must be one of {}", STATUSES.join(", ")))
     })
 }
 

@@ -57,7 +57,7 @@ impl BitOr for Flags {
     }
 }
 
-/// The counter that follows this one. It is never 0 and has no flags.
+/// Returns the next version counter, which is never 0 and has no flags.
 pub fn next(counter: u32) -> u32 {
     if counter < FLAGS_MARKER - 1 { counter + 1 } else { 1 }
 }

@@ -53,7 +53,6 @@ pub struct CheckedInstance<'a> {
     /// The registered address. A host name is never resolved.
     pub ip: &'a str,
     pub port: i32,
-    /// The port to probe.
     pub check_port: i32,
     /// The kind of probe; `None` if its cluster's checker is unusable.
     pub probe: Option<Probe>,
@@ -79,9 +78,9 @@ pub struct CheckContext<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Waits for its timer entry.
+    /// Waiting until the next check is due.
     Idle,
-    /// In the queue for a free probe.
+    /// Due, and waiting for a free probe slot.
     Due,
     /// Has a probe in flight.
     RunningProbe,
@@ -107,7 +106,6 @@ struct Record {
     /// Process run time in seconds when the instance became unhealthy; 0 if before this record.
     unhealthy_s: u32,
     state: State,
-    /// The outcome of the last check.
     last: Option<ProbeOutcome>,
     healthy: bool,
     /// True while the record is queued in [`Checks::updates`].
@@ -127,7 +125,6 @@ pub struct CheckedState {
     pub unhealthy_ms: Option<u64>,
 }
 
-/// A probe in flight.
 #[derive(Debug)]
 struct RunningProbe {
     record: u32,
@@ -176,7 +173,6 @@ pub struct Checks {
     /// Records whose health must be changed, with their generations.
     updates: VecDeque<(u32, u32)>,
     generation: u32,
-    /// State of the random number generator.
     rng: u64,
     stopped: bool,
     counters: CheckCounters,
@@ -255,7 +251,7 @@ impl Checks {
         self.index.insert(&(service, ip, port), at);
         self.ephemeral_count += usize::from(instance.revision == CLIENT_REVISION);
         self.update_checkable(at, context.policy);
-        self.arm(at, context.now_ms + u64::from(interval_ms), context.wheel);
+        self.arm_timer(at, context.now_ms + u64::from(interval_ms), context.wheel);
         true
     }
 
@@ -311,11 +307,10 @@ impl Checks {
         if was_unchecked && self.records[at].state == State::Idle {
             let interval_ms = self.first_interval(context.switches);
             self.records[at].interval_ms = interval_ms;
-            self.arm(at, context.now_ms + u64::from(interval_ms), context.wheel);
+            self.arm_timer(at, context.now_ms + u64::from(interval_ms), context.wheel);
         }
     }
 
-    /// Decides whether the instance can be checked, given its probe and address.
     fn update_checkable(&mut self, at: u32, policy: &Policy) {
         let record = &mut self.records[at];
         let reason = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {
@@ -365,7 +360,7 @@ impl Checks {
         self.index.remove(&record.key(), at);
     }
 
-    fn arm(&mut self, at: u32, due_ms: u64, wheel: &mut Wheel) {
+    fn arm_timer(&mut self, at: u32, due_ms: u64, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         record.due_ms = due_ms;
         if record.state == State::Idle && !wheel.covers(record.tick, due_ms) {
@@ -384,7 +379,7 @@ impl Checks {
         }
         if record.due_ms > context.now_ms {
             let due_ms = record.due_ms;
-            return self.arm(at, due_ms, context.wheel);
+            return self.arm_timer(at, due_ms, context.wheel);
         }
         // An instance that another node checks is rescheduled, because that node may leave.
         let shared = context.members.filter(|_| !record.is_ephemeral());
@@ -392,13 +387,12 @@ impl Checks {
         if is_remote || context.is_paused || !context.switches.health_check_enabled || self.stopped
         {
             let due_ms = context.now_ms + u64::from(record.interval_ms);
-            return self.arm(at, due_ms, context.wheel);
+            return self.arm_timer(at, due_ms, context.wheel);
         }
         record.state = State::Due;
         self.queue.push_back((at, record.generation));
     }
 
-    /// Returns true if [`Checks::start`] can start a probe.
     pub fn can_start(&self) -> bool {
         !self.queue.is_empty() && self.in_flight.len() < CHECKS_IN_FLIGHT_MAX
     }
@@ -457,7 +451,7 @@ impl Checks {
         self.counters.postponed += 1;
         let jitter_ms = u64::from(self.random_below(POSTPONE_DELAY_MS as u32));
         self.records[at].state = State::Idle;
-        self.arm(at, context.now_ms + POSTPONE_DELAY_MS + jitter_ms, context.wheel);
+        self.arm_timer(at, context.now_ms + POSTPONE_DELAY_MS + jitter_ms, context.wheel);
     }
 
     /// Handles the result of a probe. Returns the new status of an ephemeral instance.
@@ -497,7 +491,7 @@ impl Checks {
         if record.is_ephemeral() {
             let spread = CLIENT_INTERVAL_MS / 5;
             let interval_ms = CLIENT_INTERVAL_MS - spread / 2 + self.random_below(spread);
-            self.arm(at, probe.started_ms + u64::from(interval_ms), context.wheel);
+            self.arm_timer(at, probe.started_ms + u64::from(interval_ms), context.wheel);
             return self.evaluate_ephemeral(at, outcome, context.switches);
         }
         let interval = match self.probes.get(record.probe) {
@@ -508,7 +502,7 @@ impl Checks {
         let elapsed_ms = context.now_ms.saturating_sub(probe.started_ms);
         record.interval_ms = next_interval(interval, record.interval_ms, outcome, elapsed_ms);
         let due_ms = (probe.started_ms + u64::from(record.interval_ms)).max(context.now_ms + 1);
-        self.arm(at, due_ms, context.wheel);
+        self.arm_timer(at, due_ms, context.wheel);
         self.evaluate_persistent(at, outcome, context.switches);
         None
     }

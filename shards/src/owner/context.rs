@@ -88,7 +88,6 @@ impl<'a> Context<'a> {
         );
     }
 
-    /// Reports a change of the replicated entry of a service to the health checks.
     pub fn queue_check(&mut self, id: ServiceId) {
         if let Some(service) = self.services.get(id) {
             self.health.queue_check(id, service);

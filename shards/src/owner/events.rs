@@ -56,7 +56,6 @@ fn change_kind(before: &Host, after: &Host) -> Kind {
     if adjusted == *after { Kind::HealthChanged } else { Kind::Updated }
 }
 
-/// Records one core's events in its journal, and keeps reader statistics.
 #[derive(Debug)]
 pub struct EventRecorder {
     core: Core,
@@ -120,7 +119,6 @@ impl EventRecorder {
         }
     }
 
-    /// Records the events of a change to persistent instances or overrides.
     pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
             let entry = service.entry();
@@ -231,7 +229,7 @@ fn page_reply(waiter: Waiter, page: EventPage) -> CoreReply {
     CoreReply::ApiReply { waiter, result }
 }
 
-/// The same instance, published by another client. Very large services are not searched.
+/// Finds the same instance in another client's publication. Skips very large services.
 fn find_duplicate<'a>(
     service: &'a Service,
     publisher: ClientKey,

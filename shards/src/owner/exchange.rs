@@ -24,14 +24,14 @@ pub struct Exchange {
     /// The last version given to a publication.
     version: u32,
     local: SlotDigests,
-    /// The digests of what other nodes have sent.
+    /// The digests of the publications received from each peer.
     peers: HashMap<Peer, SlotDigests>,
 
     /// Tick time of the next digest comparison.
     compare_at_ms: u64,
     is_comparison_due: bool,
 
-    /// The largest lead of any node's observed Unix time over this node's tick time.
+    /// The largest observed offset between any node's Unix time and this node's monotonic time.
     lead_ms: u64,
 }
 
@@ -71,7 +71,7 @@ impl Exchange {
             if self.dirty.len() < DISTRO_CHANGES_MAX {
                 self.dirty.push_back((service.clone(), client));
             } else {
-                // The digest comparison will reveal what the peers lack.
+                // The next digest comparison detects the changes that the peers missed.
                 self.is_comparison_due = true;
             }
         }

@@ -169,7 +169,7 @@ mod tests {
     use crate::time::Now;
     use nacre_proto::naming::Instance;
 
-    fn calls() -> Vec<CheckedCall> {
+    fn sample_calls() -> Vec<CheckedCall> {
         let service = ServiceKey::from_valid("public", "g", "orders");
         let instance = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
         let now = Now { tick_ms: 0, unix_ms: 1 };
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn forwarded_calls_round_trip_and_truncated_ones_are_rejected() {
-        for call in calls() {
+        for call in sample_calls() {
             let bytes = encode(&call);
             assert_eq!(decode(&bytes), Ok(call));
             for length in 0..bytes.len() {

@@ -122,7 +122,7 @@ impl HealthChecks {
             }
             CheckChange::Put(checked) => {
                 let instance = checked_instance(service, checked);
-                // Beyond the limit an instance is not checked, and keeps its health.
+                // Instances above the limit are not checked, and keep their health status.
                 self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
             }
         }

@@ -35,8 +35,8 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// Limits from metadata, at most 49 days. Whatever the metadata says, an instance is removed
-    /// after `client_expired_ms` (`naming.md` 12).
+    /// Reads the timeouts from metadata, capped at 49 days. An instance is always removed after
+    /// `client_expired_ms` at the latest (`naming.md` 12).
     pub fn new(times: HeartbeatTimes, client_expired_ms: u32) -> Self {
         let ms = |time: i64| u32::try_from(time.max(0)).unwrap_or(u32::MAX);
         Self {
@@ -52,7 +52,6 @@ impl Timeouts {
     }
 }
 
-/// The consequence of missed heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeoutAction {
     Unhealthy,
@@ -60,7 +59,6 @@ pub enum TimeoutAction {
     Remove,
 }
 
-/// An instance with missed heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedHeartbeats {
     pub service: ServiceId,
@@ -129,7 +127,6 @@ impl HeartbeatTable {
         self.records.is_empty()
     }
 
-    /// The index of the instance at this address, if it is in the table.
     pub fn find(&self, service: ServiceId, ip: &str, port: i32) -> Option<u32> {
         let key = (service, ip, port);
         self.index.find(&key, |at| self.records[at].key() == key)
@@ -161,7 +158,7 @@ impl HeartbeatTable {
             healthy,
         });
         self.index.insert(&(service, ip, port), at);
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
         Some(at)
     }
 
@@ -212,13 +209,13 @@ impl HeartbeatTable {
         record.last_ms = now_ms;
         record.times = times;
         record.healthy = healthy;
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
     }
 
     /// Sets the instance's timeouts after a metadata change. This does not count as a heartbeat.
     pub fn update_timeouts(&mut self, at: u32, times: Timeouts, wheel: &mut Wheel) {
         self.records[at].times = times;
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
     }
 
     /// Records a heartbeat. Returns true if the instance was unhealthy.
@@ -228,7 +225,7 @@ impl HeartbeatTable {
         if std::mem::replace(&mut record.healthy, true) {
             return false;
         }
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
         true
     }
 
@@ -268,7 +265,7 @@ impl HeartbeatTable {
         (record.last_ms + u64::from(allowed) + 1).next_multiple_of(ROUND_MS)
     }
 
-    fn arm(&mut self, at: u32, wheel: &mut Wheel) {
+    fn arm_timer(&mut self, at: u32, wheel: &mut Wheel) {
         let deadline = Self::deadline(&self.records[at]);
         let record = &mut self.records[at];
         if !wheel.covers(record.tick, deadline) {
@@ -309,7 +306,7 @@ impl HeartbeatTable {
         let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
         record.tick = NO_TICK;
         if Self::deadline(record) > now_ms {
-            self.arm(at, wheel);
+            self.arm_timer(at, wheel);
             return None;
         }
         let (service, publisher) = (record.service, record.name.client());
@@ -318,7 +315,7 @@ impl HeartbeatTable {
             return Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Remove });
         }
         record.healthy = false;
-        self.arm(at, wheel);
+        self.arm_timer(at, wheel);
         Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Unhealthy })
     }
 }

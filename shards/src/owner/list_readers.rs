@@ -119,7 +119,7 @@ mod tests {
         Waiter::for_ticket(Home(core), ticket)
     }
 
-    fn completed(readers: &mut ListReaders, now_ms: u64) -> Vec<(Core, Waiter, u64)> {
+    fn completed_reads(readers: &mut ListReaders, now_ms: u64) -> Vec<(Core, Waiter, u64)> {
         let is_due = readers.is_due();
         let replies: Vec<_> = readers.take_replies(now_ms).collect();
         assert_eq!(is_due, !replies.is_empty());
@@ -132,14 +132,14 @@ mod tests {
         let mut readers = ListReaders::default();
         assert_eq!(readers.read(5, a, None), Some(0), "it begins");
         assert_eq!((readers.read(5, a, Some(0)), readers.read(5, b, Some(0))), (None, None));
-        assert_eq!(completed(&mut readers, 5), []);
+        assert_eq!(completed_reads(&mut readers, 5), []);
         readers.changed();
         readers.changed();
-        assert_eq!(completed(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
+        assert_eq!(completed_reads(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
         readers.changed();
         assert_eq!(readers.read(5, a, Some(2)), Some(3), "it came between two requests");
         assert_eq!(readers.read(5, a, Some(3)), None);
-        assert_eq!(completed(&mut readers, 5), []);
+        assert_eq!(completed_reads(&mut readers, 5), []);
     }
 
     #[test]
@@ -148,14 +148,18 @@ mod tests {
         let mut readers = ListReaders::default();
         assert_eq!(readers.read(5, first, Some(0)), None);
         assert_eq!(readers.read(5, second, Some(0)), None);
-        assert_eq!(completed(&mut readers, 5), [(first.0, first.1, 0)], "another one has come");
+        assert_eq!(
+            completed_reads(&mut readers, 5),
+            [(first.0, first.1, 0)],
+            "another one has come"
+        );
         readers.cancel(second.1);
-        assert_eq!(completed(&mut readers, 5), [(second.0, second.1, 0)], "it has gone");
+        assert_eq!(completed_reads(&mut readers, 5), [(second.0, second.1, 0)], "it has gone");
         assert_eq!(readers.read(5, first, Some(0)), None);
         let end = 5 + LIST_HOLD_MS;
         readers.tick(end - 1);
-        assert_eq!(completed(&mut readers, end - 1), []);
+        assert_eq!(completed_reads(&mut readers, end - 1), []);
         readers.tick(end);
-        assert_eq!(completed(&mut readers, end), [(first.0, first.1, 0)], "long enough");
+        assert_eq!(completed_reads(&mut readers, end), [(first.0, first.1, 0)], "long enough");
     }
 }

@@ -19,19 +19,18 @@ const MAP: CoreMap = CoreMap { cores: CORES };
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// (home, slot) publishes these ports of a service: one, or a batch.
+    /// The connection (home core, slot) publishes one instance per port for a service.
     Publish(u16, u32, usize, Vec<i64>),
     Withdraw(u16, u32, usize),
     Subscribe(u16, usize),
     Uninterested(u16, usize),
     Query(usize),
-    /// Advances the clock by this many milliseconds.
     Wait(u64),
-    /// Send credit per core, in messages.
+    /// Drains the owner's output, with this many messages of send credit per core.
     Drain([usize; 3]),
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn arb_steps() -> impl Strategy<Value = Vec<Step>> {
     let home = 0..CORES;
     let service = 0usize..4;
     let ports = proptest::collection::vec(1i64..5, 1..4);
@@ -51,18 +50,18 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..150)
 }
 
-/// The owner, the model, and what other cores were sent.
+/// The owner under test, the reference model, and the messages sent to other cores.
 struct Harness {
     state: OwnerState,
     now: Now,
     keys: Vec<ServiceKey>,
-    /// By service, in order of first registration: (connection, ports).
+    /// The expected (connection, ports) pairs of each service, in order of first registration.
     published: Vec<Vec<(ConnKey, Vec<i64>)>>,
-    /// By (home, service): the newest revision and ports it was sent.
+    /// The latest revision and ports that were sent, keyed by (home core, service).
     sent: BTreeMap<(u16, usize), (u64, Vec<i64>)>,
-    /// By service: the highest revision that was served.
+    /// The highest revision that was served for each service.
     highest: Vec<u64>,
-    /// By service: what the directory core was last sent, as (listed, published).
+    /// The (listed, published) state of each service that was last sent to the directory core.
     directory: BTreeMap<usize, (bool, bool)>,
 }
 
@@ -191,7 +190,7 @@ impl Harness {
         self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
     }
 
-    /// Revisions of one service never go back, for any reader.
+    /// Asserts that a service's revision never decreases, for any reader.
     fn observe_revision(&mut self, service: usize, revision: u64) {
         assert!(revision >= self.highest[service]);
         self.highest[service] = revision;
@@ -274,7 +273,7 @@ impl Harness {
 
 proptest! {
     #[test]
-    fn subscribers_converge_to_published_state(steps in steps()) {
+    fn subscribers_converge_to_published_state(steps in arb_steps()) {
         let mut world = Harness::new();
         for step in steps {
             world.step(step);

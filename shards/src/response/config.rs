@@ -16,7 +16,7 @@ use nacre_proto::request::Kind;
 
 const SUCCESS: &str = r#"{"resultCode":200,"errorCode":0,"success":true}"#;
 
-/// `ConfigQueryResponse` with a variant, without copying its content.
+/// Builds a successful `ConfigQueryResponse` without copying the variant's content.
 pub fn found(variant: &Variant) -> Body {
     let (before, shared) = (InlineBytes::concat(&[BEFORE_CONTENT]), variant.escaped.clone());
     let json = Json::Shared { before, shared, after: variant.after_content().into() };
@@ -37,7 +37,7 @@ pub fn not_found(tag: Option<&str>) -> Body {
     Body { kind: "ConfigQueryResponse", json: Json::Owned(out), error_code }
 }
 
-/// The response to a proposed command of this module.
+/// Builds the response to a config write from the outcome of its Raft proposal.
 pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     let kind = match purpose {
         Purpose::Publish => Kind::ConfigPublish,

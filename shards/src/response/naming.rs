@@ -175,7 +175,6 @@ pub fn client_detection(request_id: u64) -> Body {
     Body::new("ClientDetectionRequest", Json::Owned(out))
 }
 
-/// The JSON prefix common to all server-to-client requests.
 pub(crate) fn request_prefix(request_id: u64) -> Vec<u8> {
     let mut out = br#"{"headers":{},"requestId":""#.to_vec();
     out.extend_from_slice(Digits::new(request_id).as_str().as_bytes());
@@ -183,7 +182,6 @@ pub(crate) fn request_prefix(request_id: u64) -> Vec<u8> {
     out
 }
 
-/// The target server of a `ConnectResetRequest`.
 #[derive(Debug, Clone, Copy)]
 pub struct Redirect<'a> {
     pub ip: &'a str,
@@ -320,7 +318,6 @@ pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
     failure(response, "", RESULT_FAIL, code, message)
 }
 
-/// The response to a rejected read request.
 pub fn rejected_read(kind: Kind, result: &message::result::CallResult) -> Body {
     let message::result::CallResult::Rejected(rejection) = result else {
         unreachable!("{kind:?} is not answered with {result:?}")

@@ -164,7 +164,6 @@ impl World {
         self.clock.at(self.clock.now_ms, Event::Arrive(core, input));
     }
 
-    /// Reads the messages that have accumulated.
     pub(super) fn read_backlog(&mut self, client: usize) -> Result<(), String> {
         while let Some(online) = &mut self.clients[client]
             && online.is_reading
@@ -225,7 +224,6 @@ impl World {
         Ok(())
     }
 
-    /// Sends a client's next requests after a short delay.
     fn send_later(&mut self, client: usize, conn: ConnKey, more: Vec<Op>) {
         for op in more {
             let at_ms = self.clock.now_ms + self.random.between(1, 20);

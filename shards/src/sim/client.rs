@@ -116,7 +116,6 @@ impl Op {
         }
     }
 
-    /// The service of a subscribe or unsubscribe request.
     fn subscribed_service(&self) -> Option<&ServiceKey> {
         match self {
             Op::Subscribe(service, _) | Op::Unsubscribe(service) => Some(service),
@@ -145,7 +144,6 @@ fn subscribe_request(service: &ServiceKey, clusters: &'static str, on: bool) -> 
     })
 }
 
-/// A message to a client.
 #[derive(Debug)]
 pub enum ServerMessage {
     Reply(u32, DecodedMessage),
@@ -180,7 +178,6 @@ pub struct Session {
     last_id: u64,
 }
 
-/// The latest list of a service that a client received.
 #[derive(Debug, Clone)]
 pub struct ReceivedList {
     pub list: List,
@@ -189,7 +186,6 @@ pub struct ReceivedList {
     pub pushes: u64,
 }
 
-/// A client's reaction to a message.
 #[derive(Debug)]
 pub enum Reaction {
     Nothing,

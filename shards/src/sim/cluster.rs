@@ -26,7 +26,7 @@ use crate::sim::random::Random;
 use faults::Faults;
 use world::World;
 
-/// One seed in this many is a [`maintenance`] run.
+/// Every n-th seed runs the [`maintenance`] scenario.
 const MAINTENANCE_EVERY: u64 = 5;
 
 /// Counters of a run, to verify that runs exercise what they should.
@@ -80,8 +80,8 @@ impl std::ops::AddAssign for Summary {
 pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary, Box<Failure>> {
     let mut random = Random::new(seed);
     let is_maintenance = seed % MAINTENANCE_EVERY == MAINTENANCE_EVERY - 1;
-    let draw = if is_maintenance { Faults::draw_maintenance } else { Faults::draw };
-    let mut faults = draw(&mut random);
+    let generate = if is_maintenance { Faults::generate_maintenance } else { Faults::generate };
+    let mut faults = generate(&mut random);
     // These bugs affect the changes on the control connection.
     if let Some(
         PlantedBug::DeltaIsDropped | PlantedBug::RepairIsSkipped | PlantedBug::OldLinkCounts,

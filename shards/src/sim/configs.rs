@@ -196,7 +196,6 @@ fn content(read: &DecodedMessage) -> Option<Option<String>> {
     (read.is_success() || absent).then(|| read.is_success().then(|| read.text("content")))
 }
 
-/// The config state of one client.
 #[derive(Debug, Default)]
 pub struct ClientConfigs {
     /// The client's copy of each config that it listens to.

@@ -18,9 +18,7 @@ pub struct Faults {
     pub queue_ms_max: u64,
     /// Maximum delay of a message between client and server.
     pub wire_ms_max: u64,
-    /// Maximum number of messages that a core handles in one event loop iteration.
     pub turn_inputs_max: u64,
-    /// Maximum number of pushes that a core sends in one event loop iteration.
     pub turn_pushes: usize,
     /// Probability of a core stall per iteration, in 1/10,000, and its maximum duration.
     pub stalls_per_10k: u64,
@@ -42,7 +40,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    pub fn draw(random: &mut Random) -> Self {
+    pub fn generate(random: &mut Random) -> Self {
         let cores = random.pick(&[1, 2, 2, 3, 4, 8]);
         let mut settings = Settings::default();
         settings.naming.empty_scan_ms = 1_000;
@@ -102,7 +100,7 @@ impl Faults {
         faults
     }
 
-    /// Many clients of few services, on few cores that send few pushes in a turn.
+    /// Configures many clients, few services, few cores, and few pushes per iteration.
     fn use_many_clients(&mut self, random: &mut Random) {
         self.cores = random.between(1, 2) as u16;
         self.clients = random.between(16, 30);
@@ -112,7 +110,7 @@ impl Faults {
 
     /// Injects a bug. `LeavingMovesCursor` needs many clients to unsubscribe from one service
     /// during a fan-out, so its parameters are fixed; random ones would take thousands of tries.
-    pub fn plant(&mut self, bug: Option<PlantedBug>) {
+    pub fn plant_bug(&mut self, bug: Option<PlantedBug>) {
         self.settings.planted = bug;
         if bug == Some(PlantedBug::LeavingMovesCursor) {
             self.cores = 1;

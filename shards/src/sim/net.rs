@@ -6,7 +6,6 @@ use crate::message::{CoreReply, CoreRequest, Message};
 use crate::sim::random::Random;
 use std::collections::VecDeque;
 
-/// The node and core of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ShardAddr {
     /// The node index. Always 0, because each node has its own queues.
@@ -123,7 +122,6 @@ impl Net {
         Some((ShardAddr { node: to.node, core: Core((at / 2) as u16) }, message))
     }
 
-    /// Arrival time of the next message to `to`.
     pub fn next_arrival_ms(&self, to: ShardAddr) -> Option<u64> {
         let first = |queue: &Queue| queue.messages.front().map(|message| message.0);
         self.queues_to(to).iter().filter_map(first).min()

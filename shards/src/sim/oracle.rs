@@ -64,7 +64,7 @@ fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), Strin
     }
     for (pattern, known) in &client.known_names {
         let expected_names: BTreeSet<String> = truth
-            .published()
+            .published_services()
             .map(|service| service.text().to_owned())
             .filter(|name| matches(pattern, name))
             .collect();
@@ -95,7 +95,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
                 let is_in_group =
                     |name: &&ServiceKey| name.namespace() == *namespace && name.group() == *group;
                 let expected_names: BTreeSet<String> = truth
-                    .published()
+                    .published_services()
                     .filter(is_in_group)
                     .map(|name| name.service().to_owned())
                     .collect();
@@ -122,7 +122,7 @@ fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> 
         |field: fn(&crate::counts::ShardMetrics) -> usize| all.iter().map(field).sum::<usize>();
     let interests = world.servers.iter().map(|server| server.shard.interests()).sum();
     let set_up = all.iter().map(|counts| counts.home.modules[0]).sum::<u64>() as usize;
-    let published = truth.published().count();
+    let published = truth.published_services().count();
     let listens = world.clients.iter().flatten().map(|client| client.configs.configs.len()).sum();
     let table = [
         ("listeners", sum(|counts| counts.listeners), listens),

@@ -12,7 +12,6 @@ pub struct List {
     pub revision: u64,
     /// `ip:port:cluster` of each instance.
     pub hosts: BTreeSet<String>,
-    /// The unhealthy ones among `hosts`.
     pub unhealthy: BTreeSet<String>,
 }
 

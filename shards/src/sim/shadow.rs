@@ -73,7 +73,7 @@ impl ExpectedServices {
     }
 
     /// Services with a publisher, even if it publishes no instances.
-    pub fn published(&self) -> impl Iterator<Item = &ServiceKey> {
+    pub fn published_services(&self) -> impl Iterator<Item = &ServiceKey> {
         self.instances.keys()
     }
 }

@@ -5,14 +5,12 @@ use crate::sim::client::{Instance, Op, Session};
 use crate::sim::configs;
 use crate::sim::random::Random;
 
-/// The (namespace, group) pairs of the services.
 pub const SERVICE_GROUPS: [(&str, &str); 2] = [("public", "g0"), ("dev", "g1")];
 
 /// Clusters of instances, and cluster filters of requests.
 const CLUSTERS: [&str; 3] = ["DEFAULT", "east", "west"];
 const FILTERS: [&str; 4] = ["", "", "east", "west,DEFAULT"];
 
-/// Patterns of the clients' fuzzy watches.
 pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*", "dev>>*>>s3"];
 
 #[derive(Debug)]

@@ -81,8 +81,8 @@ pub struct World {
 impl World {
     pub fn new(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Self {
         let mut random = Random::new(seed);
-        let mut faults = Faults::draw(&mut random);
-        faults.plant(bug);
+        let mut faults = Faults::generate(&mut random);
+        faults.plant_bug(bug);
         let map = CoreMap { cores: faults.cores };
         let log = Log::default();
         let server = |core| {
@@ -309,7 +309,6 @@ impl World {
         }
     }
 
-    /// Passes one message to the shard, from outside or from another core.
     fn handle_one_message(&mut self, core: Core, effects: &mut Effects) -> bool {
         let now = self.now();
         let at = usize::from(core.0);

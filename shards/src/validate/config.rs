@@ -100,9 +100,9 @@ pub struct ValidationError {
 /// The stage at which Nacos reports the error, which determines the error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
-    /// The parameter check of all requests.
+    /// Rejected by the parameter check that all requests share.
     Param,
-    /// The handler of the request.
+    /// Rejected by the request's handler.
     Invalid,
     /// An IllegalArgumentException thrown by the handler.
     Exception,

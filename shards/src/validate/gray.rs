@@ -12,7 +12,6 @@ use nacre_proto::code::Code;
 /// The size of the column `gray_name` in Nacos, in UTF-16 units.
 const NAME_UNITS_MAX: usize = 128;
 
-/// Validates the parameter `grayName`.
 pub fn name(name: &str) -> Result<&str, CallError> {
     if name.is_empty() || !is_legal(name) || is_longer(name, NAME_UNITS_MAX) {
         return Err(CallError::invalid(format!(

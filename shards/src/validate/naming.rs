@@ -43,7 +43,6 @@ impl<'a> Name<'a> {
         }
     }
 
-    /// The parameters to validate: those of the name, and of the instance if there is one.
     pub(crate) fn params_with(self, instance: Option<&'a Instance<'_>>) -> Params<'a> {
         instance.map_or(self.params(), |instance| Params {
             ip: instance.ip.as_deref(),

@@ -54,7 +54,6 @@ pub fn deregister_persistent(
     CheckedCall::Approve { service, check: Precondition::Nothing, approved }
 }
 
-/// Converts a service's settings to their form in a command.
 pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
     SettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),

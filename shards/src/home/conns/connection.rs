@@ -31,7 +31,7 @@ pub enum ExpectedResponse {
     Detection,
     /// A response to the request to reconnect to another server, and then the disconnect.
     Reset,
-    /// Like `Reset`, but the client may stay.
+    /// Like `Reset`, but the connection stays open if the client ignores the request.
     OptionalReset,
 }
 
@@ -63,7 +63,6 @@ pub struct Connection {
     pub profile: u32,
     /// Index of the interned user; [`END`] if authentication is off.
     pub user: u32,
-    /// The connection's service subscriptions.
     pub subscriptions: SubscriptionList,
     /// Tick of the connection's current entry in the timer wheel.
     pub timer: Tick,
@@ -76,7 +75,6 @@ pub struct Connection {
     pub is_naming: bool,
     /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
     pub is_rejected: bool,
-    /// Workarounds for the client's SDK.
     pub quirks: Quirks,
 }
 
@@ -86,22 +84,17 @@ const _: () =
 /// The publications, listeners, watches and lock state of a connection that has any.
 #[derive(Debug, Default)]
 pub struct Links {
-    /// The published services, as of the last request sent to their owners.
     pub published: PublishedServices,
-    /// Fuzzy watches of services, with their pending messages.
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
-    /// The connection's config listeners.
     pub listeners: SubscriptionList,
     /// The `Vipserver-Tag` of the latest listen request.
     pub listen_tag: Option<Box<str>>,
-    /// Fuzzy watches of configs, with their pending messages.
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,
     /// Set for lock clients only. Lower fencing tokens were granted before this connection's setup.
     pub first_lock_token: Option<NonZeroU64>,
 }
 
 impl Connection {
-    /// Returns true if the client was sent a request to reconnect to another server.
     pub fn is_redirected(&self) -> bool {
         matches!(self.waiting, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
@@ -164,7 +157,6 @@ impl Connection {
         }
     }
 
-    /// Allocates the next request number.
     pub fn next_request(&mut self) -> u64 {
         self.requests += 1;
         self.requests

@@ -83,7 +83,6 @@ impl ConnectionTable {
 }
 
 impl Connections {
-    /// Makes sure that a timer entry expires at the connection's deadline.
     pub(crate) fn arm_connection(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
         let Some(deadline) = connection.deadline(&env.settings, now_ms) else { return };

@@ -20,7 +20,6 @@ use nacre_proto::quirks::Quirks;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 
-/// The publications of a closed connection that are still to be withdrawn.
 pub(super) struct Withdrawal {
     conn: ConnKey,
     services: std::vec::IntoIter<ServiceKey>,
@@ -123,7 +122,6 @@ impl Connections {
         !self.withdrawals.is_empty()
     }
 
-    /// Continues the withdrawals of one closed connection.
     pub(crate) fn withdraw_some(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
         if let Some(withdrawal) = self.withdrawals.pop_front() {
             self.withdraw_slice(env, withdrawal, turn);

@@ -43,7 +43,6 @@ impl SetupRate {
         self.setups += 1;
     }
 
-    /// Returns true if a storm is in progress, so that changes are delayed.
     pub fn is_storm(&mut self, now_ms: u64) -> bool {
         self.close_window(now_ms);
         let is_storm = now_ms < self.detect_until_ms && self.busy_windows >= STORM_WINDOWS;

@@ -12,7 +12,6 @@ const PAGE_SLOTS: usize = 64;
 
 type Page = Box<[Option<Connection>; PAGE_SLOTS]>;
 
-/// The connections of one home core.
 #[derive(Debug)]
 pub struct ConnectionTable {
     home: Home,
@@ -74,7 +73,6 @@ impl ConnectionTable {
         self.at(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
-    /// Like [`Self::get`], but mutable.
     pub fn get_mut(&mut self, key: ConnKey) -> Option<&mut Connection> {
         self.at_mut(key.slot).filter(|connection| connection.generation == key.generation)
     }

@@ -19,7 +19,6 @@ use crate::containers::intern::Interner;
 use crate::containers::slab::END;
 use ahash::RandomState;
 
-/// The users of connections. One for each home core.
 #[derive(Debug)]
 pub struct ConnectionUsers {
     users: Interner<Subject>,
@@ -34,7 +33,6 @@ impl ConnectionUsers {
         Self { users: Interner::new(hasher), epoch: 0, unchecked_slots: 0 }
     }
 
-    /// Drops a connection's reference to its user.
     pub fn release(&mut self, user: u32) {
         if user != END {
             self.users.release(user);

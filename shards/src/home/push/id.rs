@@ -22,17 +22,14 @@ pub enum Target {
     Connection,
 }
 
-/// The id of a connection's request `number`, sent for a subscription.
 pub fn for_subscription(number: u64, index: u32) -> u64 {
     number << PUSH_INDEX_BITS | u64::from(index)
 }
 
-/// The id of a connection's request `number`, sent for a listener.
 pub fn for_listener(number: u64, index: u32) -> u64 {
     number << PUSH_INDEX_BITS | LISTENER_BIT | u64::from(index)
 }
 
-/// The id of a connection's request `number`, sent for the connection itself.
 pub fn for_connection(number: u64) -> u64 {
     number << PUSH_INDEX_BITS | INDEX_MASK
 }

@@ -146,7 +146,7 @@ impl Subscriptions<Services> {
         match subscription.stage {
             // Java's redo task can subscribe again while the first response is still unprocessed.
             Stage::Delayed if quirks.caches_stale_responses => {}
-            // The response contains what the retry would have sent.
+            // The response contains the latest state, so the retry is unnecessary.
             Stage::Delayed | Stage::Idle => {
                 subscription.stage = Stage::Idle;
                 subscription.must_push = false;

@@ -32,7 +32,6 @@ pub struct Subscription<M: PushModule> {
     pub revision: u64,
     /// Slot of the connection.
     pub conn: u32,
-    /// Index of the topic.
     pub topic: u32,
     /// Index in the topic's list of subscribers.
     position: u32,
@@ -79,7 +78,7 @@ impl<M: PushModule> Subscription<M> {
     }
 
     /// The key in `by_pair`: connection slot and topic index.
-    fn pair(&self) -> (u32, u32) {
+    fn index_key(&self) -> (u32, u32) {
         (self.conn, self.topic)
     }
 }
@@ -189,7 +188,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     pub fn find(&self, slot: u32, key: &M::Name) -> Option<u32> {
         let pair = (slot, self.topic(key)?);
-        self.by_pair.find(&pair, |at| self.records[at].pair() == pair)
+        self.by_pair.find(&pair, |at| self.records[at].index_key() == pair)
     }
 
     fn topic_or_insert(&mut self, key: &M::Name) -> u32 {
@@ -255,7 +254,7 @@ impl<M: PushModule> Subscriptions<M> {
         list: &mut SubscriptionList,
     ) -> (M::Client, Option<M::Name>) {
         let removed = self.records.remove(index).expect("its holder knows it exists");
-        self.by_pair.remove(&removed.pair(), index);
+        self.by_pair.remove(&removed.index_key(), index);
         if let Some(previous) = self.records.get_mut(removed.previous) {
             previous.next = removed.next;
         }

@@ -18,7 +18,6 @@ pub enum TraceEvent {
     Acknowledged,
     /// The client responded with an error.
     Rejected,
-    /// No acknowledgement arrived in time.
     TimedOut,
 }
 
@@ -119,7 +118,6 @@ impl Trace {
         old.iter().chain(new).filter(move |event| event.topic == topic)
     }
 
-    /// Number of events overwritten since the start in the ring of this topic.
     pub fn overwritten(&self, topic: u64) -> u64 {
         let ring = &self.rings[ring_index(topic)];
         ring.written - ring.events.len() as u64

@@ -34,7 +34,6 @@ struct WatchedService {
 #[derive(Debug)]
 pub struct Watchers {
     services: Slab<WatchedService>,
-    /// Index of `services` by key.
     by_key: Index,
     /// The service of each waiting ticket.
     by_ticket: HashMap<u32, u32, RandomState>,

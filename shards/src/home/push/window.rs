@@ -18,7 +18,7 @@ const LATENCY_FACTOR_MAX: u64 = 10;
 /// The latency estimate is forgotten after this many milliseconds without a confirmation.
 const LATENCY_TTL_MS: u64 = 30_000;
 
-/// Work that waits for the window. The indexes may be stale, which is harmless.
+/// Pushes that wait for capacity in the push window. Stale indexes are harmless.
 #[derive(Debug, Clone, Copy)]
 pub enum Paced {
     Topic(u32),
@@ -35,10 +35,11 @@ struct Charge {
 /// The window of one module on one core.
 #[derive(Debug, Default)]
 pub struct Window {
-    /// Outstanding charges, oldest first, which is roughly the order of their confirmations.
+    /// Unconfirmed pushes that count against the window, oldest first, which is roughly the order
+    /// in which they are confirmed.
     charges: VecDeque<Charge>,
     in_flight_bytes: usize,
-    /// Bytes charged in the current drain.
+    /// Bytes counted against the window in the current event loop iteration.
     drain_bytes: usize,
     is_full: bool,
     /// Moving average of the time from a push to its confirmation, and when it was last updated.
@@ -84,12 +85,12 @@ impl Window {
         self.drain_bytes = 0;
     }
 
-    /// Returns true if the current drain may send another push, of any size.
+    /// Whether another push of any size may be sent in this event loop iteration.
     pub fn is_open(&self, limits: &PushWindowLimits) -> bool {
         !self.is_full && self.drain_bytes < limits.drain_bytes
     }
 
-    /// Charges a push. Returns true if it fills the window.
+    /// Counts a push against the window. Returns true if the window is now full.
     pub fn charge(
         &mut self,
         subscription: u32,

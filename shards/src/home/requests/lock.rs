@@ -82,7 +82,6 @@ fn parse_action(
 }
 
 impl HomeState {
-    /// Forwards an API call to the lock service.
     pub(crate) fn lock_api_call(
         &mut self,
         waiter: Waiter,

@@ -54,7 +54,6 @@ pub fn check(
     })
 }
 
-/// Encodes the directory core's result.
 pub fn response(result: CallResult) -> Body {
     match result {
         CallResult::Services { count, services } => {

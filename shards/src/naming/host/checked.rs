@@ -52,7 +52,6 @@ impl Host {
         self.opt_in != CheckOptIn::No
     }
 
-    /// Returns true if the instance is omitted from all lists because its checks failed.
     pub fn is_hidden(&self) -> bool {
         self.opt_in == CheckOptIn::Hidden
     }

@@ -48,7 +48,6 @@ impl Host {
         writer.text(self.metadata());
     }
 
-    /// Turns a decoded instance into an ephemeral one.
     pub fn into_ephemeral(mut self) -> Self {
         self.ephemeral = true;
         self.is_common = self.weight() == 1.0

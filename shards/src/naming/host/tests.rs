@@ -113,7 +113,7 @@ fn snowflake_ids_are_unique_and_repeatable() {
     let (mut one, mut other) = (IdGenerator::new(Core(1)), IdGenerator::new(Core(2)));
     let mut seen = std::collections::HashSet::new();
     for round in 0..3 {
-        // The clock goes back once; ids do not.
+        // IDs must keep increasing although the clock steps back once.
         let now = Now { tick_ms: round, unix_ms: NOW.unix_ms - round % 2 };
         for _ in 0..5_000 {
             assert!(seen.insert(one.next(now)) && seen.insert(other.next(now)));

@@ -38,7 +38,6 @@ fn is_local(publisher: ClientKey) -> bool {
     !matches!(publisher, ClientKey::Remote { .. })
 }
 
-/// Returns true if any local client has an opted-in instance at this address.
 fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
     let is_match = |host: &Host| host.opts_in_to_checks() && host.is_at(ip, port);
     let mut all = service.publishers.iter_from(0);
@@ -88,7 +87,7 @@ impl HealthChecks {
                 healthy: true,
                 revision: CLIENT_REVISION,
             };
-            // Beyond the limit an instance is not checked.
+            // Instances above the limit are not health-checked.
             self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
         }
     }

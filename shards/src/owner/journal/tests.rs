@@ -14,7 +14,7 @@ fn event(namespace: &str, number: usize) -> Event {
     Event { unix_ms: 0, kind: Kind::ConfigChanged, subject }
 }
 
-fn after(position: Position) -> EventRead {
+fn read_after(position: Position) -> EventRead {
     EventRead { after: Some(position), filter: EventFilter::default() }
 }
 
@@ -37,7 +37,7 @@ fn reader_gets_events_after_its_position() {
     let begin = EventRead { after: None, filter: EventFilter::default() };
     let first = read(&mut journal, begin).expect("where the journal ends");
     assert_eq!((names(&first).len(), first.is_lost), (0, false));
-    assert_eq!(read(&mut journal, after(first.next)), None, "it waits");
+    assert_eq!(read(&mut journal, read_after(first.next)), None, "it waits");
     assert!(!journal.is_due());
     journal.write(event("a", 1));
     journal.write(event("b", 2));
@@ -74,14 +74,14 @@ fn slow_reader_detects_lost_events_and_resumes_at_end() {
     let start = journal.end();
     (0..=JOURNAL_EVENTS_MAX).for_each(|number| journal.write(event("a", number)));
     assert_eq!(journal.events.len(), JOURNAL_EVENTS_MAX);
-    let page = read(&mut journal, after(start)).expect("an answer");
+    let page = read(&mut journal, read_after(start)).expect("an answer");
     assert_eq!((page.is_lost, page.next, names(&page).len()), (true, journal.end(), 0));
     let second = Position { number: start.number + 1, ..start };
-    let page = read(&mut journal, after(second)).expect("an answer");
+    let page = read(&mut journal, read_after(second)).expect("an answer");
     assert_eq!((page.is_lost, page.events.len()), (false, INSPECTION_ROWS_MAX));
     // Positions from another run or node, or that never existed.
     for invalid in [Position { journal: 2, number: 1 }, Position { number: u64::MAX, ..start }] {
-        assert!(read(&mut journal, after(invalid)).expect("an answer").is_lost, "{invalid:?}");
+        assert!(read(&mut journal, read_after(invalid)).expect("an answer").is_lost, "{invalid:?}");
     }
 }
 
@@ -105,21 +105,21 @@ fn readers_are_limited_and_cancel_frees_a_slot() {
     let waiter = |ticket| Waiter::for_ticket(Home(Core(0)), ticket);
     let end = journal.end();
     for ticket in 0..JOURNAL_READERS_MAX as u32 {
-        assert_eq!(journal.read(0, (Core(0), waiter(ticket)), after(end)), Ok(None));
+        assert_eq!(journal.read(0, (Core(0), waiter(ticket)), read_after(end)), Ok(None));
     }
-    assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Err(ReaderLimitError));
+    assert_eq!(journal.read(0, (Core(0), waiter(999)), read_after(end)), Err(ReaderLimitError));
     journal.cancel(waiter(3));
     let completed: Vec<_> =
         journal.take_replies(0).into_iter().map(|(_, waiter, _)| waiter).collect();
     assert_eq!(completed, [waiter(3)]);
-    assert_eq!(journal.read(0, (Core(0), waiter(999)), after(end)), Ok(None));
+    assert_eq!(journal.read(0, (Core(0), waiter(999)), read_after(end)), Ok(None));
 }
 
 #[test]
 fn journal_without_readers_expires() {
     let mut journal = Journal::new(1);
     let end = journal.end();
-    assert_eq!(read(&mut journal, after(end)), None);
+    assert_eq!(read(&mut journal, read_after(end)), None);
     assert!(journal.tick(10 * JOURNAL_RETENTION_MS), "somebody waits");
     assert_eq!(journal.take_replies(JOURNAL_HOLD_MS).len(), 1);
     assert!(journal.tick(JOURNAL_RETENTION_MS - 1));

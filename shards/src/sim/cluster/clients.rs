@@ -40,7 +40,7 @@ pub struct Client {
 
 impl Client {
     /// A client that always connects to this node, and subscribes to these services.
-    pub fn watching(host: usize, services: BTreeSet<ServiceKey>) -> Self {
+    pub fn new_watcher(host: usize, services: BTreeSet<ServiceKey>) -> Self {
         Self { watched_host: Some(host), subscriptions: services, ..Self::default() }
     }
 
@@ -99,7 +99,7 @@ impl Client {
 }
 
 impl World {
-    pub(super) fn act(&mut self, client: usize) {
+    pub(super) fn perform_next_action(&mut self, client: usize) {
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
         self.clock.at(self.clock.now_ms + pause_ms, Event::Act(client));
         if !self.healed && self.clients[client].watched_host.is_none() {
@@ -217,12 +217,14 @@ impl World {
         }
     }
 
-    /// Handles the loss of a client's connection, and schedules its reconnect.
     pub(super) fn on_connection_lost(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
         let state = &mut self.clients[client];
         if state.online.take().is_some() {
-            state.desired.values().for_each(|instance| self.oracle.lost(&instance.text(), now_ms));
+            state
+                .desired
+                .values()
+                .for_each(|instance| self.oracle.mark_lost(&instance.text(), now_ms));
             let at_ms = now_ms + self.reconnect_delay_ms(client);
             self.clock.at(at_ms, Event::Connect(client));
         }
@@ -281,8 +283,8 @@ impl World {
             Op::Register(service, instance) => {
                 let text = instance.text();
                 self.summary.registrations += 1;
-                let spread_ms = self.spread_ms();
-                self.oracle.registered(&text, now_ms, spread_ms);
+                let propagation_ms = self.propagation_ms();
+                self.oracle.registered(&text, now_ms, propagation_ms);
                 let state = &mut self.clients[client];
                 let before = state.confirmed.insert(service.clone(), text.clone());
                 let before = before.filter(|before| *before != text);

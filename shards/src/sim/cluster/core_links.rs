@@ -22,7 +22,6 @@ pub struct Connection {
     to: NodeRun,
 }
 
-/// A packet that arrives at one end of a core link.
 #[derive(Debug, Clone)]
 pub enum Packet {
     /// `Request`, `Message` and `Ended` arrive at the link's receiver.
@@ -153,7 +152,6 @@ impl World {
         self.request(host, Requester::Link { connection, core, request: Request::Link(request) });
     }
 
-    /// Handles a core's reply to the task of a link.
     pub(super) fn link_replied(&mut self, at: NodeRun, connection: Connection, reply: LinkReply) {
         let packet = match (reply, at == connection.from) {
             (LinkReply::Send(message), true) => Packet::Message(message),

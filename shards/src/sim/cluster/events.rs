@@ -120,7 +120,6 @@ pub enum Reply {
     Call(Bytes),
 }
 
-/// The response that a node waits for.
 #[derive(Debug, Clone, Copy)]
 pub enum AwaitedResponse {
     Hello { feed: u32 },

@@ -30,7 +30,6 @@ pub struct Faults {
     pub links_from_ms: u64,
 }
 
-/// A fault injected into a node or its links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// The node is killed, and restarted after `down_ms`.
@@ -52,7 +51,7 @@ pub enum Fault {
 }
 
 impl Faults {
-    pub fn draw(random: &mut Random) -> Self {
+    pub fn generate(random: &mut Random) -> Self {
         let nodes = random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 7]);
         let cores = (0..nodes).map(|_| random.pick(&[1, 1, 1, 2, 2, 3, 8])).collect();
         let is_calm = random.percent(70);
@@ -73,7 +72,7 @@ impl Faults {
         }
     }
 
-    pub fn draw_maintenance(random: &mut Random) -> Self {
+    pub fn generate_maintenance(random: &mut Random) -> Self {
         let nodes = random.pick(&[3, 3, 3, 5]);
         let (clients, http_clients) = (random.between(6, 16), random.between(1, 4));
         Self {
@@ -85,7 +84,7 @@ impl Faults {
             loss_per_myriad: 0,
             clocks_agree: true,
             is_calm: true,
-            ..Self::draw(random)
+            ..Self::generate(random)
         }
     }
 

@@ -17,7 +17,7 @@ const LATE_MS_MAX: u64 = 4_000;
 /// How long after it was sent an unanswered registration may still be executed.
 const IN_FLIGHT_MS: u64 = 30_000;
 
-/// The clusters that an instance is changed to, in order.
+/// The cluster names that a client assigns to its instance in successive updates.
 const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9"];
 
 #[derive(Debug)]
@@ -34,7 +34,6 @@ pub struct HttpClient {
     call: u64,
     /// The host of the last call, and the number of other hosts tried for that call.
     attempt: (usize, usize),
-    /// The last call got a response.
     has_response: bool,
     /// The number of times that the client has changed its instance.
     changes: usize,
@@ -95,14 +94,14 @@ impl HttpClient {
 }
 
 impl World {
-    /// A client sends its next call to any node that serves.
+    /// Sends an HTTP client's next call to any serving node.
     pub(super) fn send_http_call(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
         let is_clear = self.faults.clocks_agree || now_ms >= self.disrupted_until_ms;
         let state = &mut self.http_clients[client];
         let before = state.instance.text();
         if !state.has_response {
-            self.oracle.lost(&before, now_ms);
+            self.oracle.mark_lost(&before, now_ms);
             if !state.is_registered {
                 state.next_change_ms = now_ms + IN_FLIGHT_MS;
             }
@@ -181,13 +180,14 @@ impl World {
         let now_confirmed = state.is_registered.then(|| text.clone());
         let before = std::mem::replace(&mut state.confirmed, now_confirmed);
         let (is_registered, is_wanted) = (state.is_registered, state.is_wanted);
-        let (now_ms, lag_ms, spread_ms) = (self.clock.now_ms, self.lag_ms(), self.spread_ms());
+        let (now_ms, lag_ms, propagation_ms) =
+            (self.clock.now_ms, self.lag_ms(), self.propagation_ms());
         if *result == CallResult::Done && is_wanted {
             self.http_clients[client].replicated_ms =
-                self.disrupted_until_ms.max(now_ms + spread_ms);
+                self.disrupted_until_ms.max(now_ms + propagation_ms);
         }
         if is_registered && is_wanted {
-            self.oracle.registered(&text, now_ms, spread_ms);
+            self.oracle.registered(&text, now_ms, propagation_ms);
         }
         if let Some(before) = before.filter(|before| !is_wanted || is_registered && *before != text)
         {

@@ -7,7 +7,6 @@ use crate::sim::random::Random;
 /// Time without an acknowledgement after which a connection fails, ms.
 pub const PEER_TIMEOUT_MS: u64 = 3_000;
 
-/// The link from one node to another.
 #[derive(Debug, Clone, Default)]
 pub struct Link {
     /// The connection in use; 0 if there is none.

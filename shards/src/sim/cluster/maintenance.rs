@@ -63,7 +63,7 @@ impl World {
         }
         for host in 0..self.hosts.len() {
             self.clock.at(self.random.below(500), Event::Start { host });
-            self.clients.push(Client::watching(host, services.iter().cloned().collect()));
+            self.clients.push(Client::new_watcher(host, services.iter().cloned().collect()));
         }
         for client in 0..self.clients.len() {
             self.clock.at(2_000, Event::Connect(client));

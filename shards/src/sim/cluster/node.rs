@@ -20,10 +20,10 @@ use crate::sim::world::EPOCH_MS;
 use crate::time::Now;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Messages that a core handles in one turn.
+/// Maximum number of messages that a core handles per event loop iteration.
 const TURN_INPUTS: usize = 16;
 
-/// Pushes of a core in one turn.
+/// Maximum number of pushes that a core sends per event loop iteration.
 const TURN_PUSHES: usize = 64;
 
 /// Maximum delay of a message between cores, ms.
@@ -43,7 +43,6 @@ pub enum Phase {
     Stopping,
 }
 
-/// The caller that waits for the result of a call.
 #[derive(Debug)]
 pub enum Requester {
     /// A job of the node's peer management.
@@ -66,7 +65,7 @@ pub struct FileTask {
     pub pages: Vec<Items>,
     /// True if the task writes the file.
     pub writes: bool,
-    /// Publications of the last run that a sweep has kept.
+    /// Number of publications from the previous run that the sweep retained.
     kept: u32,
 }
 
@@ -90,7 +89,7 @@ pub struct Node {
     pub requesters: BTreeMap<u32, Requester>,
     last_ticket: u32,
     pub file_task: Option<FileTask>,
-    /// Core turns to schedule, each with its time.
+    /// The pending wake-ups of cores, with their times.
     pub wakes: Vec<(Core, u64)>,
 }
 

@@ -75,7 +75,7 @@ impl World {
     }
 
     /// How long the other nodes may need to learn of a registration.
-    pub(super) fn spread_ms(&self) -> u64 {
+    pub(super) fn propagation_ms(&self) -> u64 {
         let is_disrupted = self.clock.now_ms < self.disrupted_until_ms;
         match self.faults.loss_per_myriad > 0 || is_disrupted {
             true => REPAIR_MS,
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    /// Like [`Self::spread_ms`], but without faults.
+    /// Like [`Self::propagation_ms`], but without faults.
     pub(super) fn lag_ms(&self) -> u64 {
         200 + 4 * self.faults.link_ms_max
     }
@@ -170,14 +170,17 @@ impl World {
         lost.for_each(|http_client| http_client.is_registered = false);
         let is_last = self.hosts.iter().all(|host| host.node.is_none());
         if is_last {
-            self.oracle.all_lost(now_ms, UNSAVED_MS);
+            self.oracle.mark_all_lost(now_ms, UNSAVED_MS);
         }
         for client in 0..self.clients.len() {
             let entry = &self.clients[client];
             if entry.at != Some(at) || entry.online.is_none() {
                 continue;
             }
-            entry.desired.values().for_each(|instance| self.oracle.lost(&instance.text(), now_ms));
+            entry
+                .desired
+                .values()
+                .for_each(|instance| self.oracle.mark_lost(&instance.text(), now_ms));
             let after_ms = self.random.pick(&[0, 50, DETECTION_MS_MAX]);
             let after_ms = self.random.between(0, after_ms);
             let (session, wire) = (entry.session, ServerMessage::Lost);
@@ -201,7 +204,6 @@ impl World {
         self.calls.retain(|_, entry| entry.from != at);
     }
 
-    /// Stops a node gracefully: it redirects its clients.
     fn stop(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.serves()) else { return };
@@ -216,7 +218,6 @@ impl World {
         self.run_peer_actions(host);
     }
 
-    /// Ends the process of a gracefully stopped node, and schedules its restart.
     pub(super) fn exit_and_restart(&mut self, host: usize) {
         self.kill(host);
         let down_ms = self.random.below(2_000);
@@ -235,14 +236,13 @@ impl World {
         }
         for host in 0..self.hosts.len() {
             self.clock.at(now_ms + PEER_TIMEOUT_MS, Event::Start { host });
-            self.clients.push(Client::watching(host, self.services.iter().cloned().collect()));
+            self.clients.push(Client::new_watcher(host, self.services.iter().cloned().collect()));
             self.clock.at(now_ms, Event::Connect(self.clients.len() - 1));
             self.clock.at(now_ms, Event::Act(self.clients.len() - 1));
         }
     }
 
-    /// The instances that clients publish for a service.
-    fn published(&self, service: &ServiceKey) -> BTreeSet<String> {
+    fn published_instances(&self, service: &ServiceKey) -> BTreeSet<String> {
         let clients = self.clients.iter().filter_map(|client| client.desired.get(service));
         let http_clients =
             self.http_clients.iter().filter(|http| http.is_wanted && http.service == *service);
@@ -269,7 +269,7 @@ impl World {
                 return Err(format!("client {number} has no connection"));
             };
             for service in &client.subscriptions {
-                let published = self.published(service);
+                let published = self.published_instances(service);
                 let seen = online.lists.get(service).map(|seen| &seen.list.hosts);
                 if seen != Some(&published) {
                     return Err(format!(

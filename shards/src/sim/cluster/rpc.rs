@@ -19,7 +19,6 @@ const FORWARD_TIMEOUT_MS: u64 = 2_000;
 const SETTLED_MS: u64 = 15_000;
 
 impl World {
-    /// Sends a request to the node at this address.
     pub(super) fn send_to_peer(
         &mut self,
         host: usize,
@@ -72,7 +71,6 @@ impl World {
         }
     }
 
-    /// Handles a request from another node.
     pub(super) fn on_peer_request(
         &mut self,
         at: NodeRun,
@@ -104,7 +102,6 @@ impl World {
         self.run_peer_actions(at.host);
     }
 
-    /// Sends `host`'s response to a call from another node.
     pub(super) fn respond(&mut self, host: usize, call: u64, response: Bytes) {
         let now_ms = self.clock.now_ms;
         let Some(PendingCall { from, awaited, .. }) = self.calls.get(&call).copied() else {

@@ -37,27 +37,27 @@ pub struct Oracle {
     histories: BTreeMap<String, InstanceHistory>,
     served: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
     /// The last list of each service on each connection.
-    received: BTreeMap<(RunConn, ServiceKey), BTreeSet<String>>,
+    received: BTreeMap<(ConnectionId, ServiceKey), BTreeSet<String>>,
     /// Instances that disappeared from a connection's lists after their clients removed them.
-    delisted: BTreeSet<(RunConn, String)>,
+    delisted: BTreeSet<(ConnectionId, String)>,
 }
 
 /// A node incarnation and a connection to it. Lists are ordered only per connection.
-type RunConn = (u64, ConnKey);
+type ConnectionId = (u64, ConnKey);
 
 impl Oracle {
-    /// Records a confirmed registration, which the other nodes must know within `spread_ms`.
-    pub fn registered(&mut self, text: &str, now_ms: u64, spread_ms: u64) {
+    /// Records a confirmed registration, which the other nodes must know within `propagation_ms`.
+    pub fn registered(&mut self, text: &str, now_ms: u64, propagation_ms: u64) {
         let history = self.histories.entry(text.to_owned()).or_default();
         let was_lost =
             history.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOSS_GRACE_MS);
         if was_lost || history.since_ms.is_none() {
-            history.since_ms = Some(now_ms + spread_ms);
+            history.since_ms = Some(now_ms + propagation_ms);
         }
     }
 
     /// Records that the instance's client lost its node, including any unreplicated registration.
-    pub fn lost(&mut self, text: &str, now_ms: u64) {
+    pub fn mark_lost(&mut self, text: &str, now_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             history.lost_ms = history.lost_ms.or(Some(now_ms));
             history.since_ms = history.since_ms.filter(|since_ms| *since_ms <= now_ms);
@@ -65,7 +65,7 @@ impl Oracle {
     }
 
     /// Records a crash of all nodes, whose files may lack the changes of the last `unsaved_ms`.
-    pub fn all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
+    pub fn mark_all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
         for history in self.histories.values_mut() {
             history.since_ms = history.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
         }
@@ -86,7 +86,7 @@ impl Oracle {
     /// Checks a list that a node serves. With `is_calm`, the list must not lack live instances.
     pub fn verify_list(
         &mut self,
-        (host, conn): (usize, RunConn),
+        (host, conn): (usize, ConnectionId),
         service: &ServiceKey,
         list: &List,
         now_ms: u64,

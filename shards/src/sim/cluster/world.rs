@@ -35,7 +35,6 @@ const VERSION_LAG_MS: u64 = 300;
 /// Delay before a request to a busy core is retried, ms.
 const BUSY_RETRY_MS: u64 = 2;
 
-/// A call of one node to another that waits for its response.
 #[derive(Debug, Clone, Copy)]
 pub struct PendingCall {
     pub from: NodeRun,
@@ -184,7 +183,7 @@ impl World {
             Event::CallFailed { at, call } => self.on_response(at, call, None),
             Event::Start { host } => self.start(host),
             Event::Fault => self.inject_next_fault(),
-            Event::Act(client) => self.act(client),
+            Event::Act(client) => self.perform_next_action(client),
             Event::Connect(client) => self.connect(client),
             Event::Switch(client) => self.switch(client),
             Event::Redo(client) => self.redo(client),
@@ -196,7 +195,7 @@ impl World {
         Ok(())
     }
 
-    /// Handles an event for a run that has ended.
+    /// Handles an event that is addressed to a node process that has exited.
     fn reject(&mut self, event: Event) {
         match event {
             Event::Arrive { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
@@ -205,7 +204,6 @@ impl World {
         }
     }
 
-    /// Schedules the turns that are due on a host.
     pub(super) fn schedule_turns(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[host].node else { return };
@@ -351,7 +349,6 @@ impl World {
         }
     }
 
-    /// Executes a node's pending peer actions.
     pub(super) fn run_peer_actions(&mut self, host: usize) {
         while let Some(action) = self.node(host).and_then(|node| node.peers.next_action()) {
             match action {

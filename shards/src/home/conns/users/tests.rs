@@ -33,7 +33,6 @@ fn md5(content: &str) -> String {
     String::from_utf8(crate::config::md5::Md5::digest(content).hex().to_vec()).unwrap()
 }
 
-/// Adds or removes the readers' permission.
 fn set_permission(centre: &mut ConfigFixture, is_granted: bool) -> Vec<Effect> {
     let (role, resource, action) = ("reader", RESOURCE, PermissionAction::Read);
     apply_change(

@@ -134,7 +134,7 @@ fn storm_fixture() -> (Fixture, ConnKey) {
 }
 
 #[test]
-fn storm_coalesces_changes() {
+fn reconnect_storm_coalesces_pushes() {
     let (mut bench, conn) = storm_fixture();
     for revision in 2..6 {
         assert_eq!(bench.advance(640), []);

@@ -93,7 +93,7 @@ fn large_services_share_the_window() {
 }
 
 #[test]
-fn a_large_config_is_paced_by_the_responses_and_a_small_one_is_not() {
+fn only_notifications_of_large_configs_are_paced() {
     let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
     let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
     for slot in 0..3 {
@@ -127,7 +127,7 @@ fn config_listeners() -> ConfigFixture {
 fn listeners_that_never_query_are_charged_only_once() {
     let mut node = config_listeners();
     let mut effects = node.publish("large", "more than ten bytes");
-    // Long enough for two repetitions.
+    // Advance far enough for two retries.
     for _ in 0..50 {
         for push in config::pushes(&effects) {
             node.bench.ack(push.0, config::request_id(&push), true);
