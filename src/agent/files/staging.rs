@@ -18,7 +18,7 @@ pub struct Staging {
 }
 
 /// The possible parents of a staging directory; `/dev/shm` is writable under a read-only root.
-fn roots() -> impl Iterator<Item = PathBuf> {
+fn temp_directories() -> impl Iterator<Item = PathBuf> {
     let roots = [std::env::temp_dir(), "/dev/shm".into(), "/var/tmp".into()];
     roots.into_iter().filter_map(|root| fs::canonicalize(root).ok())
 }
@@ -31,7 +31,7 @@ impl Staging {
     pub fn new(replacement: &Replacement) -> io::Result<Self> {
         let (target, source) = (&replacement.target, atomic::directory(&replacement.target));
         let name = format!("{}{:016x}", prefix(target), rand::random::<u64>());
-        let directory = roots()
+        let directory = temp_directories()
             .filter(|root| !root.starts_with(source) || source.parent().is_none())
             .map(|root| root.join(&name))
             .find(|path| DirBuilder::new().mode(0o700).create(path).is_ok())
@@ -61,7 +61,7 @@ impl Drop for Staging {
 pub fn remove_leftovers(target: &Path) {
     let Ok(prefix) = atomic::resolve(target).map(|target| prefix(&target)) else { return };
     let user = rustix::process::geteuid().as_raw();
-    for entry in roots().flat_map(fs::read_dir).flatten().flatten() {
+    for entry in temp_directories().flat_map(fs::read_dir).flatten().flatten() {
         if entry.file_name().as_encoded_bytes().starts_with(prefix.as_bytes())
             && entry.metadata().is_ok_and(|it| it.is_dir() && it.uid() == user)
         {

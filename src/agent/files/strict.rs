@@ -20,7 +20,7 @@ const DEPTH_MAX: usize = 160;
 pub fn install(environment: &mut Environment<'static>) {
     let builtins = Arc::new(environment.clone());
     environment.set_formatter(|output, state, value| {
-        let value = printable(state, value, true, 0)?;
+        let value = to_printable(state, value, true, 0)?;
         escape_formatter(output, state, &value)
     });
     for (names, is_text) in [(TEXT_FILTERS, true), (DATA_FILTERS, false)] {
@@ -31,7 +31,7 @@ pub fn install(environment: &mut Environment<'static>) {
                 check_attribute(state, name, &values)?;
                 for (index, value) in values.iter_mut().enumerate() {
                     // `urlencode` omits null members.
-                    let converted = printable(state, value, name != "urlencode", 0)?;
+                    let converted = to_printable(state, value, name != "urlencode", 0)?;
                     // Only `format` and `replace` take text arguments; not so `indent(2, true)`.
                     let is_input = index == 0 || matches!(name, "format" | "replace");
                     if is_text && is_input && !value.is_kwargs() {
@@ -51,15 +51,15 @@ fn check_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<
     if filter != "sort" && options.is_kwargs() && !attribute.is_undefined() {
         let options = Kwargs::from_iter([("attribute", attribute)]);
         let selected = state.apply_filter("map", &[items.clone(), options.into()])?;
-        printable(state, &selected, false, 0)?;
+        to_printable(state, &selected, false, 0)?;
     }
     Ok(())
 }
 
 /// Copies a value, and replaces its booleans, and optionally its nulls, with their JSON spelling.
 /// Fails if any part of it is undefined.
-fn printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Result<Value, Error> {
-    let nested = |value: &Value| printable(state, value, nulls, depth + 1);
+fn to_printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Result<Value, Error> {
+    let nested = |value: &Value| to_printable(state, value, nulls, depth + 1);
     let literal = |text| Ok(Value::from_object(Literal(text)));
     match value.kind() {
         _ if depth > DEPTH_MAX => Err(ErrorKind::InvalidOperation.into()),

@@ -208,7 +208,7 @@ impl Session<'_> {
         Frame::Array(names)
     }
 
-    fn confirmation(&self, command: &str, name: Option<&str>) -> Frame {
+    fn subscription_reply(&self, command: &str, name: Option<&str>) -> Frame {
         let count = Frame::Integer(self.subscriptions.len() as i64);
         Frame::Array(vec![
             bulk(&command.to_ascii_lowercase()),
@@ -228,7 +228,7 @@ impl Session<'_> {
         for name in names {
             let subscription = (command.starts_with('P'), name.clone());
             self.subscriptions.insert(subscription.clone());
-            frames.push(self.confirmation(command, Some(name)));
+            frames.push(self.subscription_reply(command, Some(name)));
             frames
                 .extend(missed.iter().filter_map(|(key, it)| notification(&subscription, key, it)));
         }
@@ -242,11 +242,11 @@ impl Session<'_> {
             names.extend(all.map(|it| it.1.clone()));
         }
         if names.is_empty() {
-            return vec![self.confirmation(command, None)];
+            return vec![self.subscription_reply(command, None)];
         }
         let remove = |name: &String| {
             self.subscriptions.remove(&(is_pattern, name.clone()));
-            self.confirmation(command, Some(name))
+            self.subscription_reply(command, Some(name))
         };
         names.iter().map(remove).collect()
     }

@@ -54,14 +54,14 @@ impl Secret {
 
 /// Fills the options that no flag has set from environment variables.
 pub fn apply_environment(options: &mut ConnectionOptions) {
-    fn fill<T: From<String>>(option: &mut Option<T>, name: &str) {
+    fn fill_from_env<T: From<String>>(option: &mut Option<T>, name: &str) {
         *option = option.take().or_else(|| env_var(name).map(T::from));
     }
-    fill(&mut options.server, "NACRE_SERVER");
-    fill(&mut options.context_path, "NACRE_CONTEXT_PATH");
-    fill(&mut options.ca_file, "NACRE_CA_FILE");
+    fill_from_env(&mut options.server, "NACRE_SERVER");
+    fill_from_env(&mut options.context_path, "NACRE_CONTEXT_PATH");
+    fill_from_env(&mut options.ca_file, "NACRE_CA_FILE");
     if options.token_file.is_none() {
-        fill(&mut options.user, "NACRE_USER");
+        fill_from_env(&mut options.user, "NACRE_USER");
     }
 }
 
