@@ -137,11 +137,9 @@ pub fn paths() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|(path, ..)| *path)
 }
 
-/// The API of one core.
 pub struct TypedApi {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
-    /// The config tables that all cores read.
     pub tables: Arc<Tables>,
     pub config_settings: ConfigSettings,
     pub plugins: Arc<Plugins>,
@@ -344,7 +342,6 @@ fn decode_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
     M::decode(message).map_err(|error| RpcError::invalid("", format!("malformed: {error}")))
 }
 
-/// A required message inside a request.
 fn required<T>(field: &str, value: Option<T>) -> Outcome<T> {
     value.ok_or_else(|| RpcError::invalid(field, format!("{field} is required")))
 }

@@ -20,7 +20,7 @@ pub async fn reject(route: &Route, module: Module) -> Reply {
     response::rejection_reply(&unsupported(module.disabled_message()), route.version())
 }
 
-/// The parameter with which a caller of an operators' route asks to be rejected like a client.
+/// A parameter that makes an admin route fail on incomplete lists, as client routes do.
 pub const REQUIRE_COMPLETE: &str = "requireComplete";
 
 /// Rejects a read of services or instances while another node has better lists. Operators get this

@@ -13,7 +13,7 @@ use nacre_transport::http1::header::HeaderMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-fn effect(route: &Route, method: &Method) -> Effect {
+fn route_effect(route: &Route, method: &Method) -> Effect {
     let is_read = [Method::GET, Method::HEAD].contains(method)
         || matches!(route.access, Some((Action::Read, _)))
         || permissions::is_public(route, method);
@@ -27,7 +27,7 @@ pub(super) fn start_record(
     peer: IpAddr,
     denial: Option<Denial>,
 ) -> Option<Rc<Request>> {
-    let effect = audit::is_enabled().then(|| effect(route, &input.method))?;
+    let effect = audit::is_enabled().then(|| route_effect(route, &input.method))?;
     if effect == Effect::Read || effect == Effect::Heartbeat && denial.is_none() {
         return None;
     }
@@ -50,7 +50,7 @@ pub(super) fn start_record(
 pub(super) fn record_origin_denial(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
     if audit::is_enabled()
         && let RouteMatch::Route(route) = api.routes.find(&head.method, head.uri.path())
-        && !matches!(effect(route, &head.method), Effect::Read | Effect::Login)
+        && !matches!(route_effect(route, &head.method), Effect::Read | Effect::Login)
     {
         let from = super::source(peer.to_canonical(), head, &api.info.trusted_proxies);
         let source = source(api, route, (&head.method, &head.headers), peer, from);

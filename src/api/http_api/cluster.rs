@@ -12,7 +12,7 @@ use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use serde_json::{Value, json};
 
-/// Nacos servers report their Raft port as the HTTP port minus this.
+/// Nacos reports its Raft port as the HTTP port minus this offset.
 const RAFT_PORT_OFFSET: u16 = 1_000;
 
 /// The names of Nacos' Raft groups, which are a single group here.
@@ -28,12 +28,12 @@ const MEMBERS_MAX: usize = 1_000;
 
 pub(super) static OPERATIONS: &[Operation] =
     &[
-        handler!(|api, input| enveloped(input, &local_node(api, input)))
+        handler!(|api, input| response::in_envelope(input.version, &local_node(api, input)))
             .v1_format(Format::RestResult)
             .legacy(Get, "/v1/core/cluster/self", Admin, READ)
             .legacy(Get, "/v2/core/cluster/node/self", Admin, READ)
             .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
-        handler!(|api, input| enveloped(input, &state(api).into()))
+        handler!(|api, input| response::in_envelope(input.version, &state(api).into()))
             .v1_format(Format::RestResult)
             .legacy(Get, "/v1/core/cluster/health", Admin, READ)
             .legacy(Get, "/v2/core/cluster/node/self/health", Admin, READ),
@@ -49,7 +49,7 @@ pub(super) static OPERATIONS: &[Operation] =
             .takes(&["{}"])
             .legacy(Put, "/v2/core/cluster/node/list", Admin, WRITE)
             .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
-        handler!(|api, input| enveloped(input, &addresses(api, input).into()))
+        handler!(|api, input| response::in_envelope(input.version, &addresses(api, input).into()))
             .v1_format(Format::RestResult)
             .legacy(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
         naming!(|api, input| servers(api, input))
@@ -75,15 +75,6 @@ pub(super) static OPERATIONS: &[Operation] =
             .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
             .legacy(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
     ];
-
-/// Wraps `data` in the envelope of the API version: `RestResult` for v1, otherwise `Result`.
-fn enveloped(input: &Input<'_>, data: &Value) -> Reply {
-    let data = data.to_string();
-    match input.version {
-        Version::V1 => response::rest_result(data.as_bytes()),
-        Version::V2 | Version::V3 => response::result(data.as_bytes()),
-    }
-}
 
 fn leave_disabled_message(input: &Input<'_>) -> &'static str {
     match input.version {
@@ -198,7 +189,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
             && state_filter.as_ref().is_none_or(|state_filter| state_filter == state)
     };
     let nodes: Vec<Value> = (0..all.len()).filter(matches).map(|at| node_json(&all, at)).collect();
-    Ok(enveloped(input, &nodes.into()))
+    Ok(response::in_envelope(input.version, &nodes.into()))
 }
 
 /// Lists all or only the healthy members, with the fields of both Nacos 1.0-1.2 and later versions.
@@ -238,7 +229,7 @@ fn update(input: &Input<'_>) -> Outcome {
         let text = "required parameter 'nodes' is missing";
         return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text));
     }
-    Ok(enveloped(input, &true.into()))
+    Ok(response::in_envelope(input.version, &true.into()))
 }
 
 fn switch_lookup(input: &Input<'_>) -> Outcome {

@@ -237,7 +237,7 @@ fn missing_parameter(input: &Input<'_>, name: &str) -> HandlerError {
     HandlerError::Response(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
 }
 
-/// The write source for one of several writes in a request.
+/// The author information for one write of a bulk request.
 fn bulk_author(input: &Input<'_>) -> WriteSource {
     WriteSource { purpose: Purpose::HttpBulk, ..author(input) }
 }

@@ -30,7 +30,6 @@ use serde_json::Value;
 pub use service_problems::ProblemCache;
 use std::collections::BTreeSet;
 
-/// Executes a query on this node.
 async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
     match query {
         NodeQuery::Health { service, places } => health::local_health(api, service, places).await,

@@ -34,7 +34,6 @@ use std::sync::LazyLock;
 pub struct ConsulSettings {
     /// How long a sidecar must be dead before its instance is removed.
     pub remove_after_ms: u64,
-    /// The addresses that health checks may probe.
     pub probes: Policy,
 }
 

@@ -77,7 +77,6 @@ impl Parameter {
 #[derive(Debug, Clone, Default)]
 pub struct RouteInput {
     pub parameters: Vec<Parameter>,
-    /// Whether the body is JSON.
     pub json: bool,
 }
 

@@ -20,7 +20,6 @@ const BUFFERED_BYTES: usize = 2 * limits::HEAD_BYTES_MAX;
 /// The typical memory of one element of a list of JSON values.
 const VALUE_BYTES: usize = 640;
 
-/// Returns the next element of an array.
 type NextItem = Box<dyn FnMut() -> Option<Value>>;
 
 enum Part {

@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
-/// The usual limits of a request body.
+/// The default size limits of request bodies.
 pub const FORM_BYTES_MAX: usize = super::FORM_BYTES_MAX;
 pub const CONTENT_BYTES_MAX: usize = super::CONTENT_BYTES_MAX;
 
@@ -54,7 +54,7 @@ impl Backend {
         &self.info.config
     }
 
-    /// Fails while clients must read instances from another node.
+    /// Returns an error while this node's instance lists are too incomplete to serve to clients.
     pub fn check_lists(&self) -> Result<(), CallError> {
         self.info.readiness.check_lists()
     }
@@ -88,7 +88,6 @@ pub(super) fn route_index(route: &'static Route) -> usize {
 }
 
 impl Api {
-    /// Whether the AI registry is enabled.
     pub fn has_ai(&self) -> bool {
         INSTALLED.get().is_some()
     }
@@ -139,7 +138,6 @@ pub(super) fn cross_origin(reply: Reply) -> Reply {
     reply::with_header(reply, header::ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type")
 }
 
-/// The registry port's response to an unknown path.
 pub(super) fn registry_not_found() -> Reply {
     reply::json(StatusCode::NOT_FOUND, r#"{"error":"Not found"}"#)
 }

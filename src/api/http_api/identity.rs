@@ -20,7 +20,6 @@ use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{Method, StatusCode};
 use serde_json::{Value, json};
 
-/// Maximum entries of one page.
 const PAGE_ENTRIES_MAX: usize = 1_000;
 
 /// The response to a denied request, in the format of Nacos' web framework.
@@ -320,7 +319,6 @@ pub(super) fn permission_list(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(page(input, &filter, rows))
 }
 
-/// Filter and page of a list request.
 #[derive(Clone)]
 struct ListFilter {
     /// The name to match. Blank matches everything.
@@ -369,11 +367,7 @@ fn names_reply<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> R
 
 /// Wraps a success message in the envelope of the API version.
 fn success_reply(input: &Input<'_>, text: &str) -> Reply {
-    let text = Value::from(text).to_string();
-    match input.version {
-        Version::V1 => response::rest_result(text.as_bytes()),
-        Version::V2 | Version::V3 => response::result(text.as_bytes()),
-    }
+    response::in_envelope(input.version, &text.into())
 }
 
 fn unsupported_method() -> CallError {

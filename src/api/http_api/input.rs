@@ -20,7 +20,6 @@ use std::fmt::Display;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// A request as passed to the handlers.
 #[derive(Debug)]
 pub struct Input<'a> {
     pub form: Form<'a>,
@@ -61,7 +60,6 @@ impl Input<'_> {
         credentials
     }
 
-    /// Parses the body as a JSON object.
     pub fn object<T: DeserializeOwned>(&self) -> Result<T, CallError> {
         let invalid = |reason: &dyn Display| {
             let text = format!("the body is not a JSON object: {reason}");
@@ -117,7 +115,6 @@ impl Input<'_> {
         self.get(name).ok_or_else(|| missing_param(name, self.version))
     }
 
-    /// An integer, or `default` if it is absent.
     pub fn integer(&self, name: &str, default: i64) -> Result<i64, CallError> {
         self.get(name).map_or(Ok(default), |text| parse_int(text.trim()))
     }
@@ -144,7 +141,6 @@ impl Input<'_> {
         Ok((page_no, page_size.min(size_max)))
     }
 
-    /// A floating-point number, or `None` if it is absent.
     pub fn double(&self, name: &str) -> Result<Option<f64>, CallError> {
         let parse = |text: &str| text.trim().parse::<f64>().map_err(|_| invalid_number(text));
         self.get(name).map(parse).transpose()
@@ -198,10 +194,9 @@ impl Input<'_> {
         Ok(Address { ip, port, cluster })
     }
 
-    /// The `metadata` parameter; `None` if it is absent.
     pub fn metadata(&self) -> Result<Option<Pairs<'static>>, CallError> {
         let Some(text) = self.get("metadata") else { return Ok(None) };
-        // Java clients send this for missing metadata.
+        // Java clients send the string "null" for missing metadata.
         if text.trim() == "null" {
             return Ok(Some(Pairs::default()));
         }

@@ -38,14 +38,14 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy(Get, "/v2/core/loader/cluster", Admin, READ)
         .route(Get, "/v3/admin/core/loader/cluster", READ_ADMIN),
     // The v2 routes write with GET.
-    handler!(|api, input| reload(api, input).await.map(|()| done(input, "success")))
+    handler!(|api, input| reload(api, input).await.map(|()| success_reply(input, "success")))
         .search()
         .effect(Effect::Durable)
         .v2_format(Format::Text)
         .takes(&["count!:i redirectAddress"])
         .legacy(Get, "/v2/core/loader/reloadCurrent", Admin, WRITE)
         .route(Post, "/v3/admin/core/loader/reloadCurrent", WRITE_ADMIN),
-    handler!(|api, input| reload_one(api, input).await.map(|()| done(input, "success")))
+    handler!(|api, input| reload_one(api, input).await.map(|()| success_reply(input, "success")))
         .search()
         .effect(Effect::Durable)
         .v2_format(Format::Text)
@@ -66,7 +66,7 @@ fn smart_reload(input: &Input<'_>) -> Outcome {
     let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
     let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
     number.map_err(|_| CallError::invalid(format!("For input string: \"{factor}\"")))?;
-    Ok(done(input, "Ok"))
+    Ok(success_reply(input, "Ok"))
 }
 
 fn json_response(input: &Input<'_>, json: &Value) -> Reply {
@@ -76,7 +76,7 @@ fn json_response(input: &Input<'_>, json: &Value) -> Reply {
     }
 }
 
-fn done(input: &Input<'_>, text: &'static str) -> Reply {
+fn success_reply(input: &Input<'_>, text: &'static str) -> Reply {
     match input.version {
         Version::V3 => response::result(b"null"),
         Version::V1 | Version::V2 => reply::text(StatusCode::OK, text),

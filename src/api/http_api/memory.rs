@@ -48,12 +48,10 @@ pub(super) fn check_elements(api: &Api, input: &Input<'_>) -> Result<(), CallErr
     Err(CallError::invalid(text))
 }
 
-/// Reserves memory for building a response.
 pub(super) fn reserve(bytes: usize) -> Result<Reservation, CallError> {
     heap::reserve(bytes).ok_or_else(exhausted)
 }
 
-/// Reserves memory for `copies` copies of a stored value.
 pub(super) fn reserve_copies(bytes: usize, copies: usize) -> Result<Reservation, CallError> {
     heap::reserve_copies(bytes, copies).ok_or_else(exhausted)
 }

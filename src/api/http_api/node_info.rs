@@ -43,7 +43,6 @@ pub struct NodeInfo {
     pub members: Members,
     pub transfers: TransferSlot,
     pub metrics: Arc<Metrics>,
-    /// Whether the Prometheus discovery paths are on.
     pub discovery: bool,
     /// `None` if the Consul API is disabled.
     pub consul: Option<consul::ConsulSettings>,
@@ -54,7 +53,6 @@ pub struct NodeInfo {
     pub problems: ProblemCache,
     /// The push counters at the last reset.
     pub push_base: ops::PushBaseline,
-    /// The limits and rules for configs.
     pub config: ConfigSettings,
     pub plugins: Arc<Plugins>,
     /// The operator's rules for requests and connections.

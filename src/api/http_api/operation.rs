@@ -54,7 +54,7 @@ pub enum ConfigRead {
 pub enum Requirement {
     /// The caller is always anonymous.
     Nothing,
-    /// Only a login. The handler returns no resource, or authorizes each one itself.
+    /// Requires only authentication. The handler authorizes any resources that it returns.
     Authentication,
     /// The route's permission for its [`Target`].
     Permission,
@@ -100,7 +100,6 @@ pub enum Effect {
     Durable,
 }
 
-/// The format of a successful response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     Text,
@@ -168,7 +167,6 @@ pub struct Operation {
     pub formats: [Format; 3],
 }
 
-/// Defines builder methods that set fields.
 macro_rules! setters {
     ($($name:ident($($argument:ident: $kind:ty)?) { $($field:ident: $value:expr),+ })*) => {$(
         pub const fn $name(self $(, $argument: $kind)?) -> Self {

@@ -23,7 +23,6 @@ const PEER_AGENT: &str = "Nacos-Server";
 /// The value to report if no cache time is set: the default of the setting.
 const PUSH_CACHE_MS: i64 = 10_000;
 
-/// All switches with their current values on this node.
 pub(super) fn switches(api: &Api, input: &Input<'_>) -> Outcome {
     let all = switch_domain(&api.tables.switches().load());
     Ok(response::versioned_json(input.version, all.to_string().into()))

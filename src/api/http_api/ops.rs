@@ -133,10 +133,7 @@ fn cmdb_label(input: &Input<'_>) -> Outcome {
 
 /// Success without data: there are no announcements.
 fn empty_result(input: &Input<'_>) -> Reply {
-    match input.version {
-        Version::V1 => response::rest_result(b"null"),
-        Version::V2 | Version::V3 => response::result(b"null"),
-    }
+    response::in_envelope(input.version, &Value::Null)
 }
 
 /// The JSON body of `/core/ops/log` in v2 and v3.

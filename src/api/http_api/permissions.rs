@@ -112,7 +112,6 @@ fn auth_scope(scope: route::Scope) -> Scope {
     }
 }
 
-/// Whether a route never requires a login.
 pub(super) fn is_public(route: &Route, method: &Method) -> bool {
     required_auth(route, method) == RequiredAuth::Nothing
 }

@@ -26,12 +26,10 @@ const CONFIG_CHANGE: PluginType =
     PluginType { name: "config-change", execution_mode: "CHAIN", ..CONTROL };
 const CIPHER: PluginType = PluginType { name: "encryption", execution_mode: "ROUTED", ..CONTROL };
 
-/// A built-in plugin and its state on this node.
 #[derive(Debug, Clone, Copy)]
 struct Plugin {
     plugin_type: PluginType,
     name: &'static str,
-    /// The setting that enables it.
     setting: &'static str,
     is_enabled: bool,
 }

@@ -8,7 +8,6 @@ use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{StatusCode, header};
 
-/// Maximum bytes of a path that are echoed in a response.
 const ECHO_BYTES_MAX: usize = 256;
 
 /// Adds the security headers of every API response. A browser that opens one, such as a config of
@@ -36,6 +35,15 @@ pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
     match version {
         Version::V1 => reply::json(StatusCode::OK, json),
         Version::V2 | Version::V3 => result(&json),
+    }
+}
+
+/// Wraps JSON in the envelope of the API version: `RestResult` for v1, otherwise `Result`.
+pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
+    let data = data.to_string();
+    match version {
+        Version::V1 => rest_result(data.as_bytes()),
+        Version::V2 | Version::V3 => result(data.as_bytes()),
     }
 }
 

@@ -103,7 +103,7 @@ fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) ->
     Some(Checker::Mysql { user, password, command }.json())
 }
 
-/// What the caller's lists of the requested namespace must omit.
+/// The private resources that must be omitted from the caller's lists of the namespace.
 pub(super) fn hidden_items(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
     let user = &input.claims.as_ref()?.user;
     api.tables.identities().load().hidden_items(user, &input.text("namespaceId"))

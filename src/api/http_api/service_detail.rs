@@ -24,7 +24,6 @@ pub enum ServiceForm {
 }
 
 impl ServiceForm {
-    /// Whether this form includes the instances.
     pub fn has_hosts(self) -> bool {
         matches!(self, Self::Full | Self::Hosts)
     }
@@ -45,8 +44,8 @@ fn put(out: &mut Vec<u8>, key: &str, value: &str) {
     json::write_string(out, value);
 }
 
-/// Writes the three members of a service's settings.
-fn put_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
+/// Writes the three JSON fields of a service's settings.
+fn write_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
     let settings = service.settings.as_ref();
     out.extend_from_slice(b",\"protectThreshold\":");
     json::write_f64(
@@ -65,14 +64,14 @@ fn widen_decimal(value: f32) -> f64 {
 }
 
 /// Writes a cluster's checker and metadata, both JSON.
-fn put_checks(out: &mut Vec<u8>, cluster: &Cluster) {
+fn write_checker(out: &mut Vec<u8>, cluster: &Cluster) {
     out.extend_from_slice(b",\"healthChecker\":");
     out.extend_from_slice(cluster.checker.as_bytes());
     out.extend_from_slice(b",\"metadata\":");
     out.extend_from_slice(cluster.metadata.as_bytes());
 }
 
-fn put_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
+fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
     let grouped = GroupedName::new(&service.key);
     out.extend_from_slice(b",\"hosts\":[");
     for (at, host) in service.hosts.iter().filter(|host| host.cluster() == cluster).enumerate() {
@@ -89,11 +88,11 @@ fn list_json(service: &ServiceDetail) -> Vec<u8> {
     put(&mut out, "{\"namespaceId\":", service.key.namespace());
     put(&mut out, ",\"groupName\":", service.key.group());
     put(&mut out, ",\"name\":", service.key.service());
-    put_settings(&mut out, service);
+    write_settings(&mut out, service);
     out.extend_from_slice(b",\"clusters\":[");
     for (at, cluster) in service.clusters.iter().enumerate() {
         put(&mut out, if at > 0 { ",{\"name\":" } else { "{\"name\":" }, &cluster.name);
-        put_checks(&mut out, cluster);
+        write_checker(&mut out, cluster);
         out.push(b'}');
     }
     out.extend_from_slice(b"]}");
@@ -111,18 +110,18 @@ fn map_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         json::write_string(&mut out, &cluster.name);
         put(&mut out, ":{\"clusterName\":", &cluster.name);
-        put_checks(&mut out, cluster);
+        write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"healthyCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
         out.extend_from_slice(b",\"useInstancePortForCheck\":");
         json::write_bool(&mut out, cluster.use_instance_port);
         if with_hosts_list {
-            put_hosts(&mut out, service, &cluster.name);
+            write_hosts(&mut out, service, &cluster.name);
         }
         out.push(b'}');
     }
     out.push(b'}');
-    put_settings(&mut out, service);
+    write_settings(&mut out, service);
     out.extend_from_slice(b",\"ephemeral\":");
     json::write_bool(&mut out, !service.persistent);
     out.push(b'}');
@@ -157,13 +156,13 @@ fn catalog(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, "{\"service\":{\"name\":", service.key.service());
     put(&mut out, ",\"groupName\":", service.key.group());
-    put_settings(&mut out, service);
+    write_settings(&mut out, service);
     out.extend_from_slice(b"},\"clusters\":[");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         put(&mut out, "{\"serviceName\":", service.key.grouped());
         put(&mut out, ",\"name\":", &cluster.name);
-        put_checks(&mut out, cluster);
+        write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"defaultPort\":80,\"defaultCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
         out.extend_from_slice(b",\"useIpPort4Check\":");
@@ -184,8 +183,8 @@ fn with_hosts(service: &ServiceDetail) -> Vec<u8> {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         json::write_string(&mut out, &cluster.name);
         put(&mut out, ":{\"clusterName\":", &cluster.name);
-        put_checks(&mut out, cluster);
-        put_hosts(&mut out, service, &cluster.name);
+        write_checker(&mut out, cluster);
+        write_hosts(&mut out, service, &cluster.name);
         out.push(b'}');
     }
     out.extend_from_slice(b"},\"metadata\":");

@@ -17,7 +17,6 @@ use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 
-/// Time limit for logging in at the provider, in seconds.
 const LOGIN_TIMEOUT_S: u32 = 600;
 
 pub(super) fn provider(api: &Api) -> Result<&Oidc, CallError> {

@@ -39,7 +39,6 @@ pub const EXIT_STALE: u8 = 7;
 
 pub(super) const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 
-/// Size of a chunk's length prefix.
 pub const LENGTH_BYTES: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -76,7 +75,6 @@ pub struct Manifest {
     pub clock: Option<Value>,
 }
 
-/// The records of one table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TableSummary {
     pub name: String,
@@ -140,7 +138,6 @@ impl Manifest {
         self.stale.as_ref().map(|reason| hex::encode(Sha256::digest(reason)))
     }
 
-    /// The exit code of a command that has written or verified this backup.
     pub fn exit_code(&self) -> u8 {
         // Offline backups are deliberate, and scripts for older releases expect them to succeed.
         if self.stale.as_ref().is_some_and(|reason| reason != staleness::STOPPED) {
@@ -151,7 +148,6 @@ impl Manifest {
     }
 }
 
-/// The text of the manifest in the directory `backup`.
 pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
     let mut text = String::new();
     File::open(backup.join(MANIFEST))?.take(MANIFEST_BYTES_MAX).read_to_string(&mut text)?;
@@ -443,7 +439,6 @@ fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(children)
 }
 
-/// The result of [`list`], as a table.
 pub fn table(rows: &[Value]) -> String {
     let heads = [("BACKUP", "path"), ("TIME", "time"), ("INDEX", "index"), ("WARNING", "warning")];
     display::table(&heads, rows.iter())

@@ -23,7 +23,7 @@ pub fn plain(value: &Value) -> String {
     }
 }
 
-/// A number and a regular noun, in the singular or the plural.
+/// Formats a count with its noun, in the singular or the plural.
 pub fn count(number: impl Display, noun: &str) -> String {
     match (number.to_string(), noun.strip_suffix('y')) {
         (one, _) if one == "1" => format!("1 {noun}"),
@@ -65,7 +65,7 @@ pub fn table<'a>(heads: &[(&str, &str)], rows: impl Iterator<Item = &'a Value>) 
     columns(&lines)
 }
 
-/// Bytes in the largest unit that gives at least 1.
+/// Formats a size in the largest unit in which it is at least 1.
 pub fn bytes(value: &Value) -> String {
     let Some(bytes) = value.as_u64() else { return "-".to_owned() };
     if bytes == u64::MAX {

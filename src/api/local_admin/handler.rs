@@ -24,7 +24,6 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Settings that `nacre status` shows.
 pub struct StatusSettings {
     pub data: PathBuf,
     pub http: Vec<SocketAddr>,
@@ -32,7 +31,6 @@ pub struct StatusSettings {
     pub engine: &'static str,
     /// The reason that io_uring is not used, if the setting is "auto".
     pub engine_reason: Option<String>,
-    /// Whether clients must authenticate.
     pub auth_enabled: bool,
     pub known_passwords: Arc<KnownPasswords>,
     /// The HTTP connection limit, summed over all cores.
@@ -170,7 +168,6 @@ fn confirm_deletions(context: &AdminContext) -> CommandResult {
     }
 }
 
-/// Adds or removes a member, or transfers leadership.
 async fn change_members(group: &Group<Replica>, change: &MemberChange) -> CommandResult {
     let failed = |error: AdminError| CommandError::rejected(error.to_string());
     let done = match change {

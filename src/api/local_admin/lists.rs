@@ -40,7 +40,7 @@ fn row_filter(listing: &ListRequest, rows: usize) -> RowFilter {
     }
 }
 
-fn trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
+fn page_trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
     json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": unresponsive })
 }
 
@@ -57,7 +57,7 @@ async fn scan_cores(
     let mut unresponsive = Vec::new();
     while core < u32::from(handler.context.node.cores) {
         if left == 0 {
-            return Ok(trailer(Some((core, slot)), &unresponsive));
+            return Ok(page_trailer(Some((core, slot)), &unresponsive));
         }
         let query = query(slot, row_filter(listing, left));
         let sent = match handler.inspect(Core(core as u16), query).await {
@@ -71,7 +71,7 @@ async fn scan_cores(
         left -= rows.min(left);
         (core, slot) = next.map_or((core + 1, 0), |next| (core, next));
     }
-    Ok(trailer(None, &unresponsive))
+    Ok(page_trailer(None, &unresponsive))
 }
 
 /// The number of rows sent and the position after them; `None` after an unexpected reply.
@@ -158,7 +158,7 @@ pub async fn configs(
     let mut left = row_limit(listing);
     while at.0 < SLOTS {
         if left == 0 {
-            return Ok(trailer(Some(at), &[]));
+            return Ok(page_trailer(Some(at), &[]));
         }
         let entries = scan_step(tables, listing, &mut at, left);
         left -= entries.len();
@@ -178,7 +178,7 @@ pub async fn configs(
             out.part(rows.into()).await?;
         }
     }
-    Ok(trailer(None, &[]))
+    Ok(page_trailer(None, &[]))
 }
 
 /// Scans a bounded part of the tables, and advances `at`: a slot and a position in it.

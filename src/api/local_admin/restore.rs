@@ -27,7 +27,7 @@ pub const CLOCK_FILE: &str = "clock";
 /// `lost+found`, leftovers of an earlier attempt, and the clock file of the node's previous data.
 const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, DRAFT, CLOCK_FILE];
 
-/// Name of the store until it is complete.
+/// The temporary name of the store while it is being restored.
 pub(super) const DRAFT: &str = "raft.new";
 
 /// Whether a restore into this data directory was interrupted. A node started there would be empty.
@@ -191,7 +191,7 @@ pub(super) fn create_draft(
     let write_error =
         |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
     let draft = data.join(DRAFT);
-    // Remove the draft of an earlier attempt.
+    // Remove the incomplete store of an earlier restore.
     match fs::remove_dir_all(&draft) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
         _ => {}
@@ -209,7 +209,6 @@ pub(super) fn create_draft(
     Ok(draft)
 }
 
-/// Reads the chunks of a backup and computes their checksum.
 struct ChunkReader {
     file: BufReader<File>,
     key: BackupKey,

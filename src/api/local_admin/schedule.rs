@@ -28,7 +28,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// A backup that takes longer is reported as failing until it completes.
 const DURATION_MAX: Duration = Duration::from_secs(600);
 
-/// Polling interval while the node is starting.
 const READINESS_POLL: Duration = Duration::from_millis(200);
 
 /// The `nacre.backup.*` settings.
@@ -43,7 +42,6 @@ pub struct BackupSettings {
 #[derive(Debug)]
 pub struct Schedule {
     pub settings: BackupSettings,
-    /// The node's data directory.
     pub data: PathBuf,
     /// Free space that a backup must leave on the data directory's file system.
     pub reserve_bytes: u64,

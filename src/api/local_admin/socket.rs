@@ -26,7 +26,6 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The socket's name in the data directory.
 pub const FILE: &str = "nacre.sock";
 
 /// Only the server's user may connect, because every request is allowed.
@@ -35,7 +34,6 @@ const MODE: u32 = 0o600;
 /// Maximum concurrent clients. Further ones are rejected with a message.
 pub const ADMIN_CLIENTS_MAX: usize = 8;
 
-/// Connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 16;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

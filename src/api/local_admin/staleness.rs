@@ -45,7 +45,6 @@ pub async fn check_running(
     Some(if readiness.has(Impairment::Behind) { BEHIND } else { UNCONFIRMED })
 }
 
-/// Checks the files of a stopped node.
 pub async fn check_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
     if has_diverged(group, data) {
         return Some(DIVERGED);

@@ -18,7 +18,6 @@ pub const EXIT_CORRUPT: u8 = 1;
 /// Exit code: the files could not be read.
 pub const EXIT_UNREADABLE: u8 = 2;
 
-/// The advice that is printed when damage is found.
 const REMEDY: &str = "\
 What to do: no file was modified. In a cluster, move this node's data directory aside and start the
 node, so that it copies the data from the leader. For a standalone node, restore a backup. Keep the

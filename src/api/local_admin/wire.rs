@@ -18,7 +18,6 @@ pub const LINE_BYTES_MAX: usize = 4 << 20;
 /// The maximum size of one backup chunk: a single record may have 12 MiB.
 pub const CHUNK_BYTES_MAX: usize = 16 << 20;
 
-/// The default number of rows of a list.
 pub const ROWS_DEFAULT: usize = 50;
 
 /// The maximum number of rows of a list. The response has a cursor for the rest.
@@ -58,7 +57,6 @@ pub enum MemberChange {
     TransferLeader { address: String },
 }
 
-/// Selects the rows of a list.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ListRequest {
     pub namespace: Option<String>,
@@ -117,7 +115,6 @@ pub struct EventSelection {
     pub resume: String,
 }
 
-/// One line of a response.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ResponseLine {
@@ -132,7 +129,7 @@ pub enum ResponseLine {
 pub struct CommandError {
     /// [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
     pub exit: u8,
-    /// The reason, and what to do.
+    /// The error message, including the remedy.
     pub text: String,
 }
 
@@ -168,7 +165,6 @@ pub trait Sink {
     fn bytes(&mut self, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// Collects all parts.
 impl Sink for Vec<Value> {
     fn part(&mut self, part: Value) -> io::Result<()> {
         self.push(part);
@@ -180,7 +176,7 @@ impl Sink for Vec<Value> {
     }
 }
 
-/// Passes the parts on directly, without a socket.
+/// Writes response parts directly to the sink, without a socket.
 pub struct DirectWriter<'a>(pub &'a mut dyn Sink);
 
 impl ResponseWriter for DirectWriter<'_> {

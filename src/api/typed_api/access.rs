@@ -19,7 +19,6 @@ use std::time::Duration;
 /// How often a waiting call compares its token with the wall clock, which may jump.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The client of one call.
 pub struct Caller<'a> {
     pub api: &'a TypedApi,
     pub metadata: &'a Metadata,

@@ -23,7 +23,6 @@ pub struct BodyCache<K, V>(RefCell<Entries<K, V>>);
 #[derive(Debug)]
 struct Entries<K, V> {
     by_key: HashMap<K, Entry<V>, RandomState>,
-    /// The sum of the entries' charges.
     charged_bytes: usize,
 }
 

@@ -25,10 +25,8 @@ const LOG_BYTES_MAX: usize = 4 << 20;
 
 const STEP_OVERHEAD_BYTES: usize = 64;
 
-/// The field number of `SubscribeResponse.delta`.
 const DELTA_FIELD: u32 = 3;
 
-/// The logs of one service.
 #[derive(Default)]
 pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<DeltaLog>>, RandomState>>);
 
@@ -119,7 +117,7 @@ impl DeltaLog {
 
     fn append(&mut self, view: &Arc<View>, filter: &Filter) {
         let bytes_max = view.bytes().clamp(LOG_BYTES_MIN, LOG_BYTES_MAX);
-        let Some(step) = self.step_to(view, filter, bytes_max) else {
+        let Some(step) = self.delta_to(view, filter, bytes_max) else {
             *self = Self::new(Arc::clone(view));
             return;
         };
@@ -135,7 +133,7 @@ impl DeltaLog {
     }
 
     /// Computes the step to `view`; `None` if it is too large for the log or the free memory.
-    fn step_to(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<Step> {
+    fn delta_to(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<Step> {
         let diff = view.diff(&self.view, filter, bytes_max, &RandomState::new())?;
         let bytes = STEP_OVERHEAD_BYTES + diff.updated.len() + diff.removed.len();
         // Reserve memory for the parsed instances and their encoding.

@@ -112,7 +112,6 @@ impl Drop for Feed {
     }
 }
 
-/// The future of [`Feed::next_view`].
 pub struct NextView<'a> {
     feed: &'a Feed,
     after: u64,

@@ -76,7 +76,6 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 impl Caller<'_> {
-    /// Parses the lock key of a request and checks the caller's permission for it.
     async fn lock_key(&self, action: Action, key: Option<wire::Key>) -> Outcome<LockKey> {
         let key = required("key", key)?;
         let lock_type = match wire::LockType::try_from(key.r#type) {

@@ -46,7 +46,6 @@ impl SubscriberQuery {
     }
 }
 
-/// One page of subscribers, and their total count.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Page {
     count: u64,

@@ -19,13 +19,11 @@ use zip::result::ZipError;
 use zip::write::{SimpleFileOptions, StreamWriter};
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
-/// Maximum entries of an imported file.
 const ENTRIES_MAX: usize = 10_000;
 
 /// Maximum end-of-directory records in an imported file. Each nested archive adds one.
 const END_RECORDS_MAX: usize = 16;
 
-/// Size of the chunks in which an archive is written.
 const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Maximum chunks (1 GiB) for one config or for the central directory (about 100 bytes per entry).
@@ -75,7 +73,6 @@ pub struct UnrecognizedEntry {
     pub missing_from: Option<MissingFrom>,
 }
 
-/// The part of the archive from which a config is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingFrom {
     Metadata,
@@ -120,7 +117,6 @@ pub struct ArchiveWriter<I> {
     contents: I,
     metadata_items: I,
     format: MetadataFormat,
-    /// Whether the metadata entry has been started.
     in_metadata: bool,
 }
 

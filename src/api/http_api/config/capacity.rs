@@ -27,7 +27,6 @@ const DEFAULT_CONTENT_BYTES: u32 = 102_400;
 const DEFAULT_AGGREGATE_COUNT: u32 = 10_000;
 const DEFAULT_AGGREGATE_BYTES: u32 = 1_024;
 
-/// The namespace or group that a request refers to. It must be valid in config names.
 fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), HandlerError> {
     let group = input.either("groupName", "group").map(str::trim);
     let namespace = input.either("namespaceId", "tenant").map(str::trim);
@@ -86,7 +85,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
         "gmtModified": time(|stored| stored.modified_ms),
         name: id,
     });
-    Ok(enveloped(input, &json.to_string()))
+    Ok(response::in_envelope(input.version, &json))
 }
 
 /// Changes the given values and keeps the others.
@@ -121,11 +120,4 @@ pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
         Version::V1 => response::rest_result(b"true"),
         version => true_response(version),
     })
-}
-
-fn enveloped(input: &Input<'_>, json: &str) -> crate::http_api::Reply {
-    match input.version {
-        Version::V1 => response::rest_result(json.as_bytes()),
-        Version::V2 | Version::V3 => response::result(json.as_bytes()),
-    }
 }

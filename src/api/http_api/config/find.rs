@@ -43,7 +43,6 @@ const CHARS_BEFORE_MATCH: usize = 40;
 struct Search {
     tables: Arc<Tables>,
     reader: ReadAccess,
-    /// Restricts the search to this namespace.
     namespace: Option<String>,
     /// The search text, in lower case.
     text: String,

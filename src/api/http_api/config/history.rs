@@ -31,7 +31,7 @@ const RECENT_ROWS_MAX: usize = 20_000;
 /// Response header for a list that is shorter than requested although older rows exist.
 const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 
-/// v1: one page with `search=accurate`, otherwise one row.
+/// Handles v1 history queries: returns a page if `search=accurate`, otherwise a single row.
 pub async fn list_or_row_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     match input.get("search") {
         Some("accurate") => list(api, input).await,
@@ -215,7 +215,6 @@ pub async fn read(
     if is_visible { query_state(api, query).await } else { Ok(empty) }
 }
 
-/// Queries the Raft core.
 pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, CallError> {
     match api.call_shard(Call::ReadState(Box::new(query))).await? {
         CallResult::StateReply(reply) => match *reply {

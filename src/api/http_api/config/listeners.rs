@@ -19,7 +19,6 @@ use nacre_shards::validate;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The addresses that listen to a config.
 pub async fn config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
@@ -96,7 +95,6 @@ async fn collect_listeners(
     Ok(all)
 }
 
-/// The listeners on all cores of this node.
 pub async fn local_listeners(
     api: &Api,
     filter: &ListenerQuery,

@@ -37,7 +37,6 @@ pub struct Permits {
     metrics: metrics::Core,
 }
 
-/// A permit, returned when it is dropped.
 #[derive(Debug)]
 pub struct Permit {
     holders: Rc<RefCell<Vec<Tenant>>>,

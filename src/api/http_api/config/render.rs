@@ -159,7 +159,6 @@ pub fn gray_info(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallErro
     Ok(detail_with_content(fields, name.data_id, &gray.variant)?.in_envelope())
 }
 
-/// Adds the fields of `extra` to `target`.
 pub fn merge_fields(mut target: Value, extra: Value) -> Value {
     if let (Some(target), Value::Object(extra)) = (target.as_object_mut(), extra) {
         target.extend(extra);

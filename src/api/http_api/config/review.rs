@@ -21,7 +21,6 @@ use nacre_shards::validate;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 
-/// Maximum size of reviewed content.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Maximum history versions searched for the merge base.
@@ -46,7 +45,6 @@ impl MergeBase {
 
 struct ReviewInput {
     config_type: String,
-    /// The content to be published.
     draft: String,
     /// The other side of the diff: the published content, unless the request supplies one.
     before: String,

@@ -129,7 +129,7 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Reserves memory before a stored content is copied to be published again. The reservation ends
 /// with the copy, because the admission of the write reserves the same memory.
 pub fn reserve_rewrite(source: &Variant) -> Result<Reservation, CallError> {
-    /// The request, and the copies of its command.
+    /// Number of copies of the content in memory: the request, and the encodings of its command.
     const COPIES: usize = 7;
     memory::reserve_copies(source.escaped.len(), COPIES)
 }

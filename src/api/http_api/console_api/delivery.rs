@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 /// Maximum number of clients listed; all are counted.
 const ROWS_MAX: usize = 100;
 
-/// The kind of resource whose changes are pushed to clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WatchKind {
     Config,
@@ -56,7 +55,6 @@ pub async fn cluster_delivery(
     Ok(response::result(all.to_string().as_bytes()))
 }
 
-/// The delivery status of this node's clients.
 pub async fn local_delivery(
     api: &Api,
     kind: WatchKind,

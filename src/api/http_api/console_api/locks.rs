@@ -23,7 +23,7 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let LockReply::Keys(all) =
         lock_call(api, LockCall::Search(input.text("search").into())).await?
     else {
-        return Err(unavailable());
+        return Err(unavailable_error());
     };
     let (start, count) = Page { page_no, page_size }.range();
     let (mut total, mut keys) = (0_usize, Vec::new());
@@ -36,7 +36,7 @@ pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     .await;
     let describe = LockCall::Describe { keys: keys.clone(), waiters_max: WAITERS_MAX };
     let LockReply::Locks(locks) = lock_call(api, describe).await? else {
-        return Err(unavailable());
+        return Err(unavailable_error());
     };
     let now_ms = api.metrics.1.unix_ms();
     // A lock may have become free between the two calls.
@@ -78,6 +78,6 @@ async fn lock_call(api: &Api, call: LockCall) -> Result<LockReply, CallError> {
     }
 }
 
-fn unavailable() -> CallError {
+fn unavailable_error() -> CallError {
     CallError::busy("The node is loading its state, please try again later.")
 }

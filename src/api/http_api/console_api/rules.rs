@@ -1,5 +1,5 @@
-//! Lists and changes the rate and connection limit rules (`plugins::limits`). Each node has its own
-//! rule files, so a change goes to all nodes; the response lists those that did not apply it.
+//! Lists and changes the rate and connection limit rules. Each node has its own rule files, so a
+//! change is sent to all nodes; the response lists those that did not apply it.
 
 use super::nodes::{NodeQuery, local_address, query_all};
 use crate::http_api::input::Input;
@@ -14,7 +14,6 @@ use std::sync::Arc;
 const DISABLED_MESSAGE: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
-/// The active rules of each node.
 pub async fn list(api: &Api) -> Result<Value, CallError> {
     let replies = query_all(api, &NodeQuery::Rules).await?;
     let nodes = replies.replies.into_iter().map(|(node, mut rules)| {
@@ -135,7 +134,6 @@ async fn put_cluster_rule(
     Ok(json!({ "node": local_address(api), "refused": rejected, "silent": replies.unreachable }))
 }
 
-/// Changes a rule of this node.
 pub async fn put_local(api: &Api, point: Option<&str>, text: &str) -> Value {
     let target = match point.map(Point::named) {
         None => RuleTarget::Connections,

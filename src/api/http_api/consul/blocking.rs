@@ -41,7 +41,6 @@ thread_local! {
     static WATCHES: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The parameters of a blocking query.
 pub struct WaitParams {
     /// The index of the client's last response; 0 if none.
     pub index: u64,
@@ -49,7 +48,6 @@ pub struct WaitParams {
 }
 
 impl WaitParams {
-    /// Parses `index` and `wait`.
     pub fn from_request(request: &Request<'_>) -> Result<Self, CallError> {
         let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
         let index =
@@ -142,7 +140,7 @@ impl Drop for BlockedQuery<'_> {
     }
 }
 
-/// The index of a response. Never 0, which means "do not block".
+/// Computes a response's Consul index. Never returns 0, which would disable blocking.
 pub fn index_of<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -> u64 {
     let digests = documents.into_iter().map(|it| it.digest).filter(|digest| *digest != 0);
     instance::digest(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1

@@ -89,11 +89,11 @@ impl Cache {
             Key::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
             Key::Namespace { .. } => 0,
         };
-        self.grow(ENTRY_BYTES + tag_bytes);
+        self.record_growth(ENTRY_BYTES + tag_bytes);
         self.entries.entry(key.clone()).or_default().clone()
     }
 
-    fn grow(&mut self, bytes: usize) {
+    fn record_growth(&mut self, bytes: usize) {
         if self.growth_bytes > GROWTH_BYTES_MAX.min(heap::limit() / HEAP_DIVISOR) {
             self.evict();
         }
@@ -157,7 +157,7 @@ pub async fn get(
         (BuildGuard(&entry), entry.needed_revision.get(), now());
     let result = build().await.map(|document| {
         let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
-        CACHE.with_borrow_mut(|cache| cache.grow(entry.bytes.get() - counted));
+        CACHE.with_borrow_mut(|cache| cache.record_growth(entry.bytes.get() - counted));
         let stale_deadline = now() + ((now() - started_at) * STALE_FACTOR).min(STALE_MAX);
         CachedDocument { document: Rc::new(document), revision, usable_until: stale_deadline }
     });
@@ -177,7 +177,10 @@ mod tests {
     }
 
     /// Requests these revisions concurrently. Returns the number of builds and of failed requests.
-    async fn burst(revisions: impl Iterator<Item = u64>, fails: bool) -> (usize, usize) {
+    async fn run_request_burst(
+        revisions: impl Iterator<Item = u64>,
+        fails: bool,
+    ) -> (usize, usize) {
         let (builds, key) = (Cell::new(0), key("n"));
         let build = async || {
             builds.set(builds.get() + 1);
@@ -194,10 +197,14 @@ mod tests {
     #[test]
     fn requests_share_builds_and_their_failures() {
         run(async {
-            assert_eq!(burst([1; 20].into_iter(), true).await, (1, 20));
-            assert_eq!(burst([1; 20].into_iter(), false).await, (1, 0));
-            assert_eq!(burst([1; 20].into_iter(), false).await, (0, 0));
-            assert_eq!(burst(2..22, false).await, (2, 0), "changes during a build need one more");
+            assert_eq!(run_request_burst([1; 20].into_iter(), true).await, (1, 20));
+            assert_eq!(run_request_burst([1; 20].into_iter(), false).await, (1, 0));
+            assert_eq!(run_request_burst([1; 20].into_iter(), false).await, (0, 0));
+            assert_eq!(
+                run_request_burst(2..22, false).await,
+                (2, 0),
+                "changes during a build need one more"
+            );
         })
         .unwrap();
     }

@@ -8,7 +8,6 @@ use nacre_shards::message::result::CallError;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
-/// Target size of a document's chunks.
 pub const CHUNK_BYTES: usize = 128 << 10;
 
 /// Maximum size of a document: about 200,000 checks, or a million names.

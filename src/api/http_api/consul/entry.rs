@@ -16,7 +16,6 @@ const PLAIN_TAGS_KEY: &str = "tags";
 
 type Metadata = BTreeMap<String, String>;
 
-/// The type of a response's entries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Format {
     /// Consul's `ServiceEntry`.
@@ -31,12 +30,11 @@ pub enum Format {
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sidecars {
     Optional,
-    /// Required if any instance of the service has a sidecar.
+    /// Like `Required` if any instance of the service has a sidecar; otherwise no filtering.
     Preferred,
     Required,
 }
 
-/// The instance filter and output format of a query.
 #[derive(PartialEq, Eq, Hash)]
 pub struct Selection {
     pub format: Format,
@@ -80,7 +78,7 @@ fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
 impl Instance {
     /// Parses an enabled host of a view.
     pub fn from_json(json: &[u8]) -> Result<Option<Self>, CallError> {
-        serde_json::from_slice(json).map(Self::if_listable).map_err(|_| unexpected_reply())
+        serde_json::from_slice(json).map(Self::filter_listable).map_err(|_| unexpected_reply())
     }
 
     pub fn from_host(host: &Host) -> Result<Option<Self>, CallError> {
@@ -90,10 +88,10 @@ impl Instance {
         };
         let (ip, port) = (host.ip().to_owned(), host.port());
         let instance = Self { ip, port, weight: host.weight(), healthy: host.healthy(), metadata };
-        Ok(instance.if_listable().filter(|_| host.enabled()))
+        Ok(instance.filter_listable().filter(|_| host.enabled()))
     }
 
-    fn if_listable(self) -> Option<Self> {
+    fn filter_listable(self) -> Option<Self> {
         (self.weight > 0.0 && !self.ip.is_empty()).then_some(self)
     }
 

@@ -40,7 +40,6 @@ pub fn owner_id(user: &str) -> String {
     format!("{:012x}", digest(user.as_bytes()))
 }
 
-/// Whether an instance was registered through the Consul API.
 pub fn is_consul(host: &Host) -> bool {
     host.cluster().starts_with(CLUSTER_PREFIX) && host.metadata().contains("\"consul.id\":")
 }

@@ -21,7 +21,8 @@ const SCAN_INTERVAL_MAX_MS: u64 = 60_000;
 /// Minimum number of scans that must find an instance dead before it is removed.
 const SCANS_MIN: u64 = 4;
 
-/// Runs on one core of each node, and handles the instances that this node probes.
+/// Removes instances whose sidecar is dead. Runs on one core per node, for the instances that the
+/// node probes.
 pub async fn remove_dead_instances(api: Api) {
     let Some(settings) = &api.info.consul else { return };
     if !api.function_mode().serves(Module::Naming) {

@@ -28,7 +28,7 @@ Generated from the route table (`table.rs`) by
 |---|---|---|---|---|
 ";
 
-fn line(row: &Route) -> String {
+fn render_row(row: &Route) -> String {
     let methods = row.verb.allowed().replace("GET, HEAD", "GET");
     let access = row.access.map_or_else(
         || "-".to_owned(),
@@ -46,12 +46,12 @@ fn line(row: &Route) -> String {
     format!("| {methods} | `{}` | {access} | {switch} | {support} |", row.path)
 }
 
-fn page() -> String {
+fn render_page() -> String {
     let mut rows: Vec<&Route> = ROWS.iter().collect();
     rows.sort_by_key(|row| (row.path, row.verb.allowed()));
     let mut page = HEAD.to_owned();
     for row in rows {
-        let _ = writeln!(page, "{}", line(row));
+        let _ = writeln!(page, "{}", render_row(row));
     }
     page
 }
@@ -60,10 +60,10 @@ fn page() -> String {
 fn paths_page_matches_the_route_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("http_api/PATHS").with_extension("md");
     if std::env::var_os("NACRE_BLESS").is_some() {
-        std::fs::write(&path, page()).expect("write the page");
+        std::fs::write(&path, render_page()).expect("write the page");
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
-    let page = page();
+    let page = render_page();
     let differs = written.lines().zip(page.lines()).find(|(a, b)| a != b);
     assert!(written == page, "NACRE_BLESS=1 writes it anew; first difference: {differs:?}");
 }

@@ -6,7 +6,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A failed operation on the backup directory.
 #[derive(Debug)]
 pub struct FileError {
     action: &'static str,

@@ -40,7 +40,7 @@ impl Job<'_> {
         self.update_metrics(series.backups());
         if self.is_resuming
             && let Some(newest) = series.backups().last().filter(|newest| !newest.is_stale)
-            && let Some(delay) = remaining(settings.interval, newest.made_ms, wall_ms())
+            && let Some(delay) = time_until_due(settings.interval, newest.made_ms, wall_ms())
         {
             return Ok(delay);
         }
@@ -67,7 +67,6 @@ impl Job<'_> {
         Ok(client::call(stream, request, sink)?)
     }
 
-    /// Writes a backup to `target` and reads it back.
     fn write_and_verify(&self, target: &Path) -> Result<Manifest, BackupError> {
         let (data, made_ms) = (&self.schedule.data, wall_ms());
         let mut writer = BackupWriter::for_node(data, target)?;
@@ -110,7 +109,7 @@ impl Job<'_> {
 
 /// The remaining time of the interval that began at `made_ms`; `None` if a backup is due. One is
 /// also due if `made_ms` is in the future, because its age is then unknown.
-fn remaining(interval: Duration, made_ms: u64, now_ms: u64) -> Option<Duration> {
+fn time_until_due(interval: Duration, made_ms: u64, now_ms: u64) -> Option<Duration> {
     interval.checked_sub(Duration::from_millis(now_ms.checked_sub(made_ms)?))
 }
 
@@ -121,8 +120,8 @@ mod tests {
     #[test]
     fn a_restart_resumes_the_interval_unless_the_clock_went_back() {
         let minute = Duration::from_secs(60);
-        assert_eq!(remaining(minute, 100_000, 145_000), Some(Duration::from_secs(15)));
-        assert_eq!(remaining(minute, 100_000, 160_001), None);
-        assert_eq!(remaining(minute, 100_000, 99_999), None);
+        assert_eq!(time_until_due(minute, 100_000, 145_000), Some(Duration::from_secs(15)));
+        assert_eq!(time_until_due(minute, 100_000, 160_001), None);
+        assert_eq!(time_until_due(minute, 100_000, 99_999), None);
     }
 }

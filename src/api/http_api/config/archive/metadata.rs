@@ -174,7 +174,6 @@ pub fn app_name_key(group: &str, data_id: &str) -> String {
     }
 }
 
-/// The config type according to the extension of the dataId.
 pub fn type_from_extension(data_id: &str) -> &'static str {
     data_id.rsplit_once('.').map_or("text", |(_, extension)| canonical_type(extension))
 }
