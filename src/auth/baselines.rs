@@ -45,7 +45,7 @@ pub enum UnboundTokens {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Baselines(BTreeMap<u32, u32>);
 
-fn truncated(fingerprint: Fingerprint) -> u32 {
+fn short_fingerprint(fingerprint: Fingerprint) -> u32 {
     ((fingerprint.0 >> 32) as u32).max(REVOKED + 1)
 }
 
@@ -70,15 +70,15 @@ impl Baselines {
 
     /// Whether `credential` is the name's baseline. True for a new name, unless the record is full.
     pub fn is_baseline(&self, name: &str, credential: Fingerprint) -> bool {
-        match self.0.get(&truncated(Fingerprint::new(name))) {
-            Some(baseline) => *baseline == truncated(credential),
+        match self.0.get(&short_fingerprint(Fingerprint::new(name))) {
+            Some(baseline) => *baseline == short_fingerprint(credential),
             None => !self.is_full(),
         }
     }
 
     /// Whether the record is full and has no entry for this name.
     pub fn is_over_limit(&self, name: &str) -> bool {
-        self.is_full() && !self.0.contains_key(&truncated(Fingerprint::new(name)))
+        self.is_full() && !self.0.contains_key(&short_fingerprint(Fingerprint::new(name)))
     }
 
     fn is_full(&self) -> bool {
@@ -99,7 +99,10 @@ impl Baselines {
     fn observe(&mut self, all: &Identities) {
         let entries =
             all.users().map(|(name, user)| (Fingerprint::new(name), user.hash.fingerprint()));
-        self.merge(entries.map(|(name, credential)| (truncated(name), truncated(credential))));
+        self.merge(
+            entries
+                .map(|(name, credential)| (short_fingerprint(name), short_fingerprint(credential))),
+        );
     }
 }
 
@@ -148,7 +151,7 @@ mod tests {
     use super::*;
 
     fn entry(name: &str, hash: &str) -> [(u32, u32); 1] {
-        [(truncated(Fingerprint::new(name)), truncated(Fingerprint::new(hash)))]
+        [(short_fingerprint(Fingerprint::new(name)), short_fingerprint(Fingerprint::new(hash)))]
     }
 
     #[test]

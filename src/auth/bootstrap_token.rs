@@ -10,7 +10,6 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// The file's name in the data directory.
 pub const FILE: &str = "first-administrator.token";
 
 /// Random bytes in the token; hex encoding doubles the length.
@@ -63,7 +62,6 @@ impl BootstrapToken {
         writeln!(file, "{}", self.text)
     }
 
-    /// Deletes the token file.
     pub fn remove(&self) {
         let _ = fs::remove_file(&self.path);
     }

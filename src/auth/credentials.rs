@@ -6,10 +6,8 @@ pub const ACCESS_TOKEN: &str = "accessToken";
 pub const USERNAME: &str = "username";
 pub const PASSWORD: &str = "password";
 
-/// Prefix of a token in `Authorization`.
 const BEARER: &str = "Bearer ";
 
-/// An owned copy of [`Credentials`], for a request that waits for the password thread.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OwnedCredentials([Option<Box<str>>; 3]);
 
@@ -51,7 +49,7 @@ impl<'a> Credentials<'a> {
         // Comparing lengths first excludes almost every header.
         let slot = match name.len() {
             13 if name.eq_ignore_ascii_case(AUTHORIZATION) => {
-                self.bearer = bearer(value);
+                self.bearer = strip_bearer(value);
                 return;
             }
             11 if name.eq_ignore_ascii_case(ACCESS_TOKEN) => &mut self.token,
@@ -82,7 +80,7 @@ impl<'a> Credentials<'a> {
     }
 }
 
-fn bearer(value: &str) -> Option<&str> {
+fn strip_bearer(value: &str) -> Option<&str> {
     let (scheme, token) = value.split_at_checked(BEARER.len())?;
     let token = token.trim();
     (scheme.eq_ignore_ascii_case(BEARER) && !token.is_empty()).then_some(token)

@@ -9,7 +9,6 @@ use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The keys of a node, shared by all cores.
 #[derive(Debug, Default)]
 pub struct TokenKeys {
     configured: ArcSwapOption<Signer>,

@@ -11,7 +11,7 @@ use nacre_shards::auth::{Identities, Subject, User};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Tried for each administrator and for the user `nacos`, after the user's own name.
+/// Common passwords, tried for each administrator and for `nacos` after the user name itself.
 const GUESSES: [&str; 3] = ["nacos", "123456", "admin"];
 
 /// The hash of `nacos` in Nacos' schema. Comparing with it is cheap, so all users are checked.
@@ -29,7 +29,6 @@ impl KnownPasswords {
     }
 }
 
-/// The state of the checking thread.
 #[derive(Debug, Default)]
 pub struct Checker {
     epoch: Option<u64>,

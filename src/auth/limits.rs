@@ -27,7 +27,6 @@ pub const PASSWORD_JOBS_MAX: usize = 64;
 pub const BCRYPT_COST: u32 = 10;
 pub const BCRYPT_COST_MAX: u32 = 12;
 
-/// How long a correct password is cached.
 pub const PASSWORD_CACHE_MS: u64 = 10_000;
 
 /// Identical password checks from different cores share one bcrypt comparison if they start within
@@ -98,7 +97,6 @@ pub const PROVIDER_BACKOFF_MS: u64 = 5_000;
 /// Bytes of a provider's error code that are logged.
 pub const PROVIDER_ERROR_BYTES_MAX: usize = 64;
 
-/// Maximum bytes of a user name from a provider.
 pub const PROVIDER_NAME_BYTES_MAX: usize = 128;
 
 /// Maximum total bytes of the role names of a provider's user. They are part of the login token,
@@ -125,7 +123,6 @@ pub const POLICY_CACHE_MAX: usize = 8_192;
 /// After a connection failure to the policy service, requests get the fallback decision this long.
 pub const POLICY_BACKOFF_MS: u64 = 1_000;
 
-/// Idle timeout of the connection to the policy service.
 pub const POLICY_IDLE_MS: u64 = 60_000;
 
 const _: () = assert!(PROVIDER_ROLES_BYTES_MAX * 4 / 3 < PROVIDER_TOKEN_BYTES_MAX);

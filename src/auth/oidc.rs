@@ -46,14 +46,12 @@ pub struct OidcSettings {
     pub redirect_uri: String,
     /// The accepted audiences of tokens that programs send.
     pub audiences: Vec<String>,
-    /// The accepted signature algorithms; only asymmetric ones.
     pub algorithms: Vec<Algorithm>,
     pub name_claim: String,
     /// The claim with the roles. If empty, the common claims are read.
     pub roles_claim: String,
     /// The role that is mapped to administrator; empty for none.
     pub admin_role: String,
-    /// Allowed clock skew, seconds.
     pub skew_s: u64,
     /// How long keys are used before they are fetched again, seconds.
     pub keys_ttl_s: u64,
@@ -125,7 +123,6 @@ impl Oidc {
     }
 }
 
-/// Percent-encodes a string for a URL or a form.
 pub fn url_encode(text: &str) -> impl fmt::Display {
     const ESCAPED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

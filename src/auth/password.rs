@@ -60,14 +60,15 @@ pub fn hash(password: &str) -> Option<String> {
 
 /// Whether a password matches a hash. `None` stands for an unknown user and takes the same time.
 pub fn matches(password: &str, hash: Option<&str>) -> bool {
-    let usable_hash = hash.filter(|hash| cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
+    let usable_hash =
+        hash.filter(|hash| bcrypt_cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
     let is_allowed = check(password).is_ok();
     let is_match = bcrypt::verify(password, usable_hash.unwrap_or(DUMMY_HASH)).unwrap_or(false);
     is_match && is_allowed && usable_hash.is_some()
 }
 
 /// The work factor of a hash that begins with `$2a$`, `$2b$` or `$2y$`.
-fn cost(hash: &str) -> Option<u32> {
+fn bcrypt_cost(hash: &str) -> Option<u32> {
     let mut parts = hash.strip_prefix('$')?.split('$');
     let version = parts.next()?;
     matches!(version, "2a" | "2b" | "2y").then(|| parts.next()?.parse().ok())?

@@ -15,7 +15,7 @@ struct Entry {
     /// Fingerprint of the user's stored credential when the password was verified.
     credential: Fingerprint,
     until_ms: u64,
-    /// The authenticated user, whose name has a prefix if LDAP verified the password.
+    /// The authenticated user. The name has the LDAP prefix if LDAP verified the password.
     user: Box<str>,
 }
 

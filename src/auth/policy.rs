@@ -24,7 +24,6 @@ pub struct Policy {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
-    /// Lifetime of a token, seconds.
     pub token_ttl_s: u64,
     /// If true, a user's logins return the same token until a tenth of its lifetime is left.
     pub token_cache: bool,

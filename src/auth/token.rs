@@ -50,7 +50,6 @@ pub enum KeyError {
     Trivial,
 }
 
-/// Decodes a Base64 key from the settings.
 pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
     let text = text.trim();
     if is_published(text) {

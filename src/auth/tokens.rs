@@ -81,11 +81,11 @@ impl BuildHasher for SuffixHashState {
 impl Hasher for SuffixHasher {
     fn write(&mut self, bytes: &[u8]) {
         let (high, low) = match bytes.last_chunk::<SUFFIX_BYTES>() {
-            Some(tail) => halves(*tail),
+            Some(tail) => split_into_words(*tail),
             None => {
                 let mut tail = [0; SUFFIX_BYTES];
                 tail[..bytes.len()].copy_from_slice(bytes);
-                halves(tail)
+                split_into_words(tail)
             }
         };
         let once = folded_multiply(high ^ self.keys[0], low ^ self.keys[1]);
@@ -107,7 +107,7 @@ fn folded_multiply(one: u64, other: u64) -> u64 {
     (product >> 64) as u64 ^ product as u64
 }
 
-fn halves(tail: [u8; SUFFIX_BYTES]) -> (u64, u64) {
+fn split_into_words(tail: [u8; SUFFIX_BYTES]) -> (u64, u64) {
     let both = u128::from_le_bytes(tail);
     ((both >> 64) as u64, both as u64)
 }

@@ -26,7 +26,6 @@ use std::time::Duration;
 /// Maximum number of unfinished jobs: queued or in progress.
 const UNFINISHED_MAX: usize = PASSWORD_JOBS_MAX + PROVIDER_JOBS_MAX + DIRECTORY_LOGINS_MAX + 2;
 
-/// A login with a name and a password.
 #[derive(Debug, Clone)]
 pub struct PasswordAttempt {
     pub user: Box<str>,
@@ -41,9 +40,7 @@ pub struct PasswordAttempt {
 #[derive(Debug)]
 pub enum AuthJob {
     Check(PasswordAttempt),
-    /// Hash a new password.
     Hash(Password),
-    /// Fetch the keys of the identity provider.
     RefreshKeys,
     /// Finish a login at the identity provider.
     Exchange {
@@ -69,7 +66,6 @@ pub enum JobResult {
     Hashed(Option<String>),
     /// The identity provider's keys have been refreshed, if possible.
     KeysRefreshed,
-    /// The result of a code exchange at the identity provider.
     Exchanged(Result<Claims, Denial>),
 }
 
@@ -80,7 +76,6 @@ struct Job {
     results: ResultSender,
 }
 
-/// Returns results to one core.
 #[derive(Debug, Clone)]
 struct ResultSender {
     sender: SyncSender<(u64, JobResult)>,
@@ -109,14 +104,12 @@ pub struct JobSender {
 #[derive(Debug)]
 pub struct JobQueue(Receiver<Job>);
 
-/// Creates the queue of the password thread.
 pub fn password_queue() -> (JobSender, JobQueue) {
     let (passwords, receiver) = sync_channel(PASSWORD_JOBS_MAX);
     (JobSender { passwords, provider: None }, JobQueue(receiver))
 }
 
 impl JobSender {
-    /// Creates the queue of the identity provider's thread.
     pub fn add_provider(&mut self) -> JobQueue {
         let (sender, receiver) = sync_channel(PROVIDER_JOBS_MAX);
         self.provider = Some(sender);
@@ -378,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn results_come_with_their_tickets() {
+    fn job_results_carry_the_ticket_of_their_job() {
         let (mut client, inbox) = client();
         let hashed = password::hash("right").unwrap();
         let tickets = [

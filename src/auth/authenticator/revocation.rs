@@ -89,7 +89,6 @@ impl Authenticator {
     }
 }
 
-/// The future of [`Authenticator::identities_changed`].
 pub struct IdentitiesChanged<'a> {
     authenticator: &'a Authenticator,
     epoch: u64,

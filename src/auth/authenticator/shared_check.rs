@@ -15,7 +15,6 @@ type Key = (u128, Fingerprint);
 /// A running check. Yields its result and the client address that throttling applied to.
 type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
-/// The password checks in progress on this core.
 #[derive(Default)]
 pub(super) struct PendingChecks {
     jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,

@@ -29,7 +29,6 @@ impl DecisionCache {
         u128::from(high) << 64 | u128::from(low)
     }
 
-    /// The cached decision for a request, unless it has expired.
     pub fn get(&self, request: &[u8], now: Instant) -> Option<bool> {
         if self.young.is_empty() {
             return None;

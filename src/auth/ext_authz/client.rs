@@ -26,7 +26,6 @@ pub struct Client(Rc<ClientState>);
 
 struct ClientState {
     address: Address,
-    /// Checks that have not been sent yet.
     queue: RefCell<VecDeque<Check>>,
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
@@ -91,7 +90,7 @@ impl Client {
 /// The driver task: serves checks, and reconnects as long as any are queued.
 async fn drive(shared: Rc<ClientState>) {
     loop {
-        let session = async { future::or(shared.stalled(), shared.serve()).await };
+        let session = async { future::or(shared.wait_until_stalled(), shared.serve()).await };
         let result = isolate_future("policy", session).await;
         shared.stalled_for.set(None);
         match result.unwrap_or_else(|panicked| Err(io::Error::other(panicked).into())) {
@@ -118,7 +117,7 @@ impl ClientState {
     }
 
     /// Fails once the connection has stalled. Also registers the driver's waker for new checks.
-    async fn stalled(&self) -> Result<(), CallError> {
+    async fn wait_until_stalled(&self) -> Result<(), CallError> {
         let timeout = poll_fn(|cx| {
             self.driver.set(Some(cx.waker().clone()));
             self.stalled_for.get().map_or(Poll::Pending, Poll::Ready)

@@ -6,7 +6,6 @@ use std::io;
 const SUCCESS: u32 = 0;
 pub const REFERRAL: u32 = 10;
 
-/// The reason that the directory could not verify a password.
 #[derive(Debug)]
 pub enum DirectoryError {
     /// The server is unavailable: logins skip it for a while.
@@ -75,7 +74,7 @@ mod tests {
     use super::*;
 
     /// The result of a code: `+` yes, `-` no, `?` inconclusive, `!` down.
-    fn symbol(outcome: Result<bool, DirectoryError>) -> char {
+    fn outcome_symbol(outcome: Result<bool, DirectoryError>) -> char {
         match outcome {
             Ok(true) => '+',
             Ok(false) => '-',
@@ -130,7 +129,7 @@ mod tests {
             // Not in the RFC: other codes that servers may send.
             (4_096, "unknown", '-', '?'),
         ] {
-            let actual = (symbol(is_bound(code)), symbol(is_found(code)));
+            let actual = (outcome_symbol(is_bound(code)), outcome_symbol(is_found(code)));
             assert_eq!(actual, (bind, search), "{code} {name}");
         }
     }

@@ -10,7 +10,6 @@ use std::time::Duration;
 const PORT: u16 = 389;
 const TLS_PORT: u16 = 636;
 
-/// The servers of the directory, and how to find users in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LdapConfig {
     /// Replicas of the same directory; at least one.

@@ -24,7 +24,6 @@ pub struct Login<'a> {
     password: &'a str,
 }
 
-/// The result of a search on one server.
 #[derive(Default)]
 struct Matches {
     entries: Vec<String>,

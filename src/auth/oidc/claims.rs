@@ -32,7 +32,6 @@ pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims
     Ok(Claims { user, expires_s: expires_s.saturating_add(settings.skew_s) })
 }
 
-/// Whether a payload has any role claim.
 pub fn has_roles(payload: &Payload, settings: &OidcSettings) -> bool {
     !role_claims(payload, settings).is_empty()
 }

@@ -137,12 +137,11 @@ impl Client {
         Ok(metadata)
     }
 
-    /// Exchanges an authorization code for the user's claims.
     pub fn exchange(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
-        isolate("oidc", || self.redeem(grant)).unwrap_or(Err(Denial::IdpUnreachable))
+        isolate("oidc", || self.redeem_code(grant)).unwrap_or(Err(Denial::IdpUnreachable))
     }
 
-    fn redeem(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
+    fn redeem_code(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
         if self.oidc.metadata().is_none() && !self.refresh() {
             return Err(Denial::IdpUnreachable);
         }

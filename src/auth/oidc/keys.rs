@@ -18,7 +18,6 @@ pub struct Key {
 }
 
 impl Key {
-    /// Whether this key matches a token's key ID and algorithm.
     pub fn matches(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
         let curve_matches = match algorithm {
             Algorithm::ES256 => self.curve == Some(EllipticCurve::P256),

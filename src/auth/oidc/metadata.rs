@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// The members of a token's payload.
+/// The claims in a token's payload.
 pub type Payload = Map<String, Value>;
 
 /// The JWT header parameters that nacre uses. Unlike the library's header type, this one ignores
@@ -24,7 +24,6 @@ struct Header {
     crit: bool,
 }
 
-/// The provider's endpoints and keys.
 #[derive(Debug)]
 pub struct ProviderMetadata {
     /// The exact `iss` value of the provider's tokens.

@@ -30,7 +30,7 @@ pub fn settings() -> OidcSettings {
     }
 }
 
-fn discovery() -> Value {
+fn discovery_document() -> Value {
     json!({
         "issuer": ISSUER,
         "jwks_uri": "https://id.example.org/keys",
@@ -54,9 +54,12 @@ impl TestProvider {
         let oidc = Oidc::new(rules);
         let mut provider = Self { pair, oidc };
         let set = json!({ "keys": [provider.jwk()] });
-        let published =
-            ProviderMetadata::from_discovery(&discovery(), &provider.oidc.settings, |_| Ok(set))
-                .expect("good");
+        let published = ProviderMetadata::from_discovery(
+            &discovery_document(),
+            &provider.oidc.settings,
+            |_| Ok(set),
+        )
+        .expect("good");
         provider.oidc.metadata = ArcSwapOption::from_pointee(published);
         provider
     }
@@ -69,7 +72,7 @@ impl TestProvider {
     }
 
     fn sign(&self, header: &Value, payload: &Value) -> String {
-        let text = unsigned(header, payload);
+        let text = unsigned_token(header, payload);
         let signature = self.pair.sign(&SystemRandom::new(), text.as_bytes()).expect("signs");
         format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
@@ -79,7 +82,7 @@ impl TestProvider {
     }
 }
 
-fn unsigned(header: &Value, payload: &Value) -> String {
+fn unsigned_token(header: &Value, payload: &Value) -> String {
     let part = |part: &Value| URL_SAFE_NO_PAD.encode(part.to_string());
     format!("{}.{}", part(header), part(payload))
 }
@@ -142,10 +145,14 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
     for name in ["none", "None", "HS256", "ES384", "RS512", "", "X"] {
         let header = json!({ "alg": name, "kid": "one" });
         assert_eq!(check(&provider.sign(&header, &good)), algorithm, "{name}");
-        assert_eq!(check(&format!("{}.", unsigned(&header, &good))), algorithm, "{name}, empty");
+        assert_eq!(
+            check(&format!("{}.", unsigned_token(&header, &good))),
+            algorithm,
+            "{name}, empty"
+        );
     }
     // Algorithm confusion: sign with the public key as the HMAC secret.
-    let text = unsigned(&json!({ "alg": "HS256", "kid": "one" }), &good);
+    let text = unsigned_token(&json!({ "alg": "HS256", "kid": "one" }), &good);
     let secret = hmac::Key::new(hmac::HMAC_SHA256, provider.pair.public_key().as_ref());
     let forged = URL_SAFE_NO_PAD.encode(hmac::sign(&secret, text.as_bytes()));
     assert_eq!(check(&format!("{text}.{forged}")), algorithm);
@@ -153,7 +160,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
     let other = TestProvider::new(settings());
     assert_eq!(check(&other.sign(&header, &good)), invalid, "another key of the same name");
     let (_, signature) = token.rsplit_once('.').expect("a signature");
-    let changed = unsigned(&header, &payload(&json!({ "groups": ["chiefs"] })));
+    let changed = unsigned_token(&header, &payload(&json!({ "groups": ["chiefs"] })));
     assert_eq!(check(&format!("{changed}.{signature}")), invalid);
     let extended = json!({ "alg": "ES256", "kid": "one", "ver": 2, "ctx": { "tenant": [1] } });
     assert_eq!(check(&provider.sign(&extended, &good)), Ok(()), "unknown parameters are ignored");
@@ -186,7 +193,7 @@ fn fetches_for_unknown_keys_are_rate_limited() {
 }
 
 #[test]
-fn claims_become_roles() {
+fn token_claims_are_mapped_to_roles() {
     let found = |rules: OidcSettings, changes: Value| {
         let user = TestProvider::new(rules).verify(&payload(&changes)).expect("a user").user;
         let roles: Vec<String> = user.roles.iter().map(|role| role.to_string()).collect();
@@ -221,7 +228,7 @@ fn claims_become_roles() {
 fn discovery_document_is_validated() {
     let provider = TestProvider::new(settings());
     let read = |changes: Value, keys: Value| {
-        let mut document = discovery();
+        let mut document = discovery_document();
         for (name, value) in changes.as_object().expect("an object") {
             document[name] = value.clone();
         }

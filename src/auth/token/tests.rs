@@ -38,13 +38,13 @@ fn signer(bytes: u8) -> Signer {
     Signer::new(&(0..bytes).collect::<Vec<u8>>()).unwrap()
 }
 
-fn encoded(json: &str) -> String {
+fn encode_base64(json: &str) -> String {
     URL_SAFE_NO_PAD.encode(json)
 }
 
 /// A token with any header and payload and a valid signature.
-fn signed(signer: &Signer, header: &str, payload: &str) -> String {
-    let text = format!("{}.{}", encoded(header), encoded(payload));
+fn signed_token(signer: &Signer, header: &str, payload: &str) -> String {
+    let text = format!("{}.{}", encode_base64(header), encode_base64(payload));
     let signature = URL_SAFE_NO_PAD.encode(signer.sign(text.as_bytes()));
     format!("{text}.{signature}")
 }
@@ -80,7 +80,7 @@ fn token_is_valid_from_its_nbf_second() {
     let ours = signer(32);
     let token = |nbf: &str| {
         let payload = format!(r#"{{"sub":"nacos","exp":{EXPIRES_S},"nbf":{nbf}}}"#);
-        signed(&ours, r#"{"alg":"HS256"}"#, &payload)
+        signed_token(&ours, r#"{"alg":"HS256"}"#, &payload)
     };
     let now = token(&NOW_S.to_string());
     assert!(ours.verify(&now, NOW_S).is_ok() && ours.verify(&now, EXPIRES_S).is_ok());
@@ -96,20 +96,23 @@ fn forged_tokens_are_rejected() {
     let (_, golden) = GOLDEN[0];
     let unsigned = &golden[..golden.rfind('.').unwrap() + 1];
     for (token, denial) in [
-        (signed(&ours, r#"{"alg":"none"}"#, payload), Denial::BadAlgorithm),
-        (signed(&ours, r#"{"alg":"None"}"#, payload), Denial::BadAlgorithm),
-        (signed(&ours, r#"{"alg":"RS256"}"#, payload), Denial::BadAlgorithm),
-        (signed(&ours, r#"{"alg":"HS512"}"#, payload), Denial::BadAlgorithm),
-        (signed(&ours, r#"{"alg":"HS256","crit":["x"]}"#, payload), Denial::BadAlgorithm),
-        (signed(&ours, r#"{"alg":"HS256","crit":null}"#, payload), Denial::BadAlgorithm),
-        (signed(&signer(33), r#"{"alg":"HS256"}"#, payload), Denial::InvalidToken),
-        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos"}"#), Denial::InvalidToken),
+        (signed_token(&ours, r#"{"alg":"none"}"#, payload), Denial::BadAlgorithm),
+        (signed_token(&ours, r#"{"alg":"None"}"#, payload), Denial::BadAlgorithm),
+        (signed_token(&ours, r#"{"alg":"RS256"}"#, payload), Denial::BadAlgorithm),
+        (signed_token(&ours, r#"{"alg":"HS512"}"#, payload), Denial::BadAlgorithm),
+        (signed_token(&ours, r#"{"alg":"HS256","crit":["x"]}"#, payload), Denial::BadAlgorithm),
+        (signed_token(&ours, r#"{"alg":"HS256","crit":null}"#, payload), Denial::BadAlgorithm),
+        (signed_token(&signer(33), r#"{"alg":"HS256"}"#, payload), Denial::InvalidToken),
+        (signed_token(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos"}"#), Denial::InvalidToken),
         (
-            signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"","exp":1795283426}"#),
+            signed_token(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"","exp":1795283426}"#),
             Denial::InvalidToken,
         ),
-        (signed(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos","exp":-1}"#), Denial::InvalidToken),
-        (signed(&ours, r#"{"alg":"HS256"}"#, "[]"), Denial::InvalidToken),
+        (
+            signed_token(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos","exp":-1}"#),
+            Denial::InvalidToken,
+        ),
+        (signed_token(&ours, r#"{"alg":"HS256"}"#, "[]"), Denial::InvalidToken),
         (unsigned.to_owned(), Denial::InvalidToken),
         (unsigned[..unsigned.len() - 1].to_owned(), Denial::InvalidToken),
         (format!("{golden}="), Denial::InvalidToken),
@@ -148,7 +151,7 @@ proptest! {
     #[test]
     fn arbitrary_input_is_rejected_without_panic(token in ".{0,200}", bits in any::<[u8; 3]>()) {
         prop_assert!(signer(32).verify(&token, NOW_S).is_err());
-        let parts = bits.map(|bit| encoded(&format!("{{\"alg\":\"HS256\",\"x\":{bit}}}")));
+        let parts = bits.map(|bit| encode_base64(&format!("{{\"alg\":\"HS256\",\"x\":{bit}}}")));
         prop_assert!(signer(32).verify(&parts.join("."), NOW_S).is_err());
     }
 
