@@ -70,7 +70,6 @@ pub fn run(
     exit_code(nacre_agent::run(options.clone()))
 }
 
-/// Runs a command while holding a lock.
 pub fn lock(
     options: &lock::Options,
     command: &Command,

@@ -26,7 +26,11 @@ pub fn run(
             println!("{:#}", json!({ "valid": false, "errors": errors }));
         }
     })?;
-    Ok(if as_json { format!("{:#}\n", json(&settings)) } else { text(&settings, all) })
+    Ok(if as_json {
+        format!("{:#}\n", json_report(&settings))
+    } else {
+        text_report(&settings, all)
+    })
 }
 
 /// Values derived from several keys.
@@ -61,7 +65,7 @@ fn summary(settings: &Settings) -> [(&'static str, String); 9] {
     ]
 }
 
-fn text(settings: &Settings, all: bool) -> String {
+fn text_report(settings: &Settings, all: bool) -> String {
     let inventory = &settings.inventory;
     let summary = summary(settings).map(|(name, value)| format!("{name:<15} {value}"));
     let effective = inventory.effective.iter().filter(|it| all || it.origin != Origin::Default);
@@ -85,7 +89,7 @@ fn text(settings: &Settings, all: bool) -> String {
     text + "The settings are valid.\n"
 }
 
-fn json(settings: &Settings) -> Value {
+fn json_report(settings: &Settings) -> Value {
     let node = summary(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
     let effective = settings.inventory.effective.iter();
     let effective = effective.map(|EffectiveSetting { key, value, origin }| {

@@ -152,33 +152,26 @@ mod tests {
     use super::*;
     use clap::Parser;
     use nacre_proto::properties::FILE_BYTES_MAX;
+    use nacre_testkit::server::Directory;
 
-    struct TempDir(PathBuf);
+    struct TempDir(Directory);
 
     impl TempDir {
         fn new(name: &str) -> TempDir {
-            let name = format!("nacre-start-{}-{name}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            let _ = std::fs::remove_dir_all(&path);
-            std::fs::create_dir_all(path.join("data/conf")).unwrap();
-            TempDir(path)
+            let dir = Directory::new(name);
+            std::fs::create_dir_all(dir.path().join("data/conf")).unwrap();
+            TempDir(dir)
         }
 
         fn write(&self, path: &str, text: &str) {
-            std::fs::write(self.0.join(path), text).unwrap();
+            std::fs::write(self.0.path().join(path), text).unwrap();
         }
 
         fn read(&self, arguments: &[&str]) -> Result<Settings, FatalError> {
-            let data = self.0.join("data");
+            let data = self.0.path().join("data");
             let all = ["nacre", "--data", data.to_str().unwrap()];
             let all = all.iter().chain(arguments);
             settings(&Command::try_parse_from(all).unwrap(), Vec::new())
-        }
-    }
-
-    impl Drop for TempDir {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
         }
     }
 
@@ -190,7 +183,7 @@ mod tests {
         assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 1000);
         assert_eq!(scratch.read(&["--port", "3000"]).unwrap().http[0].port(), 3000);
         scratch.write("other.properties", "server.port=2000");
-        let other = scratch.0.join("other.properties");
+        let other = scratch.0.path().join("other.properties");
         let named = scratch.read(&["--config", other.to_str().unwrap()]).unwrap();
         assert_eq!((named.http[0].port(), named.file), (2000, Some(other)));
     }
@@ -212,10 +205,10 @@ mod tests {
         let failure = scratch.read(&[]).unwrap_err();
         assert!(failure.text.contains("requires a shared secret"), "{}", failure.text);
         assert!(scratch.read(&["-D", "nacos.standalone=true"]).is_ok());
-        std::fs::remove_file(scratch.0.join("data/conf/cluster.conf")).unwrap();
+        std::fs::remove_file(scratch.0.path().join("data/conf/cluster.conf")).unwrap();
         scratch.write("cluster.conf", "10.0.0.1\n10.0.0.2\n");
         scratch.write("app.properties", "");
-        let config = scratch.0.join("app.properties");
+        let config = scratch.0.path().join("app.properties");
         assert!(scratch.read(&[]).is_ok());
         assert!(scratch.read(&["--config", config.to_str().unwrap()]).is_err());
     }
@@ -227,7 +220,7 @@ mod tests {
         scratch.write("data/conf/application.properties", text);
         // The flag overrides the file, so the directory does not change.
         assert!(scratch.read(&[]).is_ok());
-        let path = scratch.0.join("data/conf/application.properties");
+        let path = scratch.0.path().join("data/conf/application.properties");
         let named = Command::try_parse_from(["nacre", "--config", path.to_str().unwrap()]).unwrap();
         assert_eq!(settings(&named, Vec::new()).unwrap().data, PathBuf::from("/elsewhere"));
     }

@@ -31,12 +31,11 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// The output of a tool and its exit code.
+/// The output and exit code of a subcommand.
 type ToolResult = Result<(String, u8), CommandError>;
 
 const EXIT_OK: u8 = verify::EXIT_OK;
 
-/// Runs one tool and prints its output.
 pub fn run(
     subcommand: &Tool,
     command: &Command,
@@ -102,7 +101,6 @@ fn split_lists(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_all(value)).map(str::to_owned).collect()
 }
 
-/// Generates certificates, and writes them to a new directory.
 fn create_certificates(directory: &Path, names: &[String]) -> ToolResult {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let local = ["localhost", "127.0.0.1", "::1", name.trim()].map(str::to_owned);
