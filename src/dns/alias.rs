@@ -30,7 +30,6 @@ impl Dns {
         Alias { target: server.target.clone(), ttl_s: self.ttl_s(records) }
     }
 
-    /// Responds with the alias of the service `label`.
     pub(super) fn respond_alias(
         &self,
         query: &Query<'_>,

@@ -51,7 +51,6 @@ pub struct DnsSettings {
     pub namespaces: Option<Vec<String>>,
     /// The servers that resolve names outside the zone.
     pub upstreams: Vec<SocketAddr>,
-    /// The timeout of each upstream server.
     pub upstream_timeout: Duration,
     /// The TTL of service records; `None`: it depends on how recently the service changed.
     pub ttl_s: Option<u32>,

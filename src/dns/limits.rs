@@ -31,7 +31,6 @@ pub const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Each name occupies one shard call ([`nacre_node::reactor::limits::CALLS_IN_FLIGHT_MAX`]).
 pub const NAMES_MAX: usize = 4_096;
 
-/// Maximum entries scanned per eviction.
 pub const EVICTION_PROBES_MAX: usize = 64;
 
 /// Queries per core that wait for a lookup or for an upstream server. Further ones fail.
@@ -41,7 +40,6 @@ pub const DEFERRED_MAX: usize = 1_024;
 /// are returned once they are cached.
 pub const ALIAS_TARGETS_MAX: usize = 16;
 
-/// How long a query waits for a lookup.
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The default timeout of an upstream server, after which the next one is queried.
@@ -67,7 +65,6 @@ pub const FAILED_CACHE_MS: u64 = 100;
 pub const TTL_MIN_S: u32 = 1;
 pub const TTL_MAX_S: u32 = 30;
 
-/// The TTL of a negative response, seconds.
 pub const NEGATIVE_TTL_S: u32 = 5;
 
 /// Minimum interval between log lines about name collisions, ms.

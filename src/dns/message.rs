@@ -1,6 +1,5 @@
 //! Parses queries (RFC 1035 4, RFC 6891). Never panics on any input.
 
-/// The largest name in wire format, bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
 const HEADER_BYTES: usize = 12;
@@ -61,7 +60,6 @@ pub fn labels(mut wire: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The client's EDNS parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edns {
     /// The maximum UDP response size that the client accepts.

@@ -18,7 +18,6 @@ pub struct Records {
     pub servers: Weighted<SrvRecord>,
 }
 
-/// The data of an SRV record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SrvRecord {
     pub target: Target,

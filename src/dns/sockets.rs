@@ -10,7 +10,6 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
-/// The TCP listen backlog of each core.
 const BACKLOG: i32 = 128;
 
 /// One core's UDP receive buffer, for a few thousand queries. The kernel may allow less.
@@ -23,7 +22,6 @@ pub struct ListenError {
     source: io::Error,
 }
 
-/// The sockets of one core.
 #[derive(Debug, Default)]
 pub struct Sockets {
     pub udp: Vec<UdpSocket>,

@@ -40,7 +40,6 @@ pub enum NameKind {
     Invalid,
 }
 
-/// A service name in a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServiceQuery {
     pub label: Label,

@@ -276,7 +276,6 @@ impl Dns {
         self.complete(&mut response, Rcode::NxDomain)
     }
 
-    /// The offset of the zone's name in the question.
     fn zone_offset(&self, query: &Query<'_>) -> usize {
         QNAME_OFFSET + self.settings.zone.prefix_len(&query.name).unwrap_or_default()
     }
