@@ -58,7 +58,6 @@ struct Context {
 }
 
 impl ApiAccess {
-    /// Uses the pod's service account.
     pub fn from_pod(environment: &[(String, String)]) -> Result<Self, AccessError> {
         let variable = |name: &str| {
             let found = environment.iter().find(|(key, _)| key == name);

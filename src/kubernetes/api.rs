@@ -23,27 +23,29 @@ type Result<T> = std::result::Result<T, ApiError>;
 
 impl Api {
     pub fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Value>> {
-        ignore_not_found(self.send(collection(kind, namespace).get(name, &GetParams::default())))
+        ignore_not_found(
+            self.send(collection_request(kind, namespace).get(name, &GetParams::default())),
+        )
     }
 
     pub fn list(&self, kind: Kind, namespace: &str, fields: &str) -> Result<Value> {
-        self.send(collection(kind, namespace).list(&ListParams::default().fields(fields)))
+        self.send(collection_request(kind, namespace).list(&ListParams::default().fields(fields)))
     }
 
     /// Fails with 409 if the object exists.
     pub fn create(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
-        self.send(collection(kind, namespace).create(&PostParams::default(), body(object)))
+        self.send(collection_request(kind, namespace).create(&PostParams::default(), body(object)))
     }
 
     /// Fails with 409 unless the UID and resource version in `object` are current.
     pub fn replace(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
-        let (collection, params) = (collection(kind, namespace), PostParams::default());
+        let (collection, params) = (collection_request(kind, namespace), PostParams::default());
         self.send(collection.replace(name(object), &params, body(object)))
     }
 
     /// [`Api::replace`] for the `status` subresource.
     pub fn replace_status(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
-        let (collection, params) = (collection(kind, namespace), PostParams::default());
+        let (collection, params) = (collection_request(kind, namespace), PostParams::default());
         self.send(collection.replace_subresource("status", name(object), &params, body(object)))
     }
 
@@ -54,7 +56,7 @@ impl Api {
             resource_version: Some(metadata.resource_version.clone()),
         });
         let params = DeleteParams { preconditions, ..DeleteParams::default() };
-        let request = collection(kind, &metadata.namespace).delete(&metadata.name, &params);
+        let request = collection_request(kind, &metadata.namespace).delete(&metadata.name, &params);
         ignore_not_found(self.send(request)).map(drop)
     }
 
@@ -73,7 +75,7 @@ impl Api {
     }
 }
 
-fn collection(kind: Kind, namespace: &str) -> Request {
+fn collection_request(kind: Kind, namespace: &str) -> Request {
     Request::new(kind.path(Some(namespace)))
 }
 

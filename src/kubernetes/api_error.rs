@@ -14,7 +14,6 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    /// An error without an HTTP status.
     pub fn other(text: impl Into<String>) -> Self {
         Self { status: 0, text: text.into() }
     }

@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read, Write};
 
-/// The `type` of baseline Secrets.
 pub const SECRET_TYPE: &str = "nacre/baseline";
 pub const SECRET_PREFIX: &str = "nacre-baseline-";
 const SECRET_KEY: &str = "baseline.json.gz";
@@ -30,7 +29,6 @@ const FORMAT_VERSION: u32 = 1;
 /// Matches no cluster, so a baseline with this ID permits no overwrite and no deletion.
 const UNKNOWN_CLUSTER: ClusterId = ClusterId(0);
 
-/// The sync state of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Digests are MD5 sums; local revisions are the configs' modification times.

@@ -41,7 +41,6 @@ pub fn name_error(name: &str) -> Option<&'static str> {
     is_reserved.then_some("Helm releases and baseline Secrets are not synced")
 }
 
-/// Whether Kubernetes accepts this key in a ConfigMap or Secret.
 pub fn is_valid_key(key: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     key.len() <= NAME_BYTES_MAX

@@ -27,7 +27,6 @@ impl Discovery {
         })
     }
 
-    /// Returns true if the resource publishes the named service.
     pub fn selects(&self, service: &str, namespace: Option<&str>) -> bool {
         let services = &self.spec.services;
         !self.metadata.is_terminating()

@@ -73,7 +73,7 @@ pub async fn run(config: &ExecConfig) -> Result<Credential, ExecError> {
         return Err(ExecError::Interactive);
     }
     let mut plugin = PluginGuard(command(config).spawn()?);
-    let stdout = timeout(EXEC_TIMEOUT, output(&mut plugin.0)).await;
+    let stdout = timeout(EXEC_TIMEOUT, read_stdout(&mut plugin.0)).await;
     let stdout = stdout.map_err(|_| ExecError::Timeout)??;
     // Discard the parser's error, which could quote the token.
     let credential = serde_json::from_slice::<Output>(&stdout).ok().map(|output| output.status);
@@ -104,7 +104,7 @@ fn command(config: &ExecConfig) -> Command {
 }
 
 /// The standard output of a plugin that exits successfully.
-async fn output(child: &mut Child) -> Result<Vec<u8>, ExecError> {
+async fn read_stdout(child: &mut Child) -> Result<Vec<u8>, ExecError> {
     let receiver =
         |fd: Option<OwnedFd>| pipe::Receiver::from_owned_fd(fd.ok_or(io::ErrorKind::BrokenPipe)?);
     let stdout = receiver(child.stdout.take().map(OwnedFd::from))?;

@@ -19,7 +19,6 @@ const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 /// Endpoints per slice: the API server's limit.
 const ENDPOINTS_MAX: usize = 1_000;
 
-/// The desired Kubernetes objects for one nacre service.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ServiceExport {
     /// `namespace/group/name` in nacre.
@@ -101,7 +100,6 @@ pub fn keep_metadata(object: &mut Value, existing: &Metadata) {
     }
 }
 
-/// Whether Kubernetes accepts an address as an endpoint.
 fn is_valid_endpoint(ip: &IpAddr) -> bool {
     let is_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
@@ -118,7 +116,6 @@ impl ServiceExport {
         self.port.is_none_or(|port| ports == [i64::from(port)]) && source == Some(&self.source)
     }
 
-    /// The manifest of a new Service.
     pub fn service(&self, (namespace, name): (&str, &str), owner: &str) -> Value {
         json!({
             "apiVersion": "v1",
@@ -149,7 +146,6 @@ impl ServiceExport {
 }
 
 impl ExportedSlice {
-    /// Returns true if the existing slice already has the desired port and endpoints.
     pub fn matches(&self, slice: &Slice) -> bool {
         let ports: Vec<_> = slice.ports.iter().map(|port| port.port).collect();
         let is_same = |(desired, existing): (&(IpAddr, String), &Endpoint)| {

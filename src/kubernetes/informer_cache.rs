@@ -6,7 +6,7 @@ use super::objects::Kind;
 use super::watch_event::{Change, WatchEvent};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a watch covers: a kind, in one namespace or in all.
+/// The resource kind and the namespace, or all namespaces, that a watch covers.
 pub type Scope = (Kind, Option<String>);
 
 #[derive(Debug, Default)]

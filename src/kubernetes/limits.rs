@@ -5,7 +5,6 @@ use std::time::Duration;
 /// Maximum individually watched namespaces (one connection per object kind); more require `*`.
 pub const NAMESPACES_MAX: usize = 16;
 
-/// Objects in one page of a list.
 pub const PAGE_OBJECTS: u32 = 500;
 
 /// Maximum bytes of one response, or of all events of one watch request. A page has 500 objects of
@@ -53,7 +52,6 @@ pub const BASELINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The newest rows of a config's history that are searched for a deletion or a replaced value.
 pub const HISTORY_ROWS_MAX: usize = 100;
 
-/// Maximum keys listed in a status message.
 pub const MESSAGE_KEYS_MAX: usize = 20;
 
 /// Bytes of the entries in the status of a resource. By default, etcd stores at most 1.5 MiB.
@@ -83,12 +81,10 @@ pub const WATCH_SECONDS: u32 = 15;
 /// Interval of full relists, since a watch can silently miss changes after an etcd restore.
 pub const RELIST_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Timeout for connecting to the API server.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const WATCH_START_TIMEOUT: Duration = Duration::from_secs(15);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The longest `Retry-After` that is honoured.
 pub const RETRY_AFTER_SECONDS_MAX: u64 = 60;
 
 /// How long the kubeconfig and the files that it names are cached.
@@ -101,7 +97,6 @@ pub const EXEC_OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// The plugin runs again this long before its credential expires.
 pub const EXEC_RENEWAL_MS: u64 = 10_000;
 
-/// How often the watches check whether this node is the leader.
 pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The delay before the first retry. It doubles with each failure, up to the maximum.

@@ -67,7 +67,6 @@ impl ObjectCache {
         from.take_while(move |(key, _)| is_within(key)).map(|(_, object)| object)
     }
 
-    /// Adds or updates an object, and adds the affected keys to `touched`.
     pub fn put(&mut self, object: Object, touched: &mut BTreeSet<String>) {
         let (kind, key) = (object.kind(), object.metadata().key());
         if self.get(kind, &key) == Some(&object) {

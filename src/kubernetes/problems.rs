@@ -18,7 +18,6 @@ pub enum Job {
     Config,
 }
 
-/// The metric label value of each [`Job`].
 const JOB_LABELS: [&str; 4] = ["import", "discovery", "publish", "config"];
 
 pub const DELETION_PAUSED: &str = "deletion_paused";

@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 impl Importer {
-    /// Writes the changed statuses if an update is due.
     pub fn report_if_due(&mut self) {
         let now_ms = self.epoch.elapsed_ms();
         let is_due =

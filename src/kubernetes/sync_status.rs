@@ -7,7 +7,6 @@ use super::plan::{Action, PlannedKey, USE_KUBERNETES, USE_NACRE, token};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_transport::http1::date::iso_date;
 
-/// The status after a pass.
 pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> ConfigurationStatus {
     let mut status = ConfigurationStatus {
         phase: SUCCEED.to_owned(),

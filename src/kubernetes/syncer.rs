@@ -47,7 +47,6 @@ pub struct Syncer {
     pub states: BTreeMap<String, ResourceState>,
 }
 
-/// The in-memory state of one resource between sync passes.
 #[derive(Default)]
 pub struct ResourceState {
     deletions: DeletionWindow,

@@ -1,4 +1,4 @@
-//! What the watches send to the reconciler threads.
+//! Events that the watch tasks send to the reconciler threads.
 
 use super::objects::Object;
 
@@ -11,7 +11,7 @@ pub struct WatchEvent {
 
 #[derive(Debug)]
 pub enum Change {
-    /// All objects of the scope with this index.
+    /// The complete list of objects in the watch scope with this index.
     Listed {
         scope: usize,
         objects: Vec<Object>,
