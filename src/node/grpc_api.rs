@@ -11,7 +11,6 @@ pub mod unary;
 
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 
-/// Whether the function mode enables the typed API service with this fully qualified name.
 pub fn is_service_enabled(mode: FunctionMode, name: &str) -> bool {
     match mode.disabled_module() {
         Some(Module::Naming) => !name.starts_with("nacre.naming."),

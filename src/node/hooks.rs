@@ -29,7 +29,6 @@ impl Default for Plugins {
 }
 
 impl Plugins {
-    /// Whether a config of this type may be imported.
     pub fn may_import(&self, config_type: &str) -> bool {
         self.imported_types.as_ref().is_none_or(|types| types.iter().any(|it| it == config_type))
     }

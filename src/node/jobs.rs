@@ -20,7 +20,6 @@ use std::sync::{Arc, LazyLock};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// Maximum queued jobs per core.
 const QUEUED_MAX: usize = 256;
 const QUEUED_PER_TENANT_MAX: usize = 32;
 
@@ -80,7 +79,6 @@ impl From<JobError> for CallError {
     }
 }
 
-/// The time by which a job must stop.
 #[derive(Debug, Clone, Copy)]
 pub struct Deadline(pub Instant);
 

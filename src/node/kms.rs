@@ -26,7 +26,7 @@ use std::time::Duration;
 /// Timeout for connecting, and then for the call. Plugins call a remote service themselves.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The protocol allows 1 KiB for the encrypted key and 32 KiB of annotations.
+/// Maximum response size. The protocol allows a 1 KiB encrypted key and 32 KiB of annotations.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 - 1;
 
 /// Maximum bytes read from the socket per call.
@@ -75,7 +75,7 @@ impl Kms {
 
     fn encrypt(&self, key: &DataKey) -> io::Result<Envelope> {
         let plaintext = key.bytes().to_vec();
-        let request = EncryptRequest { plaintext, uid: uid()? };
+        let request = EncryptRequest { plaintext, uid: new_request_id()? };
         let response: EncryptResponse = self.call(ENCRYPT, &request)?;
         let EncryptResponse { ciphertext, key_id, annotations } = response;
         if ciphertext.is_empty() || key_id.is_empty() {
@@ -89,7 +89,7 @@ impl Kms {
         let annotations = annotations.into_iter().map(|(key, Base64Bytes(value))| (key, value));
         let request = DecryptRequest {
             ciphertext: ciphertext.0,
-            uid: uid()?,
+            uid: new_request_id()?,
             key_id,
             annotations: annotations.collect(),
         };
@@ -161,7 +161,7 @@ pub fn open_files(directory: Directory) -> io::Result<Arc<dyn Files>> {
 }
 
 /// A random id that identifies a call in the service's logs.
-fn uid() -> io::Result<String> {
+fn new_request_id() -> io::Result<String> {
     use ring::rand::{SecureRandom, SystemRandom};
     let mut bytes = [0; 16];
     SystemRandom::new()

@@ -56,7 +56,6 @@ impl Prober {
         self.0.results.borrow_mut().pop_front()
     }
 
-    /// True if no result is pending.
     pub fn is_idle(&self) -> bool {
         self.0.results.borrow().is_empty()
     }

@@ -107,7 +107,7 @@ impl RateLimits {
         }
     }
 
-    /// Whether requests of this point are counted.
+    /// Whether this rate limit point has a rule, so that its requests must be counted.
     pub fn has_rule(&self, point: Point) -> bool {
         self.limiters[point as usize].period_ms.load(Ordering::Relaxed) > 0
     }
@@ -122,7 +122,6 @@ impl RateLimits {
         false
     }
 
-    /// Replaces the rule of a point.
     pub fn set(&self, point: Point, rule: Option<Rule>) {
         let limiter = &self.limiters[point as usize];
         let Rule { max, period_ms, intercepts } =
@@ -142,7 +141,6 @@ impl RateLimits {
         (self.connections_max.load(Ordering::Relaxed), self.rejected_connections.count())
     }
 
-    /// The status of every active request rule.
     pub fn statuses(&self) -> Vec<RuleStatus> {
         let limiters = Point::ALL.iter().zip(&self.limiters);
         limiters.filter_map(|(point, limiter)| limiter.status(*point)).collect()
@@ -229,7 +227,7 @@ impl Limiter {
 }
 
 impl MetricSource for RateLimits {
-    /// Points that never had a rule are left out.
+    /// Omits rate limit points that have never had a rule.
     fn counters(&self) -> Vec<&SharedCounter> {
         let all = self
             .limiters

@@ -47,22 +47,21 @@ pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, i
 /// Compares this node's digests with those of the other members, and reports the result.
 pub struct StateChecker {
     pub group: Group<Replica>,
-    /// The directory of the Raft files.
     pub dir: PathBuf,
     pub readiness: Readiness,
     pub members: Members,
     pub metrics: metrics::Core,
 }
 
-/// The digests at one log index.
+/// One consistency check: the members' state digests at one log index.
 #[derive(Debug)]
-struct Round {
+struct DigestRound {
     index: u64,
     local: Totals,
     others: BTreeMap<u64, Totals>,
 }
 
-impl Round {
+impl DigestRound {
     /// Whether a quorum agrees on a digest that differs from this node's.
     fn is_contradicted(&self, roster: &Roster) -> bool {
         self.others.values().filter(|digest| **digest != self.local).any(|digest| {
@@ -77,7 +76,7 @@ impl StateChecker {
     pub fn restore(&self) -> io::Result<bool> {
         let is_marked = is_marked_diverged(&self.dir, self.group.identity())?;
         if is_marked {
-            self.leave_service();
+            self.stop_serving();
         }
         Ok(is_marked)
     }
@@ -85,14 +84,15 @@ impl StateChecker {
     /// Compares digests until shutdown. `interval` is set if this node proposes checks.
     pub async fn run(self, interval: Option<Duration>, mut is_diverged: bool) {
         let pause = interval.map_or(QUERY_INTERVAL, |interval| QUERY_INTERVAL.min(interval / 2));
-        let mut current: Option<Round> = None;
+        let mut current: Option<DigestRound> = None;
         // A member stays in this set, even while unreachable, until it matches or is removed.
         let mut mismatched = BTreeSet::new();
         loop {
             sleep(pause).await;
             let Some((index, own)) = self.group.latest_digest() else { continue };
             current.take_if(|round| round.index != index);
-            let round = current.get_or_insert(Round { index, local: own, others: BTreeMap::new() });
+            let round =
+                current.get_or_insert(DigestRound { index, local: own, others: BTreeMap::new() });
             self.collect(round, &mut mismatched).await;
             let roster = self.group.roster();
             mismatched.retain(|node| roster.peers.contains_key(node));
@@ -102,13 +102,13 @@ impl StateChecker {
                 if let Err(error) = write_marker(&self.dir, self.group.identity()) {
                     tracing::error!(target: "nacre::consistency::state_check", %error, "failed to persist that this node has diverged");
                 }
-                self.leave_service();
+                self.stop_serving();
             }
         }
     }
 
-    /// Adds the digests that the round still lacks.
-    async fn collect(&self, round: &mut Round, mismatched: &mut BTreeSet<u64>) {
+    /// Queries the members whose digests are still missing from this check.
+    async fn collect(&self, round: &mut DigestRound, mismatched: &mut BTreeSet<u64>) {
         let mut missing = self.group.roster().peers;
         missing.retain(|node, _| !round.others.contains_key(node));
         for (node, digest) in self.group.query_digests(&missing, round.index).await {
@@ -141,7 +141,7 @@ impl StateChecker {
         self.members.set_alert(MISMATCH_ALERT, alert);
     }
 
-    fn leave_service(&self) {
+    fn stop_serving(&self) {
         tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED_MESSAGE}");
         self.metrics.gauge(Gauge::StateDiverged, 1);
         self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED_MESSAGE.to_owned()));
@@ -149,7 +149,6 @@ impl StateChecker {
     }
 }
 
-/// Whether the store in `dir` is marked as diverged.
 pub fn is_marked_diverged(dir: &Path, identity: Identity) -> io::Result<bool> {
     match fs::read(dir.join(MARKER_FILE)) {
         // Ignore a marker with another cluster ID: it predates a recovery, which made this data
@@ -176,7 +175,7 @@ fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// Runs [`Round::is_contradicted`] for a local node with ID 0 and digest 0.
+    /// Runs [`DigestRound::is_contradicted`] for a local node with ID 0 and digest 0.
     fn is_contradicted(voters: &[&[u64]], others: &[(u64, u32)]) -> bool {
         let digest = |checksum| {
             let mut totals = Totals::default();
@@ -186,7 +185,7 @@ mod tests {
         let others = others.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let roster = Roster { peers: BTreeMap::new(), voters };
-        Round { index: 1, local: digest(0), others }.is_contradicted(&roster)
+        DigestRound { index: 1, local: digest(0), others }.is_contradicted(&roster)
     }
 
     #[test]

@@ -24,7 +24,6 @@ pub const WATCH: Method = Method { id: 4, kind: Kind::Bidi };
 /// `ServerReflection/ServerReflectionInfo`, both versions.
 const REFLECT: Method = Method { id: 5, kind: Kind::Bidi };
 
-/// The response to one message of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StandardResponse {
     /// The response of a unary call, serialized.
@@ -33,7 +32,6 @@ pub enum StandardResponse {
     Push(Vec<u8>),
     /// The successful end of a stream.
     Finish,
-    /// The call fails.
     Fail(Status, String),
 }
 
@@ -69,11 +67,11 @@ pub fn respond(
                 StandardResponse::Push(health(serves))
             }
             Ok(_) => StandardResponse::Push(encode_status(ServingStatus::ServiceUnknown)),
-            Err(error) => malformed(&error),
+            Err(error) => malformed_response(&error),
         },
         _ => match schema.respond(message) {
             Ok(response) => StandardResponse::Push(response),
-            Err(error) => malformed(&error),
+            Err(error) => malformed_response(&error),
         },
     }
 }
@@ -106,7 +104,7 @@ fn check(schema: &Schema, message: &[u8], serves: bool) -> StandardResponse {
             let text = format!("unknown service {}", request.service);
             StandardResponse::Fail(Status::NotFound, text)
         }
-        Err(error) => malformed(&error),
+        Err(error) => malformed_response(&error),
     }
 }
 
@@ -117,7 +115,7 @@ fn list(schema: &Schema, serves: bool) -> StandardResponse {
     StandardResponse::Reply(HealthListResponse { statuses }.encode_to_vec())
 }
 
-fn malformed(error: &DecodeError) -> StandardResponse {
+fn malformed_response(error: &DecodeError) -> StandardResponse {
     StandardResponse::Fail(Status::Internal, format!("the request is malformed: {error}"))
 }
 

@@ -21,7 +21,6 @@ use nacre_shards::response;
 use nacre_shards::time::Now;
 use std::rc::Rc;
 
-/// The result of translating one unary payload.
 #[derive(Debug)]
 pub enum Unary<'a> {
     /// The shard handles the request.
@@ -41,7 +40,6 @@ pub enum Unary<'a> {
     Malformed(String),
 }
 
-/// How a gRPC request is authenticated.
 #[derive(Debug, Clone, Copy)]
 pub enum AuthGate<'g> {
     /// The core's authenticator decides.

@@ -14,7 +14,6 @@ use std::borrow::Cow;
 /// The dataId prefix of encrypted configs; the algorithm name follows.
 const PREFIX: &str = "cipher-";
 
-/// An encrypted content, as it is stored.
 #[derive(Debug, PartialEq, Eq)]
 pub struct EncryptedContent {
     pub content: String,

@@ -13,10 +13,8 @@ use nacre_proto::properties;
 use std::collections::HashMap;
 use std::fmt;
 
-/// Maximum number of problems reported per content.
 const PROBLEMS_MAX: usize = 100;
 
-/// A format problem and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// The line number, starting at 1.

@@ -24,7 +24,6 @@ pub struct Settings {
     pub secret: Option<Secret>,
 }
 
-/// The payload format of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// The format of Nacos' plugin.

@@ -24,7 +24,6 @@ const TLS: u32 = 1 << 11;
 const SECURE_CONNECTION: u32 = 1 << 15;
 const PLUGIN_AUTH: u32 = 1 << 19;
 
-/// The maximum packet size announced to the server.
 const PACKET_BYTES_MAX: u32 = 1 << 24;
 
 /// The collation id of utf8mb4_general_ci.
@@ -34,7 +33,7 @@ const UTF8MB4: u8 = 45;
 const NATIVE_PASSWORD: &[u8] = b"mysql_native_password";
 const CACHING_SHA2: &[u8] = b"caching_sha2_password";
 
-/// Commands.
+/// MySQL command codes.
 const QUIT: u8 = 1;
 const QUERY: u8 = 3;
 
@@ -53,7 +52,6 @@ enum Stage {
     Greeting,
     Login,
     Response,
-    /// Column definitions.
     Columns,
     /// Result rows, with the number read so far.
     Rows(usize),
@@ -277,13 +275,11 @@ impl Protocol for Session<'_> {
     }
 }
 
-/// Packets for the server.
 #[derive(Debug, Default)]
 struct Output {
     bytes: Vec<u8>,
     /// Length of the prefix that is sent in plaintext, before TLS starts.
     plaintext_len: usize,
-    /// The sequence number of the next packet.
     sequence: u8,
 }
 

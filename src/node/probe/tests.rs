@@ -44,7 +44,6 @@ fn scripted_peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr 
     address
 }
 
-/// A peer that sends these bytes and closes.
 fn peer_with_response(response: &'static [u8]) -> SocketAddr {
     scripted_peer(move |mut stream| {
         let _ = stream.write_all(response);

@@ -27,7 +27,6 @@ pub struct RuleFiles {
     reloaded_at: Instant,
 }
 
-/// What a rule applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RuleTarget {
     Point(Point),

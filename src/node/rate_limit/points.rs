@@ -4,7 +4,7 @@ use nacre_proto::request::Kind;
 
 macro_rules! points {
     ($($point:ident),* $(,)?) => {
-        /// A kind of request, with Nacos' name.
+        /// A rate limit point: a class of requests that one rule applies to, named as in Nacos.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         #[repr(usize)]
         pub enum Point { $($point),* }
@@ -52,7 +52,7 @@ points! {
 }
 
 impl Point {
-    /// The point of a gRPC request; `None`: it has none.
+    /// The rate limit point of a gRPC request type, if it has one.
     pub fn from_kind(kind: Kind) -> Option<Self> {
         POINT_BY_KIND[kind.index()]
     }

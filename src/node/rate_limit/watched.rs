@@ -64,7 +64,6 @@ impl MonitoredClients {
             && client().is_some_and(|client| self.addresses.load().binary_search(&client).is_ok())
     }
 
-    /// Logs a gRPC message.
     pub fn log_message(
         &self,
         direction: MessageDirection,
@@ -81,7 +80,6 @@ impl MonitoredClients {
         }
     }
 
-    /// Logs an HTTP request and its status.
     pub fn log_request<'a>(
         &self,
         client: IpAddr,

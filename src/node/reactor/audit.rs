@@ -19,9 +19,9 @@ const CALL_EXPIRY_MS: u64 = 60_000;
 /// The audited calls of one core. Empty while the audit log is disabled.
 #[derive(Debug, Default)]
 pub struct AuditTrail {
-    /// Calls of tasks, by ticket.
+    /// Pending shard calls made by tasks, keyed by ticket.
     task_calls: RefCell<AHashMap<u32, Rc<Request>>>,
-    /// Calls of SDKs, with their arrival time.
+    /// Pending gRPC calls from SDKs, with their arrival times.
     sdk_calls: RefCell<AHashMap<Waiter, (Rc<Request>, u64)>>,
     next_expiry_ms: Cell<u64>,
     submissions: RefCell<AHashMap<Waiter, Submission>>,
@@ -52,7 +52,6 @@ impl AuditTrail {
         calls.insert(Waiter { conn, stream }, (request, now_ms));
     }
 
-    /// Observes an effect of the shard of `core`.
     #[inline]
     pub fn on_effect(&self, core: Core, effect: &Effect) {
         match effect {
@@ -74,7 +73,6 @@ impl AuditTrail {
         }
     }
 
-    /// Observes a message for the shard of `core`.
     #[inline]
     pub fn on_message(&self, core: Core, message: &Message<'_>) {
         let (waiter, outcome) = match message {

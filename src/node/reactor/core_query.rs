@@ -29,7 +29,6 @@ impl CoreQuery {
         (0..self.map.cores).map(Core)
     }
 
-    /// The assignment of services to cores.
     pub fn map(&self) -> CoreMap {
         self.map
     }

@@ -61,14 +61,11 @@ impl Outgoing {
 /// The handles that the reactor shares with the core's HTTP tasks.
 #[derive(Debug)]
 pub struct CoreHandles {
-    /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     /// Calls that wait for authentication, authorization or the read barrier.
     pub deferred: DeferredCalls,
-    /// Runs health checks against instances.
     pub prober: Prober,
-    /// gRPC calls that are handled by tasks.
     pub task_calls: TaskCalls,
 }
 
@@ -79,11 +76,9 @@ pub struct CoreState {
     pub shard: Shard,
     pub codec: grpc::Codec,
     pub outgoing: Outgoing,
-    /// Calls from this core's HTTP tasks, and the tasks that await their replies.
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     pub deferred: DeferredCalls,
-    /// Runs health checks against instances.
     pub prober: Prober,
     pub task_calls: TaskCalls,
     /// `None` if no UDP socket could be opened: HTTP clients then only see changes by polling.
@@ -222,7 +217,6 @@ impl CoreState {
         resumed
     }
 
-    /// Runs the shard's due timers.
     pub fn tick(&mut self, sends: &mut Sends) {
         self.shard.tick(self.now, &mut self.effects);
         self.run_effects(sends);
@@ -307,7 +301,7 @@ impl CoreState {
         self.read_ns = self.clock.precise_ns();
         self.send_postponed(sends, socket);
         self.run_effects(sends);
-        self.keep_arrivals(socket);
+        self.track_pending_calls(socket);
         let result = result?;
         self.schedule_check(socket);
         if std::mem::take(&mut self.postponed.stream_ended) {
@@ -323,7 +317,7 @@ impl CoreState {
     }
 
     /// Moves calls that await another core to the connection's record, with their arrival times.
-    fn keep_arrivals(&mut self, socket: Socket) {
+    fn track_pending_calls(&mut self, socket: Socket) {
         match self.links.get(socket.slot, socket.generation) {
             Some(link) => link.calls.append(&mut self.arrivals),
             None => self.arrivals.clear(),
@@ -352,12 +346,13 @@ impl CoreState {
         link.closing = true;
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
         secured::send_with(sends, socket, &mut link.tls, |out| {
-            grpc.finish(stream, codec, out);
+            if let Some(stream) = stream {
+                grpc.finish(stream.get(), codec, out);
+            }
         });
         secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
     }
 
-    /// Checks the protocol deadlines of a connection.
     fn check_deadlines(&mut self, sends: &mut Sends, socket: Socket) {
         let now_ms = self.now.tick_ms;
         self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
@@ -365,7 +360,6 @@ impl CoreState {
         });
     }
 
-    /// Schedules the next check of a connection's protocol deadlines.
     pub(super) fn schedule_check(&mut self, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         let Some(due_ms) = link.grpc.next_check(&self.codec) else { return };

@@ -21,7 +21,7 @@ use std::rc::Rc;
 /// Datagrams of this size or more are compressed, as in Nacos.
 const PLAIN_BYTES_MAX: usize = 1_024;
 
-/// Typical acknowledgements have 70 bytes. Longer ones than this are truncated and dropped.
+/// Maximum size of an acknowledgement (typically 70 bytes). Longer ones are dropped.
 const ACK_BYTES_MAX: usize = 512;
 
 /// Acknowledgements read before the executor's other tasks may run.

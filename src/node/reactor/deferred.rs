@@ -24,7 +24,6 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A deferred call and its raw payload.
 #[derive(Debug)]
 pub struct DeferredCall {
     pub conn: ConnKey,
@@ -32,7 +31,6 @@ pub struct DeferredCall {
     pub bytes: Vec<u8>,
 }
 
-/// The result that a deferred call waited for.
 #[derive(Debug)]
 pub enum CallDecision {
     /// The credentials are valid.
@@ -45,7 +43,6 @@ pub enum CallDecision {
     ReadFailed(ReadError),
 }
 
-/// What a call waits for.
 #[derive(Debug, Clone, Copy)]
 enum WaitKind {
     Passwords,
@@ -64,7 +61,6 @@ impl WaitKind {
     }
 }
 
-/// The response to a config query that has not passed the read barrier.
 pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
     let body = response::naming::typed_error(Kind::ConfigQuery, 503, error.text());
     Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS }
@@ -201,7 +197,6 @@ impl DeferredCalls {
         Some((call, decision))
     }
 
-    /// True if no decision is ready.
     pub fn is_idle(&self) -> bool {
         self.0.inner.borrow().ready.is_empty()
     }

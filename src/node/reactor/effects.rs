@@ -164,13 +164,11 @@ impl CoreState {
             self.log_sent(conn, body);
         }
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
-        if link.closing || link.push_stream == 0 {
-            return;
-        }
+        let Some(stream) = link.push_stream.filter(|_| !link.closing) else { return };
         self.head.clear();
         encode_head(body.kind, &self.node.own_ip, body.json.len(), &mut self.head);
         let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
-        let stream = link.push_stream;
+        let stream = stream.get();
         let mut outcome = Outcome::Gone;
         let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
             outcome =
@@ -233,7 +231,7 @@ impl CoreState {
     }
 }
 
-/// Passes the parts of a payload on as one gRPC message.
+/// Assembles the parts of a payload into one gRPC message, and passes it to the callback.
 fn with_message<T>(
     head: &mut Vec<u8>,
     json: &Json,

@@ -83,7 +83,6 @@ async fn row_with_content(
     Ok(row.content.is_some().then(|| Box::new(row)))
 }
 
-/// The successor of a history row.
 enum Successor {
     Row(Box<HistoryRow>),
     /// No newer row: the current config follows.
@@ -112,7 +111,7 @@ async fn read_successor(
     Ok(Successor::None)
 }
 
-/// The content that is stored in or beside a row.
+/// Reads a history row's content, whether it is stored inline or in a separate record.
 async fn read_content(
     group: &Group<Replica>,
     row: &HistoryRow,

@@ -25,6 +25,7 @@ use nacre_shards::shard::Shard;
 use nacre_shards::time::Now;
 use nacre_transport::grpc::{Method, Service, Status};
 use std::net::{IpAddr, Ipv4Addr};
+use std::num::NonZeroU32;
 
 /// The placeholder peer address of a connection that is already closed.
 pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
@@ -61,11 +62,10 @@ pub struct Incoming<'a> {
     pub arrivals: &'a mut Vec<Arrival>,
     /// Calls from earlier reads that await another core.
     pub calls: &'a mut Vec<Arrival>,
-    pub push_stream: &'a mut u32,
+    pub push_stream: &'a mut Option<NonZeroU32>,
     pub authenticator: &'a Authenticator,
     pub deferred: &'a DeferredCalls,
     pub postponed: &'a mut Postponed,
-    /// Whether reflection is offered.
     pub reflection: bool,
     pub limits: &'a RateLimits,
     pub task_calls: &'a TaskCalls,
@@ -124,7 +124,7 @@ impl Service for Incoming<'_> {
     }
 
     fn half_closed(&mut self, stream: u32, method: Method) {
-        if method == route::STREAM && stream == *self.push_stream {
+        if method == route::STREAM && NonZeroU32::new(stream) == *self.push_stream {
             self.postponed.stream_ended = true;
         }
         if method.id >= FIRST_TASK_METHOD {
@@ -216,7 +216,6 @@ impl Incoming<'_> {
         }
     }
 
-    /// Passes a request to the AI registry.
     #[cold]
     fn ai_request(&mut self, stream: u32, bytes: &[u8]) {
         let Ok(payload) = PayloadView::decode(bytes) else { return };
@@ -258,8 +257,8 @@ impl Incoming<'_> {
         match stream::translate(self.conn, bytes) {
             Ok(message) => {
                 // Set the push stream first, because the shard responds to the setup with a push.
-                if matches!(message, Message::Setup { .. }) && *self.push_stream == 0 {
-                    *self.push_stream = stream;
+                if matches!(message, Message::Setup { .. }) && self.push_stream.is_none() {
+                    *self.push_stream = NonZeroU32::new(stream);
                 }
                 self.dispatch(message);
                 self.record_delivery();
@@ -268,7 +267,6 @@ impl Incoming<'_> {
         }
     }
 
-    /// Records the push latency if the last message acknowledged a change.
     fn record_delivery(&mut self) {
         let Some(delivery) = self.shard.take_delivery() else { return };
         match delivery.latency_us(self.now_ns / 1_000) {

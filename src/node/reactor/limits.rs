@@ -14,7 +14,7 @@ pub const PUSH_RESUME_BYTES: usize = 8 * 1024;
 /// [`BACKLOGGED_PUSHES_PER_TURN`]: bytes that the kernel has not accepted stay in our memory.
 pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Maximum size of one gRPC response: what a connection may hold, less space for the framing.
+/// Maximum size of one gRPC response: a connection's buffer limit minus the framing overhead.
 pub const RESPONSE_BYTES_MAX: usize = nacre_transport::http2::limits::PENDING_BYTES_MAX - 1_024;
 
 /// TLS handshakes advanced per event-loop iteration. One takes 0.2 ms with an elliptic key and 1 ms
@@ -36,7 +36,7 @@ pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
 /// Bytes kept for decrypted input: one full record.
 pub const PLAINTEXT_BYTES_KEPT: usize = 16 * 1024;
 
-/// Pushes per turn while [`OUTSTANDING_BYTES_MAX`] is exceeded.
+/// Maximum pushes per event loop iteration while [`OUTSTANDING_BYTES_MAX`] is exceeded.
 pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 
 /// Maximum pushes per turn while more I/O completions are pending than a turn handles. Each push

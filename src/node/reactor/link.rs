@@ -5,13 +5,14 @@ use nacre_runtime::engine::Socket;
 use nacre_shards::key::{ConnKey, Home};
 use nacre_transport::grpc;
 use nacre_transport::tls::Session;
+use std::num::NonZeroU32;
 
 /// Per-connection state of the reactor. An idle connection costs this and its HPACK tables.
 pub struct Link {
     pub socket: Socket,
     pub grpc: grpc::Connection,
-    /// The bidirectional stream for pushes; 0 until the setup has arrived.
-    pub push_stream: u32,
+    /// The bidirectional stream for pushes; `None` until the setup has arrived.
+    pub push_stream: Option<NonZeroU32>,
     /// True if the shard was notified that this client is congested.
     pub congested: bool,
     /// True if a non-zero backlog was reported to `grpc`, and must be updated after the next send.
@@ -33,12 +34,11 @@ pub struct Link {
 }
 
 impl Link {
-    /// A connection accepted at `tick_ms`.
     pub fn new(socket: Socket, tick_ms: u64) -> Self {
         Self {
             socket,
             grpc: grpc::Connection::new(tick_ms),
-            push_stream: 0,
+            push_stream: None,
             congested: false,
             has_backlog: false,
             closing: false,

@@ -40,7 +40,7 @@ const QUEUE_MS: u32 = 6_000;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Up to this many claims are admitted even above the state memory limit, from its reserve.
+/// Number of lock claims that are admitted even when the state memory limit is exceeded.
 const RESERVED_CLAIMS: usize = 1_000;
 
 const STARTING: LockError = LockError::Uncommitted(CommitError::Starting);
@@ -50,13 +50,13 @@ pub struct LockService {
     epoch: Epoch,
     metrics: metrics::Core,
     sessions: RefCell<Sessions>,
-    /// Offers to this node's connections that may still be open.
+    /// Pending notifications to this node's clients that a lock is reserved for them.
     offers: RefCell<Vec<Offer>>,
     is_maintained: Cell<bool>,
 }
 
 impl LockService {
-    /// Call it before the group is opened.
+    /// Must be called before the Raft group is opened.
     pub fn new(replica: Rc<ReplicaHandle>, epoch: Epoch, metrics: metrics::Core) -> Rc<Self> {
         let (sessions, offers, is_maintained) = Default::default();
         let service = Rc::new(Self { replica, epoch, metrics, sessions, offers, is_maintained });
@@ -117,7 +117,7 @@ impl LockService {
             }
             (None, _) => Session::NONE,
         };
-        let predecessor = self.predecessor(&request, session);
+        let predecessor = self.previous_claim(&request, session);
         let service = self.clone();
         let command = operation(&request, predecessor.as_ref(), session, cluster);
         if !matches!(action, LockAction::Renew { .. }) {
@@ -162,7 +162,7 @@ impl LockService {
 
     /// The lock's holder, if it appears to be an earlier connection of the same client. Clients
     /// before Nacos 3.3 send no owner, so only their address identifies them after a reconnect.
-    fn predecessor(&self, request: &LockRequest, session: Session) -> Option<Claim> {
+    fn previous_claim(&self, request: &LockRequest, session: Session) -> Option<Claim> {
         let connection = request.connection.as_ref().filter(|it| !it.address.is_empty())?;
         if !matches!(request.action, LockAction::Renew { .. } | LockAction::Release { .. }) {
             return None;
@@ -255,7 +255,7 @@ impl LockService {
         result.map_or_else(LockReply::Failed, LockReply::Outcome)
     }
 
-    /// Called after commands were applied, before their proposers get the results.
+    /// Called after commands were applied, before their results are returned to the proposers.
     fn on_applied(self: &Rc<Self>, locks: &Locks, events: Vec<LockEvent>) {
         for event in events {
             match event {

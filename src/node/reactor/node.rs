@@ -5,7 +5,8 @@ use nacre_transport::tls;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Shared by all cores. The count uses relaxed ordering: no other data depends on it.
+/// Node-wide state shared by all cores. The connection count uses relaxed ordering, because no
+/// other data depends on it.
 #[derive(Debug)]
 pub struct Node {
     pub cores: u16,
@@ -14,9 +15,7 @@ pub struct Node {
     /// The limit of client connections of the whole node. Further ones are closed.
     pub connections_max: u64,
     pub reflection: bool,
-    /// TLS settings of the gRPC port, if enabled.
     pub tls: Option<Arc<tls::Port>>,
-    /// The configured request and connection limits.
     pub limits: Arc<RateLimits>,
     connections: AtomicU64,
 }

@@ -127,7 +127,7 @@ impl PayloadCalls {
     }
 }
 
-/// A client's connection, for a task.
+/// A handle through which a handler task accesses a client's connection.
 #[derive(Clone)]
 pub struct Connection {
     calls: PayloadCalls,

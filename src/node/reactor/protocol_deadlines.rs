@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_check_replaces_later_one() {
+    fn earlier_deadline_replaces_later_deadline() {
         let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
         let socket = open(&mut links, 1, 1);
         checks.schedule(&mut links, socket, 100);

@@ -25,7 +25,6 @@ use std::rc::Rc;
 pub enum ReadError {
     /// No quorum confirmed the leader, or this node did not catch up in time.
     Unconfirmed,
-    /// Too many reads are waiting.
     QueueFull,
     /// A quorum has contradicted this node's state.
     Diverged,
@@ -59,7 +58,7 @@ struct Inner {
     metrics: metrics::Core,
     readiness: Readiness,
     is_linearizable: bool,
-    /// The reads of the next round.
+    /// Reads that wait for the next quorum confirmation.
     queue: RefCell<Vec<OnceSender<bool>>>,
     is_running: Cell<bool>,
 }

@@ -38,7 +38,6 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A command that a shard proposes to the group.
 #[derive(Debug)]
 pub struct Proposal {
     /// The requesting core; returned with the reply.
@@ -48,7 +47,6 @@ pub struct Proposal {
     pub command: Bytes,
 }
 
-/// A shard's query of the replicated state.
 #[derive(Debug)]
 pub struct ReadState {
     /// The requesting core; returned with the reply.
@@ -98,7 +96,7 @@ impl ClusterVersion {
 /// Called with the locks and their events after each applied batch.
 type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::LockEvent>)>>;
 
-/// The replicated state, as the group drives it.
+/// The Raft state machine, which holds the replicated state.
 pub struct Replica {
     state: ReplicatedState,
     outbox: Rc<Outbox>,
@@ -186,14 +184,12 @@ pub enum SubmitError {
 
 /// The handle to the Raft group, on its core. The group is available once the log is replayed.
 pub struct ReplicaHandle {
-    /// The tables that all cores read.
     pub tables: Arc<Tables>,
     outbox: Rc<Outbox>,
     version: Rc<ClusterVersion>,
     lock_listener: Rc<LockListener>,
     group: RefCell<Option<Group<Replica>>>,
     database: RefCell<Option<Rc<Database>>>,
-    /// Number of in-flight proposals.
     proposals: Rc<Cell<usize>>,
     admission: Rc<RefCell<Admission>>,
     /// Number of queries that wait for the disk.
@@ -258,7 +254,6 @@ impl ReplicaHandle {
         Box::pin(Group::open(disk, settings, self.state_machine()))
     }
 
-    /// The state machine for [`Group::open`].
     pub fn state_machine(&self) -> Replica {
         let database = self.database();
         let scope = if database.is_some() { StateScope::Log } else { StateScope::All };
@@ -323,7 +318,6 @@ impl ReplicaHandle {
         *self.group.borrow_mut() = Some(group);
     }
 
-    /// The group, once it is open.
     pub fn group(&self) -> Option<Group<Replica>> {
         self.group.borrow().clone()
     }
@@ -488,7 +482,6 @@ impl ReplicaHandle {
             .then_some(BaselinesUnsupported::ClusterVersion)
     }
 
-    /// Queues a message for the shard.
     pub(super) fn send(&self, message: Message<'static>) {
         self.outbox.put(message);
     }
@@ -498,7 +491,6 @@ impl ReplicaHandle {
         self.outbox.messages.borrow_mut().pop_front()
     }
 
-    /// Number of in-flight proposals and queries.
     pub fn in_flight(&self) -> usize {
         self.proposals.get() + self.state_reads.get()
     }

@@ -146,7 +146,6 @@ impl ShardClient {
         inner.calls.is_empty() && inner.acks.is_empty()
     }
 
-    /// Number of calls that await their reply.
     pub fn in_flight(&self) -> usize {
         self.0.inner.borrow().pending.len()
     }

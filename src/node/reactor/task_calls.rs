@@ -44,7 +44,6 @@ pub trait Handler {
     fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
-/// Header fields of a request, by name.
 pub type Metadata = Vec<(String, String)>;
 
 /// A call whose first message has arrived.
@@ -91,7 +90,6 @@ impl From<Bytes> for EncodedMessage {
     }
 }
 
-/// A handler task's output for its client.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CallOutput {
     /// The response of a unary call.
@@ -124,7 +122,7 @@ struct Inner {
     /// Bytes in all inboxes of the core.
     inbox_bytes: InboxBytes,
     output: RefCell<VecDeque<(ConnKey, u32, CallOutput)>>,
-    /// Counts the small messages, and admits them.
+    /// Limits how many small messages tasks may build.
     small_gate: Gate,
     /// Counts all messages, and admits the large ones and those of unknown size.
     large_gate: Gate,
@@ -161,7 +159,6 @@ impl Flow {
     }
 }
 
-/// The destination of a call's response.
 pub struct Reply {
     calls: TaskCalls,
     conn: ConnKey,
@@ -192,7 +189,7 @@ impl Reply {
     }
 }
 
-/// The client of a call, for its task.
+/// A handle through which a handler task communicates with its client.
 pub struct Client {
     reply: Reply,
     flow: Rc<Flow>,
@@ -282,7 +279,6 @@ impl TaskCalls {
         self.0.handlers.borrow_mut().push((first, handler));
     }
 
-    /// The method of a path, if a task handles it.
     pub fn method(&self, path: &[u8]) -> Option<Method> {
         self.0.handlers.borrow().iter().find_map(|(_, handler)| handler.method(path))
     }
@@ -392,7 +388,6 @@ impl TaskCalls {
         drop(removed);
     }
 
-    /// Drops all calls of a closed connection.
     pub(super) fn drop_connection(&self, conn: ConnKey) {
         // Few connections have task calls, so skip the lookups in empty maps.
         self.unblock(conn);
@@ -405,7 +400,6 @@ impl TaskCalls {
         }
     }
 
-    /// Returns the next output to send.
     pub(super) fn take(&self) -> Option<(ConnKey, u32, CallOutput)> {
         let next = self.0.output.borrow_mut().pop_front();
         if next.is_none() {

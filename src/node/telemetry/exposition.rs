@@ -24,7 +24,6 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// The text format that a scraper asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// `text/plain; version=0.0.4`: supported by all scrapers.
@@ -34,7 +33,6 @@ pub enum Format {
 }
 
 impl Format {
-    /// Selects the format by the Accept header.
     pub fn from_accept(accept: Option<&str>) -> Format {
         match accept {
             Some(accept) if accept.contains("application/openmetrics-text") => Format::OpenMetrics,
@@ -50,7 +48,6 @@ impl Format {
     }
 }
 
-/// The set of metrics on a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
     /// Only metrics that pass `promtool check metrics`: `/metrics`.

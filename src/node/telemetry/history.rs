@@ -15,7 +15,6 @@ const INTERVAL_MS: u64 = 10_000;
 /// Samples kept; the oldest is dropped for a new one.
 const SAMPLES_MAX: usize = 360;
 
-/// The values of one interval.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     /// The end of the interval.
@@ -59,7 +58,7 @@ impl History {
     }
 }
 
-/// The totals at the last sample.
+/// Computes samples from the change of the totals since the previous sample.
 #[derive(Debug, Default)]
 struct Sampler {
     at_ms: u64,

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What this node knows about a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     /// Host and HTTP port, as in the list of members.

@@ -49,7 +49,6 @@ impl Cell {
     }
 }
 
-/// The metrics of one request type.
 #[derive(Debug, Default)]
 struct PerKind {
     count: [Cell; OUTCOMES],
@@ -80,7 +79,7 @@ pub struct CoreMetrics {
     /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
     http2_closed: Box<[Cell]>,
     busy_us: Cell,
-    /// The longest turn in the current window and in the previous window.
+    /// The longest event loop iteration in the current time window and in the previous one.
     longest_turn_us: [Cell; 2],
     push_cost_us: Cell,
     push_cost_count: Cell,
@@ -190,7 +189,6 @@ impl CoreMetrics {
     }
 }
 
-/// The label sets, limits and additional sources of [`Metrics`].
 #[derive(Debug, Clone, Default)]
 pub struct MetricsConfig {
     /// The reasons counted by [`CoreMetrics::set_http2_closed`].
@@ -234,7 +232,6 @@ pub struct Metrics {
     pub history: History,
 }
 
-/// A core's handle to its own metrics.
 #[derive(Debug, Clone)]
 pub struct Core {
     metrics: Arc<Metrics>,
@@ -390,14 +387,14 @@ impl Metrics {
         self.cores.iter().map(|core| core.busy_us.get())
     }
 
-    /// The longest turn of each core in the last one to two minutes.
+    /// Each core's longest event loop iteration in the last one to two minutes.
     pub fn longest_turn_us_by_core(&self) -> impl Iterator<Item = u64> {
         self.cores
             .iter()
             .map(|core| core.longest_turn_us[0].get().max(core.longest_turn_us[1].get()))
     }
 
-    /// Resets the longest turns. A turn that ends concurrently may be kept or lost.
+    /// Resets the maximum event loop iteration times. A concurrent update may be kept or lost.
     pub(super) fn reset_longest_turns(&self) {
         self.cores.iter().flat_map(|core| &core.longest_turn_us).for_each(|cell| cell.set(0));
     }

@@ -5,7 +5,6 @@ use nacre_proto::request::{Kind, Module};
 /// The labels of a request type in `grpc_server_requests`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KindTag {
-    /// The index of this request type in the counter arrays.
     pub index: usize,
     pub class: &'static str,
     pub module: &'static str,

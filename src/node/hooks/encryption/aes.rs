@@ -14,7 +14,6 @@ use cbc::{Decryptor, Encryptor};
 /// The algorithm's name in a dataId.
 pub const NAME: &str = "aes";
 
-/// Bytes of a new key.
 const KEY_BYTES: usize = 16;
 
 /// Bytes of the initialization vector: the first characters of the key in hex.

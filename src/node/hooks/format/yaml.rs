@@ -139,7 +139,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A value, or null if one of `ends` follows.
+    /// Parses a value, or returns null if the next token is one of `ends`.
     fn optional_value(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
         if self.tokens.next_is(ends)? { Ok(Node::NULL) } else { self.value(context) }
     }
@@ -294,7 +294,7 @@ impl<'a> Parser<'a> {
         Ok(mapping.node)
     }
 
-    /// A key and its value. Either is null if one of `ends` follows.
+    /// Parses a key and its value. Each is null if one of the `ends` tokens comes in its place.
     fn entry(&mut self, mapping: &mut Mapping, context: Context, ends: &[Kind]) -> Result<()> {
         let position = self.tokens.position()?;
         let key = if self.tokens.next_is(ends)? { Node::NULL } else { self.node(context)? };

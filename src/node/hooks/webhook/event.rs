@@ -25,7 +25,6 @@ pub struct Event {
     pub body: String,
 }
 
-/// A write and its outcome.
 #[derive(Debug)]
 pub struct Write<'a> {
     pub command: &'a [u8],

@@ -30,7 +30,6 @@ pub enum AddressError {
     NoTrustRoots,
 }
 
-/// The receiver of events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     endpoint: Endpoint,
@@ -71,7 +70,6 @@ impl Address {
     }
 }
 
-/// The HTTP client for one receiver.
 pub(super) struct Client {
     agent: Agent,
     address: Address,
@@ -117,7 +115,6 @@ impl Client {
     }
 }
 
-/// The headers of one delivery attempt.
 pub(super) fn headers(
     event: &Event,
     content_type: &str,

@@ -91,7 +91,6 @@ impl Queue {
         }
     }
 
-    /// Removes and returns the oldest event.
     pub(super) fn take(&self) -> Option<Event> {
         let event = *self.events.pop()?;
         self.bytes.fetch_sub(event.body.len(), Ordering::Relaxed);

@@ -22,7 +22,7 @@ const EXPIRIES_PER_TICK_MAX: usize = 512;
 pub struct Timers {
     /// Monotonic time without stalls.
     now: Duration,
-    /// Claims below this version have a timer.
+    /// Lease timers have been started for all claims with a lower version.
     next_version: u64,
     /// Deadline and version. Entries of claims that have ended are removed lazily.
     deadlines: BinaryHeap<Reverse<(Duration, u64)>>,

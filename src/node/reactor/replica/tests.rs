@@ -13,7 +13,7 @@ async fn open(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
 }
 
 #[test]
-fn the_only_member_raises_its_version_when_a_command_needs_it() {
+fn single_member_raises_the_cluster_version_on_demand() {
     let dir = std::env::temp_dir().join(format!("nacre-replica-{}", std::process::id()));
     let result = executor::run(async {
         let (replica, group) = open(&dir).await;

@@ -9,7 +9,7 @@ use std::task::Waker;
 /// thousands of streams, and the reactor serves no socket while it writes their messages.
 pub const BYTES_PER_TURN_MAX: usize = 1 << 20;
 
-/// Waiting tasks that are woken in one turn.
+/// Maximum number of waiting tasks woken per event loop iteration.
 const WAKES_PER_TURN: usize = 64;
 
 #[derive(Debug, Default)]

@@ -49,7 +49,6 @@ impl InboxQueue {
         .unwrap_or(Ok(()))
     }
 
-    /// Marks the end of the client's messages.
     pub fn end(&self) {
         self.modify_and_wake(|messages| messages.has_ended = true);
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-/// The settings in `/proc/sys` that are read.
 pub const SYSCTLS: [&str; 18] = [
     "fs.file-max",
     "fs.nr_open",

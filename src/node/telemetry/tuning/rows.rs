@@ -34,14 +34,14 @@ const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 /// All settings, in the order of `tuning/README.md`.
 pub(super) fn all(host: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
     vec![
-        nofile(host, clients, cores),
+        open_files_row(host, clients, cores),
         at_least(
             host,
             "fs.file-max",
             clients + clients / 10 + 65_536,
             "every socket counts against the system-wide limit on open files",
         ),
-        memlock(host, clients, cores),
+        locked_memory_row(host, clients, cores),
         io_uring(host),
         at_least(
             host,
@@ -68,9 +68,9 @@ pub(super) fn all(host: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
         small_buffers(host, "net.ipv4.tcp_wmem"),
         reserved_ports(host),
         port_range(host),
-        congestion(host),
+        congestion_row(host),
         rp_filter(host),
-        conntrack(host, clients),
+        conntrack_row(host, clients),
         huge_pages(host),
         nic_queues(host, cores),
         busy_poll(host),
@@ -113,7 +113,7 @@ fn info_row(setting: &'static str, current: String, recommended: &str) -> Row {
 }
 
 /// A row for a sysctl that cannot be read, as in a container.
-fn unavailable(setting: &'static str) -> Row {
+fn unavailable_row(setting: &'static str) -> Row {
     info_row(
         setting,
         "unavailable".to_owned(),
@@ -122,7 +122,7 @@ fn unavailable(setting: &'static str) -> Row {
 }
 
 fn at_least(host: &HostInfo, name: &'static str, recommended: u64, reason: &'static str) -> Row {
-    let Some(current) = host.number(name) else { return unavailable(name) };
+    let Some(current) = host.number(name) else { return unavailable_row(name) };
     let command = format!("sysctl -w {name}={recommended}");
     Row {
         reason,
@@ -135,7 +135,7 @@ fn sockets_per_core(clients: u64, cores: u64) -> u64 {
     clients * UNEVEN_PERCENT / 100 / cores + 1
 }
 
-fn nofile(host: &HostInfo, clients: u64, cores: u64) -> Row {
+fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
     let table = sockets_per_core(clients, cores).min(TABLE_MAX) + EXTRA_FDS;
     let needed = table.clamp(NOFILE_MIN, TABLE_MAX);
     let is_good = host.nofile >= needed;
@@ -147,7 +147,7 @@ fn nofile(host: &HostInfo, clients: u64, cores: u64) -> Row {
     }
 }
 
-fn memlock(host: &HostInfo, clients: u64, cores: u64) -> Row {
+fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
     let table = host.nofile.saturating_sub(EXTRA_FDS).clamp(1, TABLE_MAX);
     let rings = cores * sockets_per_core(clients, cores).div_ceil(table);
     let needed = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
@@ -170,7 +170,7 @@ fn memlock(host: &HostInfo, clients: u64, cores: u64) -> Row {
 
 fn io_uring(host: &HostInfo) -> Row {
     let name = "kernel.io_uring_disabled";
-    let Some(current) = host.number(name) else { return unavailable(name) };
+    let Some(current) = host.number(name) else { return unavailable_row(name) };
     Row {
         reason: "without io_uring the server falls back to epoll, which costs more CPU",
         command: format!("sysctl -w {name}=0"),
@@ -182,7 +182,7 @@ fn tcp_mem(host: &HostInfo, clients: u64) -> Row {
     let name = "net.ipv4.tcp_mem";
     let needed = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
     let current = host.numbers(name);
-    let [_, pressure, _] = current[..] else { return unavailable(name) };
+    let [_, pressure, _] = current[..] else { return unavailable_row(name) };
     let (low, high) = (needed * 3 / 4, needed * 3 / 2);
     Row {
         reason: "pages for all socket buffers; above the second value the kernel shrinks windows, \
@@ -200,7 +200,7 @@ fn tcp_mem(host: &HostInfo, clients: u64) -> Row {
 /// Checks minimum and initial size. The maximum is irrelevant: idle connections have no buffer.
 fn small_buffers(host: &HostInfo, name: &'static str) -> Row {
     let current = host.numbers(name);
-    let [min, initial, max] = current[..] else { return unavailable(name) };
+    let [min, initial, max] = current[..] else { return unavailable_row(name) };
     let is_good = min <= 4_096 && initial <= 131_072;
     Row {
         reason: "the second value is a socket's initial buffer size; a larger one increases the \
@@ -244,7 +244,7 @@ fn port_range(host: &HostInfo) -> Row {
     info_row(name, format_sysctl(host, name), "any: only outgoing connections use ephemeral ports")
 }
 
-fn congestion(host: &HostInfo) -> Row {
+fn congestion_row(host: &HostInfo) -> Row {
     let name = "net.ipv4.tcp_congestion_control";
     let current = format_sysctl(host, name);
     let offered = host.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
@@ -262,7 +262,7 @@ fn congestion(host: &HostInfo) -> Row {
 
 fn rp_filter(host: &HostInfo) -> Row {
     let name = "net.ipv4.conf.all.rp_filter";
-    let Some(current) = host.number(name) else { return unavailable(name) };
+    let Some(current) = host.number(name) else { return unavailable_row(name) };
     if current == 1 {
         let advice = "2 with asymmetric routing, otherwise any";
         return info_row(name, current.to_string(), advice);
@@ -270,7 +270,7 @@ fn rp_filter(host: &HostInfo) -> Row {
     row(name, current.to_string(), "0 or 2", true)
 }
 
-fn conntrack(host: &HostInfo, clients: u64) -> Row {
+fn conntrack_row(host: &HostInfo, clients: u64) -> Row {
     let name = "net.netfilter.nf_conntrack_max";
     let needed = clients + clients / 5 + 65_536;
     let (Some(max), Some(used)) =

@@ -4,7 +4,6 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 #[derive(Debug)]
 pub struct Error {
-    /// Byte offset of the error.
     pub offset: usize,
     pub reason: String,
 }
@@ -73,7 +72,6 @@ impl<'a> Cursor<'a> {
         self.rest().chars().nth(distance).unwrap_or(END)
     }
 
-    /// Moves past one character, and returns it.
     pub fn advance(&mut self) -> char {
         let Some(char) = self.rest().chars().next() else { return END };
         (self.offset, self.char_index) = (self.offset + char.len_utf8(), self.char_index + 1);

@@ -46,7 +46,7 @@ impl Token<'_> {
     }
 }
 
-/// The start of a node that is a key if a colon follows on its line.
+/// The start of a YAML node that becomes a mapping key if a colon follows on the same line.
 struct KeyCandidate<'a> {
     start: Cursor<'a>,
     token_index: usize,
