@@ -146,7 +146,7 @@ pub struct Clock {
     last_ms: u64,
 }
 
-/// The result of reading the clock for a turn.
+/// The clock reading of one event loop iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tick {
     pub now: Now,
@@ -162,7 +162,6 @@ impl Clock {
         clock
     }
 
-    /// The time source that all clocks of the process share.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }

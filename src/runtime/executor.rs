@@ -66,7 +66,6 @@ struct LocalExecutor {
     rounds_since_poll: Cell<u32>,
     /// The deadline of this round's time slice; `None` until sliced work has run in this round.
     slice_end: Cell<Option<Instant>>,
-    /// The number of completed rounds.
     round: Cell<u64>,
 }
 

@@ -17,15 +17,13 @@ const CORE_STEP_BYTES: usize = 64 << 10;
 /// Buffers up to this size are not checked, so heartbeats and small requests are always served.
 pub const UNCHECKED_BYTES: usize = 64 << 10;
 
-/// The error message for a response that does not fit.
 pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry later";
 
-/// Why there is no memory for a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     #[error("not enough memory for the request; retry later")]
     Busy,
-    /// The request would not fit into an idle node either.
+    /// The request exceeds the memory budget even of an idle node.
     #[error(
         "the request is too large for the server's memory limit; send a smaller one, or raise \
          nacre.memory.limit"
@@ -166,12 +164,10 @@ pub fn admit_backlog(bytes: usize) -> bool {
     bytes <= UNCHECKED_BYTES || record_admission(allocated() <= limit())
 }
 
-/// Returns the number of rejected buffers and connections.
 pub fn rejections() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
-/// Increments the rejection counter if `is_admitted` is false. Returns `is_admitted`.
 pub fn record_admission(is_admitted: bool) -> bool {
     if !is_admitted {
         REJECTIONS.fetch_add(1, Relaxed);

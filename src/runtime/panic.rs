@@ -26,7 +26,7 @@ pub struct Panicked {
     pub component: &'static str,
 }
 
-/// Installs the policy for the whole process.
+/// Installs a panic hook that aborts the process unless the panic is inside [`isolate`].
 pub fn abort_unless_isolated() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -45,7 +45,6 @@ pub fn abort_unless_isolated() {
     }));
 }
 
-/// Returns the number of panics caught in isolated operations.
 pub fn recovered() -> u64 {
     RECOVERED.load(Relaxed)
 }

@@ -13,7 +13,6 @@ pub struct ChannelSizes {
     pub replies_max: usize,
 }
 
-/// A message from another core.
 #[derive(Debug, PartialEq, Eq)]
 pub enum MeshMessage<A, T> {
     /// A request. The sender limits their number; once queued it is never lost.
@@ -48,7 +47,7 @@ struct Peer {
     needs_report: bool,
 }
 
-/// One core's end of the mesh. Moves to its core's thread and stays there.
+/// One core's endpoint of the channels between cores. Used only on that core's thread.
 pub struct Port<A, T> {
     core: Core,
     sizes: ChannelSizes,
@@ -109,7 +108,6 @@ impl<A, T> Port<A, T> {
         Ok(())
     }
 
-    /// Sends a reply, like [`Self::send_request`].
     pub fn send_reply(&mut self, to: Core, core_reply: T) -> Result<(), T> {
         let capacity = self.sizes.replies_max;
         let (peer, received) = self.peer(to);

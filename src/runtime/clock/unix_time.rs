@@ -52,7 +52,6 @@ impl UnixTime {
     }
 }
 
-/// How the system clock has changed since the last check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockStep {
     None,

@@ -22,7 +22,6 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
-/// Events fetched from the kernel at a time.
 const EVENTS_PER_POLL: usize = 256;
 
 /// Size of the core's only receive buffer. A large one reads a large message in few calls.

@@ -39,7 +39,6 @@ pub enum EngineError {
 }
 
 impl EngineError {
-    /// Translates the error of `io_uring_setup`.
     pub(super) fn from_setup(source: io::Error) -> Self {
         match source.raw_os_error() {
             Some(libc::EPERM | libc::EACCES) => Self::Forbidden { sysctl: io_uring_disabled() },

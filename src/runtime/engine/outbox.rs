@@ -6,7 +6,6 @@
 
 use super::limits::{POOL_BYTES_MAX, POOLED_BUFFER_BYTES_MAX, SEND_BUFFER_BYTES};
 
-/// The buffers of one connection.
 #[derive(Default)]
 pub(super) struct Outbox {
     /// The bytes being sent. They must not change before the send completes.
@@ -29,7 +28,6 @@ pub(super) struct Outboxes {
     boxes: Vec<Outbox>,
     free: Vec<u32>,
     pool: Vec<Vec<u8>>,
-    /// Total capacity of the pooled buffers.
     pool_bytes: usize,
     /// Sum of all backlogs, in bytes.
     outstanding: usize,
@@ -139,7 +137,6 @@ impl Outboxes {
         }
     }
 
-    /// Returns the memory allocated by the pool, in bytes.
     #[cfg(test)]
     pub fn allocated_bytes(&self) -> usize {
         let spare: usize = self.pool.iter().map(Vec::capacity).sum();

@@ -56,7 +56,6 @@ pub(super) enum State {
 /// The value of `Entry::outbox` when no send buffer is attached.
 pub(super) const NO_OUTBOX: u32 = u32::MAX;
 
-/// The state of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Entry {
     pub generation: u32,
@@ -98,7 +97,6 @@ impl Entry {
 const CHUNK_ENTRIES: u32 = 512;
 const _: () = assert!(RING_SLOTS_MAX.is_multiple_of(CHUNK_ENTRIES));
 
-/// All slots of one core.
 pub(super) struct Table {
     chunks: Vec<Option<Box<[Entry; CHUNK_ENTRIES as usize]>>>,
     generation: u32,

@@ -35,10 +35,9 @@ pub(super) struct Engine {
     config: Config,
     /// The other descriptors that can wake the core; see the `wait` module.
     watches: [Option<Watch>; 3],
-    /// Slots of each ring.
     ring_slots: u32,
     rings_max: usize,
-    /// The ring that the next turn handles first.
+    /// The ring that the next event loop iteration polls first.
     first_ring: usize,
     /// Accepts may have to be started or moved to another ring.
     accepts_due: bool,

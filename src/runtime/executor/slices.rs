@@ -6,7 +6,7 @@ use std::time::Duration;
 /// The time that all sliced work of a thread shares in one round of its executor.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
-/// Items between two readings of the clock.
+/// Number of items processed between two checks of the clock.
 const ITEMS_PER_STEP: usize = 64;
 
 /// Yields if this round's slice has ended. Call it between the steps of work that grows with the

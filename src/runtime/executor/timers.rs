@@ -16,14 +16,12 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    /// Time until the next timer is due.
     pub fn next_timeout(&self) -> Option<Duration> {
         let waiting = self.waiting.borrow();
         let ((at, _), _) = waiting.first_key_value()?;
         Some(at.saturating_duration_since(now()))
     }
 
-    /// Wakes the tasks whose timers are due.
     pub fn fire(&self) {
         if self.waiting.borrow().is_empty() {
             return;

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 const EAGER_COMMIT: mi_option_t = 3;
 const ARENA_RESERVE: mi_option_t = 23;
 
-/// The smallest block with its own mapping.
+/// Allocations of at least this size get their own memory mapping.
 const LARGE_BYTES: usize = 128 << 10;
 
 /// The alignment that every mapping has.

@@ -1,6 +1,5 @@
 //! The CPU clock of a thread.
 
-/// The CPU time of the calling thread, in microseconds.
 pub fn thread_cpu_us() -> u64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is valid for writes. The call cannot fail for this clock.

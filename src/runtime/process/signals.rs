@@ -14,7 +14,6 @@ pub struct Signals {
     fd: OwnedFd,
 }
 
-/// The event that ended [`Signals::wait`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitEvent {
     /// SIGTERM or SIGINT, by number.

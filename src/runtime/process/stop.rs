@@ -15,7 +15,6 @@ pub enum Phase {
     Running = 0,
     /// Stop accepting, notify the clients, and wait a limited time for them to disconnect.
     Drain = 1,
-    /// Stop immediately.
     Now = 2,
 }
 
@@ -28,9 +27,7 @@ pub struct Stop {
 #[derive(Debug)]
 struct StopState {
     phase: AtomicU8,
-    /// The number of cores that have not ended.
     running: AtomicUsize,
-    /// The number of [`Hold`]s.
     holds: AtomicUsize,
     /// One eventfd per core. Never cleared, so it stays readable after a stop request.
     requested: Box<[OwnedFd]>,
@@ -128,7 +125,6 @@ impl Stop {
     }
 }
 
-/// Why all cores have ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopReason {
     Requested,
@@ -136,7 +132,7 @@ pub enum StopReason {
     CoreLost,
 }
 
-/// See [`Stop::hold`].
+/// A guard that delays shutdown; see [`Stop::hold`].
 #[derive(Debug)]
 pub struct Hold {
     stop: Stop,
@@ -148,7 +144,7 @@ impl Drop for Hold {
     }
 }
 
-/// See [`Stop::running`].
+/// A guard that counts a core as running; see [`Stop::running`].
 #[derive(Debug)]
 pub struct RunningCore {
     stop: Stop,
@@ -224,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_core_stops_the_others() {
+    fn unexpected_core_exit_stops_the_other_cores() {
         let signals = Signals::take().unwrap();
         let stop = Stop::new(1).unwrap();
         drop(stop.running());

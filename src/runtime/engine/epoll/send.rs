@@ -10,7 +10,7 @@ use rustix::net::{SendFlags, send};
 /// Sends up to this size may be reported late: the handler only throttles far larger backlogs.
 const LATE_NOTIFY_BYTES: usize = 4 * 1_024;
 
-/// Maximum capacity of the `dirty` vector that is kept for the next turn.
+/// Maximum capacity that the `dirty` vector retains between event loop iterations.
 const DIRTY_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {

@@ -51,7 +51,7 @@ fn peer_reset_is_reported(kind: Kind) {
     bed.run_until("free", |engine, _| engine.occupied() == 0);
 }
 
-fn a_reset_while_a_send_is_under_way_ends_once(kind: Kind) {
+fn reset_during_a_send_is_reported_once(kind: Kind) {
     let mut bed = Harness::small(kind, 100);
     for _ in 0..50 {
         let (stream, socket) = bed.connect_pair();
@@ -169,7 +169,7 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
 on_both_engines!(
     bytes_before_eof_are_delivered_and_echoed,
     peer_reset_is_reported,
-    a_reset_while_a_send_is_under_way_ends_once,
+    reset_during_a_send_is_reported_once,
     graceful_close_delivers_the_last_response,
     ignored_graceful_close_times_out,
     the_linger_timer_wakes_a_sleeping_core,

@@ -156,7 +156,7 @@ fn input_burst_causes_linear_receive_retries() {
     assert!((1..=3 * 2 * sockets).contains(&misses), "{misses} receives without a buffer");
 }
 
-fn quick_acknowledgements_are_taken_by_the_kernel(kind: Kind) {
+fn kernel_accepts_the_quick_ack_option(kind: Kind) {
     let mut bed = Harness::small(kind, 10);
     bed.record.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
     let (mut stream, socket) = bed.connect_pair();
@@ -224,6 +224,6 @@ on_both_engines!(
     writes_of_one_turn_are_coalesced,
     stalled_reader_is_disconnected_at_the_backlog_limit,
     slow_reader_has_a_backlog_and_receives_everything,
-    quick_acknowledgements_are_taken_by_the_kernel,
+    kernel_accepts_the_quick_ack_option,
     quick_ack_avoids_the_nagle_delay,
 );

@@ -19,7 +19,7 @@ static LINGER_RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
 const INSTALL_FLAGS: u32 = 0;
 
 impl Engine {
-    /// Advances each closing socket by one step, if no request holds it.
+    /// Advances each closing socket by one step, unless an io_uring request still uses it.
     pub(super) fn advance_closing(&mut self) {
         let mut steps = std::mem::take(&mut self.sends.closing);
         for socket in steps.drain(..) {

@@ -2,7 +2,6 @@
 
 use crate::engine::limits::RING_SLOTS_MAX;
 
-/// The kind of request that a completion belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Op {
@@ -19,7 +18,6 @@ pub(super) enum Op {
     Option = 7,
     /// A descriptor other than a socket is readable; `index` says which.
     Watch = 8,
-    /// The result is ignored.
     Ignored = 9,
 }
 

@@ -46,7 +46,6 @@ pub(super) struct Ring {
     in_flight: usize,
 }
 
-/// How a ring wakes a sleeping core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WakeMode {
     /// The core sleeps in this ring, and the kernel's task work runs inside the core's own system

@@ -8,7 +8,7 @@ use crate::engine::table::{CloseCause, NO_OUTBOX, Socket, State};
 use io_uring::opcode::Send;
 use io_uring::types::Fixed;
 
-/// Maximum capacity of the `dirty` vector that is kept for the next turn.
+/// Maximum capacity that the `dirty` vector retains between event loop iterations.
 const DIRTY_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
