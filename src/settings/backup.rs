@@ -5,7 +5,6 @@ use crate::settings::keys;
 use nacre_api::local_admin::schedule::BackupSettings;
 use std::time::Duration;
 
-/// Reads the backup settings; `None` if no backup directory is set.
 pub(super) fn read(reader: &mut Reader<'_>) -> Option<BackupSettings> {
     let directory = reader.text(&keys::BACKUP_DIRECTORY).0;
     let interval = Duration::from_secs(reader.integer(&keys::BACKUP_INTERVAL));

@@ -84,8 +84,8 @@ impl Certificates {
 
     pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
         let options = ServerOptions {
-            identity: self.identity(files)?,
-            clients: self.clients(files)?,
+            identity: self.load_identity(files)?,
+            clients: self.client_auth(files)?,
             versions: &self.versions,
             ciphers: &self.ciphers,
             alpn: self.alpn,
@@ -93,7 +93,7 @@ impl Certificates {
         options.config().map_err(|error| error.to_string())
     }
 
-    fn identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
+    fn load_identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
         match &self.own {
             IdentitySource::Files { chain, key, password } => {
                 let certificates = tls::certificates(&files.own).map_err(with_path(chain))?;
@@ -105,7 +105,7 @@ impl Certificates {
         }
     }
 
-    fn clients(&self, files: &CertificateFiles) -> Result<ClientAuth, String> {
+    fn client_auth(&self, files: &CertificateFiles) -> Result<ClientAuth, String> {
         Ok(match self.clients {
             ClientAuthMode::None => ClientAuth::Disabled,
             ClientAuthMode::Any => ClientAuth::RequireAny,

@@ -144,11 +144,11 @@ pub(super) fn read(
             "never" => Policy::Never,
             _ => Policy::Majority,
         },
-        timing: timing(reader),
+        timing: read_raft_timing(reader),
     })
 }
 
-fn timing(reader: &mut Reader<'_>) -> Timing {
+fn read_raft_timing(reader: &mut Reader<'_>) -> Timing {
     let heartbeat = Duration::from_millis(reader.integer(&keys::RAFT_HEARTBEAT));
     let election = Duration::from_millis(reader.integer(&keys::RAFT_ELECTION));
     let ratio = Timing::HEARTBEATS_PER_ELECTION_MIN;

@@ -36,11 +36,11 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre
         false => UPSTREAM_TIMEOUT,
     };
     Some(nacre_dns::DnsSettings {
-        zone: zone(reader)?,
+        zone: read_zone(reader)?,
         networks,
         namespaces: namespaces(reader, settings, as_nacos),
         ttl_s: ttl_s.or(as_nacos.then_some(NACOS_TTL_S)),
-        upstreams: upstreams(reader, &listen),
+        upstreams: read_upstreams(reader, &listen),
         upstream_timeout: timeout_ms.map_or(timeout, Duration::from_millis),
         own_ip: own_ip(reader, &listen),
         listen,
@@ -90,7 +90,7 @@ fn listen_addresses(
     Some(reader.addresses(&keys::DNS_ADDRESS, port).unwrap_or_else(defaults))
 }
 
-fn zone(reader: &mut Reader<'_>) -> Option<Zone> {
+fn read_zone(reader: &mut Reader<'_>) -> Option<Zone> {
     let (value, origin) = reader.text(&keys::DNS_ZONE);
     let zone = Zone::parse(&value);
     if zone.is_none() {
@@ -142,7 +142,7 @@ fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> O
     None
 }
 
-fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> {
+fn read_upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> {
     let read = |part: &str| {
         let ip = part.parse().map(|ip: IpAddr| SocketAddr::new(ip, UPSTREAM_PORT));
         ip.or_else(|_| part.parse()).ok()
@@ -203,7 +203,6 @@ fn upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketAddr> 
     Vec::new()
 }
 
-/// The address that this node advertises.
 fn own_ip(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> IpAddr {
     let listened = listen.iter().map(SocketAddr::ip).find(|ip| !ip.is_unspecified());
     let named = || reader.configured(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());

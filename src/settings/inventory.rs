@@ -107,7 +107,7 @@ impl Inventory {
     /// Call this after all features have read their keys, because unread keys count as inactive.
     pub(super) fn new(layers: &Layers) -> Self {
         let active = keys::USED.iter().filter(|key| layers.is_active(key));
-        let effective = active.filter_map(|key| effective(layers, key)).collect();
+        let effective = active.filter_map(|key| effective_setting(layers, key)).collect();
         let ignored = layers.assignments().into_iter().filter_map(|assignment| {
             let reason = ignore_reason(layers, assignment)?;
             let Assignment { name, value: given, .. } = assignment;
@@ -130,7 +130,7 @@ impl Inventory {
     }
 }
 
-fn effective(layers: &Layers, key: &Key) -> Option<EffectiveSetting> {
+fn effective_setting(layers: &Layers, key: &Key) -> Option<EffectiveSetting> {
     let configured = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
     let (value, origin) = match configured {
         Some((value, origin)) if key.is_sensitive(&value) || layers.has_joined_line(&origin) => {

@@ -15,7 +15,7 @@ pub use value_type::{ValueType, flag};
 use crate::settings::text::is_invisible;
 use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
 
-/// A key that has an effect.
+/// A supported settings key.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Key {
     pub name: &'static str,

@@ -21,11 +21,11 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
         referral_servers,
         start_tls,
         trust: if uses_tls { auth::trust(reader, &keys::LDAP_AUTHORITIES) } else { None },
-        template: template(reader),
+        template: read_dn_template(reader),
         base: reader.text(&keys::LDAP_BASE).0,
         bind_dn: reader.text(&keys::LDAP_READER).0,
         bind_password: Password(reader.text(&keys::LDAP_PASSWORD).0),
-        attribute: attribute(reader),
+        attribute: read_login_attribute(reader),
         case_sensitive: reader.flag(&keys::LDAP_CASE),
         timeout: Duration::from_millis(reader.integer(&keys::LDAP_TIMEOUT)),
     }
@@ -45,7 +45,7 @@ fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
 }
 
 /// Reads the login attribute. Its characters are restricted, as it goes into a search filter.
-fn attribute(reader: &mut Reader<'_>) -> String {
+fn read_login_attribute(reader: &mut Reader<'_>) -> String {
     let (name, origin) = reader.text(&keys::LDAP_ATTRIBUTE);
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.;".contains(&byte)) {
         let reason = "invalid value; allowed: an attribute name, such as uid or sAMAccountName";
@@ -56,7 +56,7 @@ fn attribute(reader: &mut Reader<'_>) -> String {
 
 /// Nacos 2.0's DN template. Later versions search instead but still ship the key, so it applies
 /// only if no search is configured.
-fn template(reader: &mut Reader<'_>) -> Option<String> {
+fn read_dn_template(reader: &mut Reader<'_>) -> Option<String> {
     let account = reader.configured(&keys::LDAP_READER);
     // An environment variable cannot distinguish `userdn` from `userDn`.
     if let Some((dn, _)) = account.as_ref().filter(|(dn, _)| dn.contains(NAME)) {

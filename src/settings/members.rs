@@ -4,7 +4,6 @@ use super::text::{escape_invisible, is_invisible};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-/// The port of a member whose address has none.
 const DEFAULT_PORT: u16 = 8_848;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

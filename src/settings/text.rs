@@ -132,7 +132,6 @@ pub fn is_invisible(character: char) -> bool {
     is_format || character.is_whitespace()
 }
 
-/// Escapes invisible characters, for messages.
 pub fn escape_invisible(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {

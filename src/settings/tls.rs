@@ -12,7 +12,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
     pub grpc: Option<Certificates>,
-    /// For the HTTP and console ports.
+    /// The TLS settings of the HTTP and console ports.
     pub http: Option<Certificates>,
 }
 

@@ -16,7 +16,7 @@ pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<IgnoredSetting
     let mut seen: BTreeSet<_> =
         read.and_then(|path| path.canonicalize().ok()).into_iter().collect();
     let mut ignored = Vec::new();
-    for path in directories.iter().flat_map(|directory| candidates(directory)) {
+    for path in directories.iter().flat_map(|directory| candidate_files(directory)) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if let Some(reason) = ignore_reason(&name)
             && path.is_file()
@@ -28,7 +28,7 @@ pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<IgnoredSetting
     ignored
 }
 
-fn candidates(directory: &Path) -> Vec<PathBuf> {
+fn candidate_files(directory: &Path) -> Vec<PathBuf> {
     let is_jar = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "jar");
     let is_current = directory.as_os_str().is_empty();
     let mut paths = entries(if is_current { Path::new(".") } else { directory });

@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 pub struct XdsSettings {
     /// Addresses of the dedicated port, on the hosts of the gRPC port; empty if it is off.
     pub addresses: Vec<SocketAddr>,
-    /// The domain suffix of host names.
     pub domain: String,
     /// Streams without credentials from these networks may read `namespaces`.
     pub networks: Vec<Network>,

@@ -117,7 +117,6 @@ pub const UNSUPPORTED: &[(&str, ValueType)] = &[
     ("spring.profiles.include", ValueType::Text("names")),
 ];
 
-/// Key prefixes of unsupported modules.
 pub const IGNORED_PREFIXES: &[&str] = &[
     "db.pool.",
     "logging.",

@@ -3,7 +3,6 @@
 use super::reference::{TOLERATED, UNSUPPORTED};
 use super::{NEWER, USED, relaxed_name};
 
-/// Maximum edit distance of a misspelling.
 const TYPO_EDITS_MAX: usize = 2;
 
 /// Shorter names are never treated as misspellings.
@@ -12,12 +11,11 @@ const TYPO_CHARACTERS_MIN: usize = 8;
 /// The known key with the most similar name; `None` if less than half of it matches.
 pub fn nearest(name: &str) -> Option<&'static str> {
     let tolerated = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| (*name, *name));
-    closest(name, supported_names().chain(tolerated)).map(|(_, key)| key)
+    closest_name(name, supported_names().chain(tolerated)).map(|(_, key)| key)
 }
 
-/// Returns the supported key that `name` is a misspelling of, if any.
 pub fn misspelling_of(name: &str) -> Option<&'static str> {
-    let (edits, key) = closest(name, supported_names())?;
+    let (edits, key) = closest_name(name, supported_names())?;
     let is_typo =
         edits <= TYPO_EDITS_MAX && relaxed_name(name).chars().count() >= TYPO_CHARACTERS_MIN;
     is_typo.then_some(key)
@@ -31,7 +29,7 @@ fn supported_names() -> impl Iterator<Item = (&'static str, &'static str)> {
     own.chain(NEWER.iter().map(|(name, key)| (*name, key.name)))
 }
 
-fn closest(
+fn closest_name(
     name: &str,
     known: impl Iterator<Item = (&'static str, &'static str)>,
 ) -> Option<(usize, &'static str)> {
