@@ -19,7 +19,6 @@ pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
     })
 }
 
-/// The TLS configuration for the target's encryption mode.
 pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, SqlError> {
     let setup = |error: tls::ConfigError| SqlError::Setup(error.to_string());
     let Encryption::Verified(verification) = target.encryption else {

@@ -18,7 +18,6 @@ use nacre_shards::durable::command::{CapacityDraft, CapacityLimits, Command, Sco
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::durable::stored::{Evaluation, QuotaUsage, ScratchState, StoredRow};
 
-/// The result of a committed transaction.
 pub struct TransactionResult {
     pub reply: CommandReply,
     /// The changed rows of namespaces, quotas, users and roles.

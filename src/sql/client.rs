@@ -1,5 +1,5 @@
-//! The Raft core's handle to the database: commands and queries go to the database thread, and rows
-//! come back into the tables that all cores read.
+//! The Raft core's handle to the database. It sends commands and queries to the database thread,
+//! and publishes the returned rows in the tables that all cores read.
 
 use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
 use super::queue::Job;
@@ -35,9 +35,7 @@ enum PendingJob {
 #[derive(Debug, Default)]
 pub struct Counters {
     pub commands: Cell<u64>,
-    /// Commands rejected because the queue was full.
     pub rejected_full: Cell<u64>,
-    /// Commands rejected because no database accepted writes.
     pub rejected_unavailable: Cell<u64>,
     /// Commands rejected because they waited too long for a lock or in the queue.
     pub rejected_timeout: Cell<u64>,
@@ -208,7 +206,7 @@ impl Database {
                     "connected to the database"
                 );
             }
-            // Logged at the same level as the outage.
+            // Log the recovery at the same level as the outage.
             Health::Writable(server) => {
                 tracing::warn!(
                     target: "nacre::external_store::client",

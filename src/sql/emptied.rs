@@ -67,7 +67,7 @@ impl EmptiedTables {
         now: Instant,
     ) -> Result<Option<Vec<u64>>, SqlError> {
         let is_due = self.incarnations.as_ref().is_none_or(|(_, at)| now - *at >= CHECK_INTERVAL);
-        is_due.then(|| incarnations(session)).transpose()
+        is_due.then(|| read_table_incarnations(session)).transpose()
     }
 
     /// Returns true if the old rows should still be served although the tables now have the
@@ -104,7 +104,7 @@ impl EmptiedTables {
 
     /// Whether the account tables were recreated; true if the server reports no incarnations.
     fn were_recreated(&self, session: &mut dyn Session) -> Result<bool, SqlError> {
-        let current = incarnations(session)?;
+        let current = read_table_incarnations(session)?;
         let is_unknown = current.is_empty() || current.contains(&0);
         Ok(is_unknown
             || self.incarnations.as_ref().is_none_or(|(previous, _)| *previous != current))
@@ -112,7 +112,7 @@ impl EmptiedTables {
 }
 
 /// Reads the incarnations of the account tables; empty if the server rejects the query.
-fn incarnations(session: &mut dyn Session) -> Result<Vec<u64>, SqlError> {
+fn read_table_incarnations(session: &mut dyn Session) -> Result<Vec<u64>, SqlError> {
     match session.read(sql::ACCOUNT_TABLES, &[]) {
         Ok(mut rows) => Ok(rows.iter_mut().map(Row::number).collect()),
         Err(SqlError::Rejected(_) | SqlError::Setup(_)) => Ok(Vec::new()),

@@ -199,11 +199,11 @@ impl Entry {
             |name: &str| choose_row(self.grays.iter().filter(|row| *row.value.name == *name), None);
         let served = names.into_iter().filter(|name| !self.is_leftover(Some(name)));
         let grays = served.filter_map(gray).map(|(row, _)| row.value.clone()).collect();
-        let formal = self.formal().map(|(row, _)| row.value.clone());
+        let formal = self.formal_row().map(|(row, _)| row.value.clone());
         StoredRow::Config { key: self.key.clone(), formal, grays: sorted_grays(grays) }
     }
 
-    fn formal(&self) -> Option<(&ConfigRow<Variant>, bool)> {
+    fn formal_row(&self) -> Option<(&ConfigRow<Variant>, bool)> {
         choose_row(self.formals.iter(), self.last_tenant.as_deref())
             .filter(|_| !self.is_leftover(None))
     }
@@ -224,7 +224,7 @@ impl Entry {
                 ),
             });
         }
-        let (served, is_conflict) = self.formal()?;
+        let (served, is_conflict) = self.formal_row()?;
         let (id, tenant) = (served.mark.id, &served.origin.tenant);
         let what = if self.formals.iter().filter(|row| row.origin.tenant == *tenant).count() > 1 {
             "has duplicate rows, because config_info lacks its unique key"

@@ -97,7 +97,6 @@ impl JdbcOptions {
     }
 }
 
-/// Parses an SSL mode of MySQL, PostgreSQL or MariaDB.
 fn parse_ssl_mode(value: &str) -> Option<Encryption> {
     Some(match value.to_ascii_uppercase().replace('_', "-").as_str() {
         "DISABLED" | "DISABLE" => Encryption::None,

@@ -5,7 +5,6 @@ use std::time::Duration;
 /// Maximum queued commands and queries. Further ones are rejected as busy.
 pub const JOBS_MAX: usize = 4_096;
 
-/// Maximum total size of the queued commands.
 pub const JOB_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum reports queued for the core. The database thread blocks at this limit.
@@ -17,13 +16,11 @@ pub const ATTEMPTS_MAX: u32 = 5;
 /// A job queued this long is rejected, so that no write is applied long after its client gave up.
 pub const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The shortest pause between two polls for changes.
 pub const POLL_PAUSE_MIN: Duration = Duration::from_millis(200);
 
 /// The pause between polls, as a multiple of a poll's duration, to leave time for writes.
 pub const POLL_PAUSE_FACTOR: u32 = 4;
 
-/// The longest pause between two polls.
 pub const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum time that one poll spends reading changed configs before queued jobs run again.

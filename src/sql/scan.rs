@@ -38,7 +38,7 @@ impl Scan {
         Self { table, statement, recorded: known, problems, missing, cursor: 0, is_urgent: false }
     }
 
-    /// Starts an urgent pass over the whole table.
+    /// Starts a new pass over the whole table, without pauses between pages.
     pub fn restart(&mut self) {
         (self.cursor, self.is_urgent) = (0, true);
     }
@@ -96,7 +96,6 @@ impl Scan {
         self.recorded.remove(&id)?.key
     }
 
-    /// The number of rows of the next page.
     fn page_rows(&self) -> u64 {
         let (mut rows, mut bytes) = (0, 0);
         for (_, row) in self.recorded.range((Excluded(self.cursor), Included(u64::MAX))) {

@@ -41,7 +41,6 @@ impl fmt::Debug for Password {
     }
 }
 
-/// How the connection is encrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encryption {
     None,
@@ -68,7 +67,6 @@ pub struct Target {
     /// The CA file; `None`: the system trust store.
     pub ca_file: Option<PathBuf>,
     pub connect_timeout: Duration,
-    /// The timeout of each response.
     pub response_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
     pub zone: Option<Zone>,

@@ -486,7 +486,7 @@ impl Worker {
         command: &Command<'_>,
     ) -> Result<Result<CommandReply, CommitError>, LockError> {
         if let Command::SweepHistory { before_ms } = command {
-            return Ok(self.sweep(*before_ms));
+            return Ok(self.sweep_history(*before_ms));
         }
         for is_last in [false, true] {
             let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded) else {
@@ -527,7 +527,7 @@ impl Worker {
         Ok(Err(CommitError::Database))
     }
 
-    fn sweep(&mut self, before_ms: u64) -> Result<CommandReply, CommitError> {
+    fn sweep_history(&mut self, before_ms: u64) -> Result<CommandReply, CommitError> {
         if let Some(problem) = &self.clock_problem {
             return Ok(rejection(problem.clone()));
         }
