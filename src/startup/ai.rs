@@ -14,7 +14,6 @@ pub(super) fn install(settings: &Settings) {
     _ = settings;
 }
 
-/// Adds the registry's counters.
 pub(super) fn add_metrics(settings: &Settings, config: MetricsConfig) -> MetricsConfig {
     #[cfg(feature = "ai")]
     if settings.has_ai() {
@@ -24,7 +23,6 @@ pub(super) fn add_metrics(settings: &Settings, config: MetricsConfig) -> Metrics
     config
 }
 
-/// Serves the registry's gRPC requests on this core.
 pub(super) fn serve_grpc(reactor: &Reactor, api: &Api) {
     #[cfg(feature = "ai")]
     if api.has_ai() {

@@ -21,7 +21,7 @@ pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool
         return;
     }
     let policy = &shared.policy;
-    let mut authentication = vec![authentication(settings)];
+    let mut authentication = vec![auth_summary(settings)];
     if policy.is_enabled()
         && policy.has_local_users()
         && !shared.tables.identities().load().has_administrator()
@@ -83,7 +83,9 @@ fn console_urls(settings: &Settings, has_console_port: bool) -> Vec<String> {
     std::iter::once((&settings.http, &settings.context_path))
         .chain(own)
         .filter(|_| settings.http_api.pages)
-        .filter_map(|(all, path)| Some(format!("{scheme}://{}{path}/", connectable(all.first()?))))
+        .filter_map(|(all, path)| {
+            Some(format!("{scheme}://{}{path}/", connectable_address(all.first()?)))
+        })
         .collect()
 }
 
@@ -91,7 +93,7 @@ fn client_addresses(settings: &Settings) -> Vec<String> {
     let describe = |address: &SocketAddr| match address.ip().is_unspecified() {
         true => {
             let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
-            format!("{}, or any {family} address of this host", connectable(address))
+            format!("{}, or any {family} address of this host", connectable_address(address))
         }
         false => address.to_string(),
     };
@@ -115,7 +117,7 @@ fn client_addresses(settings: &Settings) -> Vec<String> {
     lines
 }
 
-fn authentication(settings: &Settings) -> String {
+fn auth_summary(settings: &Settings) -> String {
     let auth = &settings.auth;
     let scopes =
         [("clients", auth.clients), ("the admin API", auth.admin), ("the console", auth.console)];
@@ -131,7 +133,7 @@ fn authentication(settings: &Settings) -> String {
 }
 
 /// Replaces a wildcard address with the loopback address of its family.
-fn connectable(address: &SocketAddr) -> SocketAddr {
+fn connectable_address(address: &SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, address.port()).into(),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, address.port()).into(),

@@ -38,7 +38,6 @@ const DRIFT_MS_MAX: u64 = 10;
 /// The error margin of the uptime: its resolution plus [`DRIFT_MS_MAX`].
 const UPTIME_STEP_MS: u64 = 20;
 
-/// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct ClockRecord {
     /// The time served to clients when the file was written.
@@ -89,7 +88,6 @@ impl Uptime {
     }
 }
 
-/// Reads the file; `None` if it does not exist or is empty.
 fn read(path: &Path) -> Result<Option<ClockRecord>, String> {
     let read = || {
         let mut text = String::new();
@@ -256,41 +254,25 @@ fn write_record(path: &Path, record: &ClockRecord) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nacre_testkit::server::Directory;
 
-    struct TempDir(PathBuf);
-
-    impl TempDir {
-        fn new(name: &str) -> Self {
-            let name = format!("nacre-clock-{}-{name}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            fs::create_dir_all(&path).unwrap();
-            Self(path)
-        }
-
-        fn record(&self) -> ClockRecord {
-            read(&self.0.join(FILE)).unwrap().unwrap()
-        }
-    }
-
-    impl Drop for TempDir {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
+    fn saved_record(data: &Directory) -> ClockRecord {
+        read(&data.path().join(FILE)).unwrap().unwrap()
     }
 
     #[test]
     fn revisions_start_above_those_of_the_previous_run() {
-        let scratch = TempDir::new("above");
-        let first = start(&scratch.0);
+        let scratch = Directory::new("above");
+        let first = start(scratch.path());
         assert_eq!(first.epoch.revision_floor(), 0);
         let served_ms = first.epoch.unix_ms();
         first.epoch.record_revision(served_ms + 90_000);
         drop(first);
-        let ended = scratch.record();
+        let ended = saved_record(&scratch);
         // Pretend that the previous run was an hour ahead of the system clock.
         let ahead = ClockRecord { unix_ms: ended.unix_ms + 3_600_000, ..ended };
-        write_record(&scratch.0.join(FILE), &ahead).unwrap();
-        let second = start(&scratch.0);
+        write_record(&scratch.path().join(FILE), &ahead).unwrap();
+        let second = start(scratch.path());
         assert!(second.epoch.revision_floor() >= served_ms + 90_000);
         assert!(second.epoch.unix_ms() < ahead.unix_ms);
         assert!(second.epoch.behind_ms() > 3_000_000);
@@ -298,9 +280,9 @@ mod tests {
 
     #[test]
     fn restarts_do_not_move_revisions_ahead_of_the_clock() {
-        let scratch = TempDir::new("restarts");
+        let scratch = Directory::new("restarts");
         for _ in 0..3 {
-            let epoch = start(&scratch.0).epoch;
+            let epoch = start(scratch.path()).epoch;
             assert!(epoch.revision() < epoch.unix_ms() + REVISION_MARGIN / 8);
         }
     }
@@ -333,16 +315,16 @@ mod tests {
 
     #[test]
     fn invalid_clock_file_does_not_fail_startup() {
-        let scratch = TempDir::new("none");
+        let scratch = Directory::new("none");
         for text in ["", "no mark", "{\"unix_ms\":7}"] {
-            fs::write(scratch.0.join(FILE), text).unwrap();
-            drop(start(&scratch.0));
-            assert!(scratch.record().unix_ms > 1_600_000_000_000, "{text}");
+            fs::write(scratch.path().join(FILE), text).unwrap();
+            drop(start(scratch.path()));
+            assert!(saved_record(&scratch).unix_ms > 1_600_000_000_000, "{text}");
         }
         // A file that cannot be written does not stop the start either.
-        fs::remove_file(scratch.0.join(FILE)).unwrap();
-        fs::create_dir(scratch.0.join(FILE)).unwrap();
-        let running = start(&scratch.0);
+        fs::remove_file(scratch.path().join(FILE)).unwrap();
+        fs::create_dir(scratch.path().join(FILE)).unwrap();
+        let running = start(scratch.path());
         assert!(running.epoch.unix_ms() > 1_600_000_000_000);
     }
 }

@@ -66,7 +66,6 @@ pub struct Node {
     pub is_member: Cell<bool>,
     /// True while this node serves its last run's instances and waits for their clients to return.
     pub awaits_clients: Cell<bool>,
-    /// The error of the last join request.
     pub join_error: RefCell<Option<JoinError>>,
     /// The latest assessment of the cluster, updated by the monitor.
     pub assessment: RefCell<Rc<Assessment>>,
@@ -77,7 +76,7 @@ pub struct Node {
 /// Handles console queries from other members.
 pub type ConsoleHandler = Rc<dyn Fn(Bytes) -> ResponseFuture>;
 
-/// Passes requests of other members to the parts of this node.
+/// Routes requests from other members to this node's components.
 struct Dispatcher {
     group: OnceCell<Group<Replica>>,
     distro: Rc<Distro>,

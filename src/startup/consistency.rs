@@ -14,7 +14,6 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Interval of checking whether the node has halted.
 const HALT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why the node must not continue with its data. Set on the Raft core, read by the main thread.

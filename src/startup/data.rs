@@ -159,7 +159,6 @@ fn write_holder(lock: &File, name: &str) -> io::Result<()> {
     if is_longer { lock.set_len(holder.len() as u64) } else { Ok(()) }
 }
 
-/// The process id in the lock file.
 fn holder_pid(lock: &File) -> Option<u32> {
     let mut name = String::new();
     lock.take(HOLDER_BYTES_MAX).read_to_string(&mut name).ok()?;
@@ -178,30 +177,13 @@ fn in_use_message(path: &Path, lock: &File) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nacre_testkit::server::Directory;
     use std::os::unix::fs::PermissionsExt;
-
-    struct TempDir(PathBuf);
-
-    impl TempDir {
-        fn new(name: &str) -> TempDir {
-            let name = format!("nacre-data-{}-{name}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            let _ = std::fs::remove_dir_all(&path);
-            std::fs::create_dir(&path).unwrap();
-            TempDir(path)
-        }
-    }
-
-    impl Drop for TempDir {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
-        }
-    }
 
     #[test]
     fn open_creates_locks_and_releases_the_directory() {
-        let scratch = TempDir::new("holds");
-        let path = scratch.0.join("a/b");
+        let scratch = Directory::new("holds");
+        let path = scratch.path().join("a/b");
         let held = DataDirectory::open(&path).unwrap();
         let mode = std::fs::metadata(held.path()).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, DIRECTORY_MODE);
@@ -220,13 +202,13 @@ mod tests {
 
     #[test]
     fn stale_process_id_in_lock_file_is_fully_overwritten() {
-        let scratch = TempDir::new("stale");
-        let read = || std::fs::read_to_string(scratch.0.join(LOCK_FILE)).unwrap();
+        let scratch = Directory::new("stale");
+        let read = || std::fs::read_to_string(scratch.path().join(LOCK_FILE)).unwrap();
         for stale in ["99999999999999\n".to_owned(), "9".repeat(99), "1\n".to_owned()] {
-            std::fs::write(scratch.0.join(LOCK_FILE), stale).unwrap();
-            let held = DataDirectory::open(&scratch.0).unwrap();
+            std::fs::write(scratch.path().join(LOCK_FILE), stale).unwrap();
+            let held = DataDirectory::open(scratch.path()).unwrap();
             assert_eq!(read().trim_end(), std::process::id().to_string());
-            let DataDirError(message) = DataDirectory::open(&scratch.0).unwrap_err();
+            let DataDirError(message) = DataDirectory::open(scratch.path()).unwrap_err();
             assert!(message.contains(&format!("process {};", std::process::id())), "{message}");
             drop(held);
         }
@@ -246,8 +228,8 @@ mod tests {
 
     #[test]
     fn open_fails_if_the_path_is_a_file() {
-        let scratch = TempDir::new("file");
-        let path = scratch.0.join("data");
+        let scratch = Directory::new("file");
+        let path = scratch.path().join("data");
         std::fs::write(&path, "").unwrap();
         let DataDirError(message) = DataDirectory::open(&path).unwrap_err();
         assert!(message.contains("cannot be created"), "{message}");

@@ -31,7 +31,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SECRET_FILES: [&str; 2] =
     [crate::startup::token_key::FILE, nacre_node::hooks::webhook::BACKLOG_FILE];
 
-/// Counters of the periodic key checks.
 #[derive(Debug)]
 pub struct KeyCheckMetrics {
     same: SharedCounter,

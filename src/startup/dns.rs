@@ -5,7 +5,6 @@ use crate::startup::shared::NodeContext;
 use nacre_node::reactor::turn::Reactor;
 use nacre_runtime::process::failure::FatalError;
 
-/// The DNS sockets of one core.
 pub(super) struct DnsSockets(#[cfg(feature = "dns")] nacre_dns::sockets::Sockets);
 
 #[cfg(feature = "dns")]

@@ -21,7 +21,6 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Webhook(Option<(Arc<Queue>, JoinHandle<()>)>);
 
 impl Webhook {
-    /// Starts the thread, if a webhook is configured.
     pub fn start(settings: &Settings, epoch: Epoch, cipher: SmallFileCipher) -> io::Result<Self> {
         let Some(config) = &settings.plugins.webhook else { return Ok(Self(None)) };
         let queue = Queue::new(config.clone());
@@ -38,7 +37,6 @@ impl Webhook {
         self.0.as_ref().map(|(queue, _)| Arc::clone(queue))
     }
 
-    /// Adds the counters of the webhook, the audit log and jobs to the metrics.
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
         let config = config.with_source(audit::metrics()).with_source(jobs::metrics());
         match self.queue() {

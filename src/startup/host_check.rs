@@ -24,7 +24,6 @@ pub const NOFILE_MIN: u64 = 256;
 /// core uses at most a few dozen rings.
 pub const NOFILE_RECOMMENDED: u64 = 4_096;
 
-/// A requirement that the host does not meet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostProblem {
     pub what: String,
@@ -42,7 +41,6 @@ impl fmt::Display for HostProblem {
 pub struct HostReport {
     /// Problems that prevent startup.
     pub problems: Vec<HostProblem>,
-    /// Warnings for the log.
     pub warnings: Vec<String>,
 }
 
@@ -82,7 +80,6 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
     report
 }
 
-/// Returns the problems that prevent io_uring on this host.
 fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
     // An old kernel also refuses the ring; report only the kernel, which is the cause.
     check_kernel(host)

@@ -35,7 +35,6 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 /// DNS caches in Kubernetes keep a pod's old address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Polling interval of each step.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Intervals of join requests before and after the node has become a voter.

@@ -13,10 +13,10 @@ use nacre_runtime::process::signals::Signals;
 #[derive(Debug)]
 pub struct PreparedNode {
     pub settings: Settings,
-    /// Locked as long as the node runs.
+    /// The data directory, locked while the node runs.
     pub data: DataDirectory,
     pub signals: Signals,
-    /// Reserved as long as the node runs.
+    /// The listen addresses, reserved while the node runs.
     pub ports: ReservedPorts,
 }
 

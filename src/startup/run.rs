@@ -182,7 +182,6 @@ fn start_integrations(
     Ok((webhook, kubernetes))
 }
 
-/// The exit result of a node that started successfully.
 fn exit_result(ended: Result<(), String>, reason: StopReason) -> Result<(), FatalError> {
     match (ended, reason) {
         (Ok(()), StopReason::Requested) => Ok(()),
@@ -203,7 +202,6 @@ fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalEr
     Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
 }
 
-/// Opens the peer listeners, if the node is part of a cluster.
 fn open_peer_listeners(settings: &Settings) -> Result<Vec<TcpListener>, FatalError> {
     ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }

@@ -127,7 +127,8 @@ impl SavedInstances {
         loop {
             sleep(std::mem::replace(&mut delay, EXPIRY_POLL)).await;
             let elapsed_ms = (now() - started_at).as_millis() as u64;
-            let Some(part) = departure.due_sweep(elapsed_ms, self.conditions().await) else {
+            let Some(part) = departure.due_sweep(elapsed_ms, self.retention_conditions().await)
+            else {
                 continue;
             };
             let outstanding = self.purge(part).await;
@@ -144,7 +145,7 @@ impl SavedInstances {
         }
     }
 
-    async fn conditions(&self) -> Conditions {
+    async fn retention_conditions(&self) -> Conditions {
         match self.call(Core(0), Request::Conditions).await {
             Reply::Conditions(conditions) => conditions,
             other => unreachable!("{other:?} is no reply to a request for the conditions"),

@@ -40,13 +40,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of updating a core's gauges.
 const GAUGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Interval of checking whether the first administrator exists.
 const ADMIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The resources that a single core owns.
 pub(super) struct CoreResources {
     pub core: usize,
     pub port: ChannelPort,
@@ -154,7 +152,6 @@ fn with_apis(
     listeners.into_iter().zip(apis).chain(console_listeners).collect()
 }
 
-/// Spawns a core's tasks for HTTP deadlines, HTTP gauges and stop requests.
 fn spawn_background_tasks(
     server: &Server,
     api: &Api,

@@ -28,7 +28,6 @@ pub(super) struct NodeContext {
     pub node: Arc<Node>,
     pub epoch: Epoch,
     pub redo: RedoWindow,
-    /// TLS of the HTTP ports.
     pub http_tls: Option<Arc<tls::Port>>,
     pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,

@@ -28,7 +28,7 @@ pub const FILE: &str = "token.key";
 /// A file's inode, size and modification time, which reveal both replacement and in-place edits.
 type FileStamp = (u64, u64, i64, i64);
 
-fn stamp(path: &Path) -> Option<FileStamp> {
+fn file_stamp(path: &Path) -> Option<FileStamp> {
     let metadata = fs::metadata(path).ok()?;
     Some((metadata.ino(), metadata.size(), metadata.mtime(), metadata.mtime_nsec()))
 }
@@ -64,7 +64,7 @@ impl KeyFiles {
         let (keys, tables) = (keys.clone(), tables.clone());
         let file = settings.file.clone().filter(|_| settings.auth.key_in_file);
         let properties = file.map(|path| {
-            let stamp = stamp(&path);
+            let stamp = file_stamp(&path);
             (path, stamp)
         });
         let written = read_saved(&settings.data, &cipher).map(|key| SigningKey(key.into()));
@@ -86,7 +86,7 @@ impl KeyFiles {
 
     fn reload_configured_key(&mut self) {
         let Some((path, previous)) = &mut self.properties else { return };
-        let current = stamp(path);
+        let current = file_stamp(path);
         // If the file is just being replaced, check it again later.
         if current.is_none() || current == *previous {
             return;

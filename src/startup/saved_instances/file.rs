@@ -11,7 +11,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// The file's name in the data directory.
 pub const NAME: &str = "instances";
 
 /// The file header. Its last digit is the format version.
