@@ -24,7 +24,6 @@ pub mod types;
 /// Directory of the Raft files, inside the data directory.
 pub const DIR: &str = "raft";
 
-/// Whether the directory contains no data yet.
 pub fn is_new(dir: &std::path::Path) -> bool {
     store::FILES.iter().all(|name| !dir.join(name).exists())
 }

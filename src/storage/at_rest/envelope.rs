@@ -14,7 +14,6 @@ pub const FILE: &str = "data.key";
 /// Format version; others are rejected.
 const FORMAT: u32 = 1;
 
-/// Bytes that are serialized as Base64.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Base64Bytes(pub Vec<u8>);
 

@@ -68,7 +68,6 @@ pub struct StateReport {
     pub found: Totals,
 }
 
-/// The contents of a data directory.
 #[derive(Debug, Default)]
 pub struct CheckReport {
     pub log: Option<LogReport>,
@@ -336,7 +335,6 @@ impl Digest {
     }
 }
 
-/// FNV-1a.
 struct Fnv(u64);
 
 impl Default for Fnv {

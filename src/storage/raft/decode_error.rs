@@ -32,7 +32,7 @@ pub enum DecodeError {
     EntryIncomplete(u64),
     #[error("log entry {index} has unknown type {kind}")]
     EntryKind { index: u64, kind: u8 },
-    /// The record variants hold the escaped key.
+    /// In the `Record*` variants, the string is the record's escaped key.
     #[error("record {0} is truncated")]
     RecordTruncated(String),
     #[error("checksum mismatch in record {0}")]

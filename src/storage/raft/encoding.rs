@@ -119,7 +119,6 @@ pub fn first_key(index: u64) -> u64 {
     index << PART_BITS
 }
 
-/// The index of the entry that a row belongs to.
 pub fn entry_index(key: u64) -> u64 {
     key >> PART_BITS
 }
@@ -143,7 +142,6 @@ impl StoredEntry {
         ENTRY_HEAD_BYTES + self.body.len()
     }
 
-    /// Returns the number of rows that store the entry.
     pub fn rows(&self) -> usize {
         self.len().div_ceil(PART_BYTES)
     }
@@ -256,7 +254,6 @@ impl StoredEntry {
     }
 }
 
-/// Joins rows into entries.
 #[derive(Debug, Default)]
 pub struct EntryAssembler {
     bytes: Vec<u8>,
@@ -452,7 +449,6 @@ pub fn table(byte: u8) -> Option<Table> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Totals(pub BTreeMap<u8, Total>);
 
-/// The totals of one table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Total {
     pub count: u64,

@@ -61,11 +61,9 @@ pub trait Files: fmt::Debug + Send + Sync {
     /// Returns the free bytes available to this user on the file system.
     fn free_bytes(&self) -> io::Result<u64>;
 
-    /// The file's path as shown to an operator.
     fn display_path(&self, name: &str) -> String;
 }
 
-/// A directory of the file system.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
@@ -88,7 +86,6 @@ impl Directory {
         Ok(Self { path: path.to_owned(), is_read_only: false })
     }
 
-    /// Opens an existing directory for reading only.
     pub fn open_read_only(path: &Path) -> Self {
         Self { path: path.to_owned(), is_read_only: true }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// core. More are rejected with [`ProposeError::Full`](super::ProposeError::Full).
 pub const QUEUE_ITEMS_MAX: usize = 16_384;
 
-/// Half a second of a disk that writes 128 MiB/s. Further commands are rejected as `Full`.
+/// Maximum size of queued commands: 0.5 s of writes at 128 MiB/s. More are rejected as `Full`.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 /// Commands in one log entry. openraft's cost per entry, about 20 µs, is negligible when shared by
@@ -154,7 +154,6 @@ pub const NODES_MAX: usize = 64;
 /// Messages queued between openraft's tasks; further senders wait.
 pub const RAFT_CHANNEL_ITEMS: u64 = 1_024;
 
-/// Longest address of a member, in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 512;
 
 const _: () = assert!(BATCH_BYTES_MAX <= COMMAND_BYTES_MAX && COMMAND_BYTES_MAX <= QUEUE_BYTES_MAX);

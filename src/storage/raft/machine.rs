@@ -78,7 +78,6 @@ pub trait Machine: 'static {
     /// copy what is kept. If the record is invalid, the node does not start.
     fn load(&mut self, record: Record) -> Result<(), MachineError>;
 
-    /// Called after the last record was loaded.
     fn finish_load(&mut self);
 }
 
@@ -87,7 +86,7 @@ pub fn position(index: u64, offset: usize) -> u64 {
     (index << POSITION_BITS) | offset as u64
 }
 
-/// The machine, and how much of its state is on the disk. Lives on the Raft core.
+/// The state machine and its checkpoint progress. Used only on the Raft core.
 pub struct Applied<M: Machine> {
     store: Rc<Store>,
     log: Log,

@@ -13,10 +13,8 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
-/// Bytes of an encoded vote.
 const VOTE_BYTES: usize = 17;
 
-/// A request to another member.
 #[derive(Debug)]
 pub enum Request {
     /// From the leader: log entries, or none as a heartbeat.
@@ -163,7 +161,7 @@ impl Request {
     }
 
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
-        let kind = bytes.try_get_u8().map_err(truncated)?;
+        let kind = bytes.try_get_u8().map_err(truncated_error)?;
         Ok(match kind {
             1 => Self::Append(take_append(bytes)?),
             2 => Self::Vote(take_candidate(bytes)?),
@@ -171,7 +169,7 @@ impl Request {
             4 => {
                 let vote = decode_vote(&mut bytes)?;
                 let last_log_id = take_log_id(&mut bytes)?;
-                let has_totals = bytes.try_get_u8().map_err(truncated)? != 0;
+                let has_totals = bytes.try_get_u8().map_err(truncated_error)? != 0;
                 let totals = Totals::decode(take_block(&mut bytes)?)?;
                 let last_membership = take_stored_membership(bytes)?;
                 let meta = SnapshotMeta { last_log_id, last_membership };
@@ -179,12 +177,12 @@ impl Request {
             }
             20 => Self::MaxVersion,
             22 => Self::ReadIndex,
-            21 => Self::StateDigest { index: bytes.try_get_u64_le().map_err(truncated)? },
+            21 => Self::StateDigest { index: bytes.try_get_u64_le().map_err(truncated_error)? },
             5 => Self::SnapshotChunk(bytes),
             6 => Self::SnapshotEnd,
             7 => Self::Propose(Batch(bytes)),
             8 => {
-                let was_member = bytes.try_get_u8().map_err(truncated)? != 0;
+                let was_member = bytes.try_get_u8().map_err(truncated_error)? != 0;
                 Self::Join { address: decode_text(&bytes)?, was_member }
             }
             9 => {
@@ -196,7 +194,7 @@ impl Request {
             14 => Self::Revoke { address: decode_text(&bytes)? },
             11 => Self::CanLead,
             12 => Self::TransferLeader(take_transfer(bytes)?),
-            13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(truncated)? },
+            13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(truncated_error)? },
             kind => return Err(DecodeError::UnknownRequest(kind)),
         })
     }
@@ -274,9 +272,9 @@ impl Response {
     }
 
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
-        let kind = bytes.try_get_u8().map_err(truncated)?;
+        let kind = bytes.try_get_u8().map_err(truncated_error)?;
         Ok(match kind {
-            1 => Self::Appended(match bytes.try_get_u8().map_err(truncated)? {
+            1 => Self::Appended(match bytes.try_get_u8().map_err(truncated_error)? {
                 0 => AppendEntriesResponse::Success,
                 1 => AppendEntriesResponse::PartialSuccess(take_log_id(&mut bytes)?),
                 2 => AppendEntriesResponse::Conflict,
@@ -287,20 +285,20 @@ impl Response {
             }),
             2 => {
                 let vote = decode_vote(&mut bytes)?;
-                let is_granted = bytes.try_get_u8().map_err(truncated)? != 0;
+                let is_granted = bytes.try_get_u8().map_err(truncated_error)? != 0;
                 Self::Voted(VoteResponse::new(vote, take_log_id(&mut bytes)?, is_granted))
             }
             3 => Self::Snapshot(decode_vote(&mut bytes)?),
-            20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(truncated)?),
+            20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(truncated_error)?),
             21 => Self::StateDigest(None),
-            23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(truncated)?),
+            23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(truncated_error)?),
             22 => Self::StateDigest(Some(Totals::decode(bytes)?)),
             4 => Self::Done,
             5 => {
                 Self::Written(take_log_id(&mut bytes)?.ok_or(DecodeError::Invalid("empty log id"))?)
             }
             6 => {
-                let leader = bytes.try_get_u64_le().map_err(truncated)?;
+                let leader = bytes.try_get_u64_le().map_err(truncated_error)?;
                 Self::NotLeader((leader != 0).then_some(leader))
             }
             7 => Self::Rejected(take_propose_error(&mut bytes)?),
@@ -313,7 +311,7 @@ impl Response {
     }
 }
 
-fn truncated(_: bytes::TryGetError) -> DecodeError {
+fn truncated_error(_: bytes::TryGetError) -> DecodeError {
     DecodeError::Truncated("message")
 }
 
@@ -327,7 +325,7 @@ fn put_block(into: &mut Vec<u8>, block: &[u8]) {
 }
 
 fn take_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
-    let length = bytes.try_get_u32_le().map_err(truncated)? as usize;
+    let length = bytes.try_get_u32_le().map_err(truncated_error)? as usize;
     if length > bytes.len() {
         return Err(DecodeError::Truncated("message"));
     }
@@ -378,7 +376,7 @@ fn put_transfer(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
 
 fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
     let from = decode_vote(&mut bytes)?;
-    let to = bytes.try_get_u64_le().map_err(truncated)?;
+    let to = bytes.try_get_u64_le().map_err(truncated_error)?;
     Ok(TransferLeaderRequest::new(from, to, take_log_id(&mut bytes)?))
 }
 
@@ -390,7 +388,7 @@ fn put_candidate(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
 
 fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
     let vote = decode_vote(&mut bytes)?;
-    let leadership_transfer = bytes.try_get_u8().map_err(truncated)? != 0;
+    let leadership_transfer = bytes.try_get_u8().map_err(truncated_error)? != 0;
     let last_log_id = take_log_id(&mut bytes)?;
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })
 }
@@ -414,10 +412,10 @@ fn put_propose_error(into: &mut Vec<u8>, cause: &ProposeError) {
 }
 
 fn take_propose_error(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
-    let kind = bytes.try_get_u8().map_err(truncated)?;
+    let kind = bytes.try_get_u8().map_err(truncated_error)?;
     Ok(match kind {
         1 => ProposeError::Full,
-        2 => ProposeError::TooLarge(bytes.try_get_u64_le().map_err(truncated)? as usize),
+        2 => ProposeError::TooLarge(bytes.try_get_u64_le().map_err(truncated_error)? as usize),
         3 => ProposeError::ReadOnly(decode_text(bytes)?.into()),
         4 => ProposeError::Latched(decode_text(bytes)?.into()),
         5 => ProposeError::Starting,

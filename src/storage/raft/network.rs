@@ -39,10 +39,8 @@ pub enum PeerChannel {
     Changes,
 }
 
-/// Why a call has no response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallError {
-    /// Nothing was sent.
     NotSent(String),
     /// The request was sent, and may have been executed.
     NoResponse(String),
@@ -135,7 +133,7 @@ impl Peers {
         self.0.routes.replace(routes);
     }
 
-    /// The address at which a member was found, or else the recorded one.
+    /// A member's discovered address, or its address in the membership if none was discovered.
     pub fn address(&self, node: u64, recorded: &str) -> String {
         self.0.routes.borrow().addresses.get(&node).map_or(recorded, String::as_str).to_owned()
     }
@@ -211,12 +209,12 @@ impl Peer {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         match self.call(PeerChannel::Control, &request, option.hard_ttl()).await {
             Ok(Response::Voted(response)) => Ok(response),
-            Ok(other) => Err(self.unexpected(&other)),
+            Ok(other) => Err(self.unexpected_response(&other)),
             Err(error) => Err(to_rpc_error(&error)),
         }
     }
 
-    fn unexpected(&self, response: &Response) -> RPCError<Types> {
+    fn unexpected_response(&self, response: &Response) -> RPCError<Types> {
         let Self { node, address, .. } = self;
         let reason =
             format!("unexpected response from member {node:016x} ({address}): {response:?}");
@@ -276,7 +274,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         match self.append(request).await {
             Ok(Response::Appended(response)) => Ok(response),
-            Ok(other) => Err(self.unexpected(&other)),
+            Ok(other) => Err(self.unexpected_response(&other)),
             Err(error) => Err(to_rpc_error(&error)),
         }
     }
@@ -307,7 +305,7 @@ impl RaftNetworkV2<Types> for Peer {
             .await
         {
             Ok(Response::Done) => Ok(Ok(())),
-            Ok(other) => Err(self.unexpected(&other)),
+            Ok(other) => Err(self.unexpected_response(&other)),
             Err(error) => Err(to_rpc_error(&error)),
         }
     }

@@ -110,7 +110,6 @@ impl AsyncRuntime for CoreRuntime {
     }
 }
 
-/// Handle of a task: resolves to its output.
 #[derive(Debug)]
 pub struct TaskHandle<T>(OnceReceiver<T>);
 
@@ -133,7 +132,6 @@ impl Future for Sleep {
     }
 }
 
-/// The error of a [`Timeout`] that expired.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Elapsed;
 
@@ -143,7 +141,6 @@ impl fmt::Display for Elapsed {
     }
 }
 
-/// A future with a deadline.
 #[derive(Debug)]
 pub struct Timeout<F> {
     future: Pin<Box<F>>,

@@ -41,7 +41,6 @@ impl Spool {
         Ok(())
     }
 
-    /// Returns a reader that yields the chunks in the order in which they were added.
     pub fn read(mut self) -> io::Result<SpoolReader> {
         let mut file = self.take_file()?;
         file.rewind()?;

@@ -6,7 +6,6 @@ use std::time::Duration;
 /// `nacre.raft.heartbeat-ms` and `nacre.raft.election-timeout-ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
     /// Duration of the leader's lease. After it expires, a follower waits a random time between
     /// [`election_min`](Self::election_min) and this value, then starts an election.

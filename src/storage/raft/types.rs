@@ -55,7 +55,6 @@ pub fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(openraft::vote::leader_id_std::CommittedLeaderId::new(term), index)
 }
 
-/// The term in which an entry was written.
 pub fn term_of(id: &LogId) -> u64 {
     id.committed_leader_id().term
 }

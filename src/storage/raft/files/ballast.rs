@@ -10,7 +10,7 @@ use std::path::Path;
 
 const FILE_NAME: &str = "ballast";
 
-/// Enough for a vote, an entry and a checkpoint of a few configs.
+/// Large enough for a Raft vote, a log entry and a checkpoint of a few configs.
 const FILE_BYTES: u64 = 4 << 20;
 
 /// The file is created only if at least this many bytes are free.

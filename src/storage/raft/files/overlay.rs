@@ -38,7 +38,7 @@ impl Overlay {
 }
 
 /// Splits a range by block: (start of the block, offset in it, bytes).
-fn blocks(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, usize)> {
+fn split_into_blocks(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, usize)> {
     let end = offset + bytes as u64;
     let mut at = offset;
     std::iter::from_fn(move || {
@@ -68,7 +68,7 @@ impl StorageBackend for Overlay {
         }
         let written = self.written.lock().map_err(poisoned_lock_error)?;
         let mut done = 0;
-        for (start, within, bytes) in blocks(offset, out.len()) {
+        for (start, within, bytes) in split_into_blocks(offset, out.len()) {
             let part = &mut out[done..done + bytes];
             match written.get(&start) {
                 Some(block) => part.copy_from_slice(&block[within..within + bytes]),
@@ -83,7 +83,7 @@ impl StorageBackend for Overlay {
         let mut written = self.written.lock().map_err(poisoned_lock_error)?;
         let old = self.len.swap(len, Ordering::AcqRel);
         // Bytes that were truncated read as zeros if the file grows again.
-        for (start, within, bytes) in blocks(len, old.saturating_sub(len) as usize) {
+        for (start, within, bytes) in split_into_blocks(len, old.saturating_sub(len) as usize) {
             let mut block = vec![0; BLOCK_BYTES as usize].into_boxed_slice();
             match written.get(&start) {
                 Some(old) => block.copy_from_slice(old),
@@ -102,7 +102,7 @@ impl StorageBackend for Overlay {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut written = self.written.lock().map_err(poisoned_lock_error)?;
         let mut done = 0;
-        for (start, within, bytes) in blocks(offset, data.len()) {
+        for (start, within, bytes) in split_into_blocks(offset, data.len()) {
             let block = match written.entry(start) {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(vacant) => {

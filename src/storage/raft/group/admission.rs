@@ -145,7 +145,7 @@ impl<M: Machine> Inner<M> {
         }
         tracing::info!(
             target: "nacre::raft::group::members",
-            member = %hex(node),
+            member = %hex_id(node),
             old = recorded,
             new = address,
             "changing an address"
@@ -180,7 +180,7 @@ impl<M: Machine> Inner<M> {
         self.change(raft, Change::Batch(vec![Change::RemoveNodes(abandoned), added])).await?;
         tracing::info!(
             target: "nacre::raft::group::members",
-            member = %hex(node),
+            member = %hex_id(node),
             address,
             "added a learner"
         );
@@ -223,12 +223,13 @@ impl<M: Machine> Inner<M> {
         let stored = Self::membership(raft);
         let members = stored.membership();
         let mut removed = nodes_at(members, member);
-        removed.extend(members.nodes().map(|(node, _)| *node).filter(|node| hex(*node) == member));
+        removed
+            .extend(members.nodes().map(|(node, _)| *node).filter(|node| hex_id(*node) == member));
         if removed.is_empty() {
             return Err(format!("{member} is not a member"));
         }
         if members.voter_ids().filter(|voter| removed.contains(voter)).count() > 1 {
-            let ids: Vec<String> = removed.into_iter().map(hex).collect();
+            let ids: Vec<String> = removed.into_iter().map(hex_id).collect();
             return Err(format!(
                 "several voters have this address; specify one by id: {}",
                 ids.join(", ")
@@ -271,7 +272,8 @@ impl<M: Machine> Inner<M> {
             return Err(CHANGE_IN_PROGRESS.to_owned());
         }
         self.change(raft, Change::Batch(changes)).await?;
-        let ids = |nodes: BTreeSet<u64>| nodes.into_iter().map(hex).collect::<Vec<_>>().join(",");
+        let ids =
+            |nodes: BTreeSet<u64>| nodes.into_iter().map(hex_id).collect::<Vec<_>>().join(",");
         tracing::info!(
             target: "nacre::raft::group::members",
             promoted = ids(promoted),
@@ -338,6 +340,6 @@ pub(super) fn has_voter_at(members: &Membership, address: &str) -> bool {
     members.voter_ids().any(|voter| members.get_node(&voter).is_some_and(|at| at.addr == address))
 }
 
-fn hex(node: u64) -> String {
+fn hex_id(node: u64) -> String {
     format!("{node:016x}")
 }

@@ -22,7 +22,6 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// Whether these members are a quorum.
     pub fn is_quorum(&self, members: &BTreeSet<u64>) -> bool {
         let has_majority =
             |voters: &BTreeSet<u64>| voters.intersection(members).count() * 2 > voters.len();

@@ -122,12 +122,11 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// Sets the addresses at which members were found.
+    /// Sets the discovered addresses of members, which override the recorded ones.
     pub fn set_routes(&self, routes: Routes) {
         self.0.peers.set_routes(routes);
     }
 
-    /// Whether a voter is recorded with this address.
     pub fn has_voter_at(&self, address: &str) -> bool {
         has_voter_at(self.0.applied.membership().membership(), address)
     }

@@ -12,7 +12,6 @@ use openraft::Snapshot;
 use std::cell::RefCell;
 use std::fmt::Display;
 
-/// A snapshot that is being received chunk by chunk.
 #[derive(Default)]
 pub(super) struct IncomingSnapshot(RefCell<Option<PartialSnapshot>>);
 
@@ -136,7 +135,6 @@ impl<M: Machine> Inner<M> {
         installed.map_or_else(failed, |response| Response::Snapshot(response.vote))
     }
 
-    /// Writes commands that a follower has forwarded.
     async fn write_forwarded(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
         if let Some(error) = self.rejection() {
             return Response::Rejected(error);

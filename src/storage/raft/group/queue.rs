@@ -27,7 +27,6 @@ use std::task::Poll;
 pub enum ProposeError {
     /// The queue is full: commands arrive faster than the disk writes them. Retry later.
     Full,
-    /// The command is larger than the limit.
     TooLarge(usize),
     /// The disk is full. Reads are served; writes are accepted again once there is space.
     ReadOnly(Arc<str>),
@@ -75,7 +74,6 @@ struct Proposal<M: Machine> {
     callback: Callback<M>,
 }
 
-/// Commands that wait to be written.
 pub(super) struct Queue<M: Machine> {
     items: RefCell<VecDeque<Proposal<M>>>,
     bytes: Cell<usize>,

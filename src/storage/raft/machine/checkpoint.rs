@@ -72,7 +72,7 @@ impl PendingRecords {
         let records = self.records.drain();
         let records = records.map(|((table, key), value)| Record { table, key, value }).collect();
         self.bytes = 0;
-        // Do not keep the memory of a burst.
+        // Release the capacity that a burst of writes has allocated.
         self.records.shrink_to(CHECKPOINT_COMMANDS as usize);
         (records, std::mem::take(&mut self.commands))
     }
@@ -90,7 +90,6 @@ impl<M: Machine> Applied<M> {
         self.pending_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
     }
 
-    /// Returns true if enough commands or bytes are pending to write a checkpoint.
     pub(super) fn is_checkpoint_due(&self) -> bool {
         let pending = self.pending.borrow();
         pending.commands >= CHECKPOINT_COMMANDS || pending.bytes >= CHECKPOINT_BYTES
@@ -174,7 +173,7 @@ impl<M: Machine> Applied<M> {
         Changes { records, commands, last: self.last.get(), membership: self.membership() }
     }
 
-    /// Writes a checkpoint and allows the next one. Returns its totals.
+    /// Writes a checkpoint, releases the checkpoint lock, and returns the record totals.
     pub(super) async fn write_changes(&self, changes: Changes) -> Result<Totals, StoreError> {
         let Changes { mut records, commands, last, membership } = changes;
         let job = move |file: &mut crate::raft::store::StateFile| {

@@ -25,7 +25,6 @@ pub struct OnceSender<T>(Rc<RefCell<Slot<T>>>);
 #[derive(Debug)]
 pub struct OnceReceiver<T>(Rc<RefCell<Slot<T>>>);
 
-/// The sender was dropped without sending a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SenderDropped;
 
@@ -61,7 +60,7 @@ impl<T> OnceSender<T> {
             return Err(value);
         }
         slot.value = Some(value);
-        // Dropping `self` wakes the receiver.
+        // The receiver is woken when `self` is dropped.
         Ok(())
     }
 }

@@ -87,14 +87,14 @@ impl EarlyOpen {
     /// Waits for the page verification, then opens the file if it needs no repair, i.e. if its last
     /// commit was a checkpoint. Errors are always [`StoreError::Rejected`], and not fatal.
     pub fn open(&mut self, waiter: VerifiedWaiter) -> Result<CheckpointMeta, StoreError> {
-        waiter.signal.recv().map_err(|_| rejected("page verification failed"))?;
-        let file = self.files.open(state_file::NAME).map_err(rejected)?;
-        let overlay = Overlay::new(file).map_err(rejected)?;
+        waiter.signal.recv().map_err(|_| rejected_error("page verification failed"))?;
+        let file = self.files.open(state_file::NAME).map_err(rejected_error)?;
+        let overlay = Overlay::new(file).map_err(rejected_error)?;
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
         builder.set_repair_callback(RepairSession::abort);
         let backend = ClosableOverlay { overlay, closed: self.closed.clone() };
-        self.database = Some(builder.create_with_backend(backend).map_err(rejected)?);
+        self.database = Some(builder.create_with_backend(backend).map_err(rejected_error)?);
         self.read(|txn| read_head(&txn.open_table(META)?))
     }
 
@@ -118,13 +118,14 @@ impl EarlyOpen {
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, FileError>,
     ) -> Result<T, StoreError> {
-        let database = self.database.as_ref().ok_or_else(|| rejected("the file is not open"))?;
-        let txn = database.begin_read().map_err(rejected)?;
-        work(&txn).map_err(|error| rejected(format!("{error:?}")))
+        let database =
+            self.database.as_ref().ok_or_else(|| rejected_error("the file is not open"))?;
+        let txn = database.begin_read().map_err(rejected_error)?;
+        work(&txn).map_err(|error| rejected_error(format!("{error:?}")))
     }
 }
 
-fn rejected(reason: impl ToString) -> StoreError {
+fn rejected_error(reason: impl ToString) -> StoreError {
     StoreError::Rejected(reason.to_string())
 }
 

@@ -34,20 +34,20 @@ impl FirstError {
         let path = self.display_path();
         let store_error = match file_error {
             FileError::Redb(redb::Error::Io(error)) => self.classify_io(operation, &error),
-            FileError::Redb(redb::Error::Corrupted(reason)) => corrupt(&path, &reason),
+            FileError::Redb(redb::Error::Corrupted(reason)) => corruption_error(&path, &reason),
             FileError::Redb(
                 error @ (redb::Error::TableDoesNotExist(_)
                 | redb::Error::TableTypeMismatch { .. }
                 | redb::Error::TableIsMultimap(_)
                 | redb::Error::TypeDefinitionChanged { .. }),
-            ) => corrupt(&path, &error.to_string()),
+            ) => corruption_error(&path, &error.to_string()),
             FileError::Redb(redb::Error::UpgradeRequired(version)) => {
                 StoreError::Corrupt(format!("{path}: unsupported redb format {version}"))
             }
             FileError::Redb(error) => StoreError::Latched(format!(
                 "{path}: failed to {operation}: {error}; writes are disabled until a restart"
             )),
-            FileError::Invalid(reason) => corrupt(&path, &reason),
+            FileError::Invalid(reason) => corruption_error(&path, &reason),
         };
         self.first.get_or_insert_with(|| store_error.clone());
         store_error
@@ -75,7 +75,7 @@ impl FirstError {
     }
 }
 
-fn corrupt(path: &str, reason: &str) -> StoreError {
+fn corruption_error(path: &str, reason: &str) -> StoreError {
     StoreError::Corrupt(format!(
         "{path}: {reason}; no file was modified. Run `nacre verify` to list all errors, then \
          restore a backup or, in a cluster, rejoin with an empty data directory"

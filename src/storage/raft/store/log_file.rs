@@ -43,7 +43,6 @@ pub const LEGACY_NAME: &str = legacy::NAME;
 /// The file's name while it is being created.
 const TEMP_NAME: &str = "log.wal.new";
 
-/// The contents of the log when it was opened.
 #[derive(Debug)]
 pub struct OpenedLog {
     pub identity: Identity,
@@ -241,7 +240,6 @@ impl LogFile {
         read.map_err(|error| self.first_error.record("read", error))
     }
 
-    /// Closes the file cleanly.
     pub fn close(&mut self) -> Result<(), StoreError> {
         if self.open.is_none() {
             return Ok(());

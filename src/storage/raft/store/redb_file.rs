@@ -32,7 +32,6 @@ pub const FORMAT_VERSION: u32 = 3;
 /// Version 2 stores history contents separately from the history rows, and stores none for inserts.
 pub const FORMAT_BASE: u32 = 2;
 
-/// The oldest version this program reads.
 const FORMAT_OLDEST: u32 = 1;
 
 /// Metadata key of the node ID and cluster ID.

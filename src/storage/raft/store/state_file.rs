@@ -367,7 +367,6 @@ fn read_rows(
     Ok((layouts.into_iter().map(row).collect(), next))
 }
 
-/// The key of the last record in a chunk.
 fn last_key<'a>(chunk: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usize)) -> &'a [u8] {
     let at = chunk.len() - value_bytes - key_bytes;
     &chunk[at..at + key_bytes]

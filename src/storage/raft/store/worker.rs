@@ -129,7 +129,6 @@ fn thread_failed_error() -> StoreError {
     StoreError::Latched("a storage thread failed; restart nacre".to_owned())
 }
 
-/// The Raft core's handle to one storage thread.
 pub struct Worker<F> {
     jobs: RefCell<Option<Jobs<F>>>,
     limiter: Rc<JobLimiter>,
@@ -144,7 +143,6 @@ struct JobLimiter {
     waiters: RefCell<WakerSet>,
 }
 
-/// Permit for one in-flight job, released on drop.
 #[derive(Debug)]
 pub struct JobPermit(Rc<JobLimiter>);
 

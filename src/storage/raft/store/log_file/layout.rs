@@ -129,7 +129,6 @@ impl FileHeader {
 pub struct SlotHeader {
     /// Sequence number of the slot, independent of its position in the file.
     pub number: u64,
-    /// Sequence number of the slot's first commit.
     pub first_commit: u64,
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
@@ -188,7 +187,6 @@ const VOTE_BYTES: usize = 17;
 pub struct CommitHeader {
     /// Sequence number of the containing slot, to detect stale commits in a reused slot.
     pub slot: u64,
-    /// Sequence number of the commit.
     pub number: u64,
     /// Length of the commit's records, which `checksum` covers.
     pub bytes: u32,

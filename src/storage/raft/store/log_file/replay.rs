@@ -18,7 +18,6 @@ use redb::StorageBackend;
 use std::collections::VecDeque;
 use std::error::Error;
 
-/// The position of a row in the file.
 #[derive(Debug, Clone, Copy)]
 pub struct RowLocation {
     pub key: u64,
@@ -33,7 +32,6 @@ const _: () = assert!(size_of::<RowLocation>() == 24, "one per log entry that is
 /// A slot that holds unpurged entries or is being written.
 #[derive(Debug, Clone, Copy)]
 pub struct Slot {
-    /// Index of the slot in the file.
     pub slot: u32,
     pub number: u64,
     /// Exclusive upper bound of the entry indexes in this slot.

@@ -5,7 +5,6 @@ use super::registers::{Outcome, State, Write};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// The outcome of a write, as its client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientOutcome {
     Applied(Outcome),
