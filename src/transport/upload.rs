@@ -43,7 +43,8 @@ impl Upload {
         let earlier_uploads = if self.bytes == 0 { UPLOADS.fetch_add(1, Relaxed) } else { 0 };
         let others = UPLOAD_BYTES.fetch_add(added, Relaxed) - self.bytes;
         self.bytes += added;
-        let fits = fits(earlier_uploads, self.bytes, others, (heap::allocated(), heap::limit()));
+        let fits =
+            fits_budget(earlier_uploads, self.bytes, others, (heap::allocated(), heap::limit()));
         if !fits {
             REJECTIONS.fetch_add(1, Relaxed);
         }
@@ -60,7 +61,12 @@ impl Drop for Upload {
     }
 }
 
-fn fits(earlier_uploads: u64, own: u64, others: u64, (allocated, limit): (u64, u64)) -> bool {
+fn fits_budget(
+    earlier_uploads: u64,
+    own: u64,
+    others: u64,
+    (allocated, limit): (u64, u64),
+) -> bool {
     let share = |percent| limit / 100 * percent;
     let factor = if own <= heap::UNCHECKED_BYTES as u64 { 2 } else { 1 };
     let has_headroom = own + others <= share(OPPORTUNISTIC_PERCENT)
@@ -105,7 +111,7 @@ mod tests {
             (UPLOADS_MAX - 1, 5_000, 0, 0, true),
             (UPLOADS_MAX, 5_000, 0, 0, false),
         ] {
-            let actual = fits(earlier_uploads, own, others, (allocated, 100 * MB));
+            let actual = fits_budget(earlier_uploads, own, others, (allocated, 100 * MB));
             assert_eq!(actual, expected, "{earlier_uploads} {own} {others} {allocated}");
         }
     }

@@ -66,7 +66,6 @@ impl Call {
     }
 }
 
-/// A request, classified by its headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestKind<'a> {
     Call {
@@ -85,7 +84,6 @@ pub enum RequestKind<'a> {
     NotGrpc,
     /// An unknown compression.
     BadEncoding,
-    /// A malformed `grpc-timeout`.
     BadTimeout,
 }
 

@@ -4,7 +4,6 @@ use std::io::Read;
 
 use flate2::read::GzDecoder;
 
-/// The compression of a request's messages.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
     #[default]
@@ -27,7 +26,6 @@ impl Encoding {
 pub enum InflateError {
     /// The input is not valid gzip.
     Corrupt,
-    /// The inflated message exceeds the size limit.
     TooLarge,
 }
 

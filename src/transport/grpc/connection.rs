@@ -55,7 +55,6 @@ pub struct Progress {
 
 pub struct Connection {
     http2: http2::Connection<Call>,
-    /// Buffered request bytes.
     body_bytes: u32,
     /// The earliest time at which a call may be overdue.
     calls_due: Option<u32>,
@@ -197,7 +196,6 @@ impl Connection {
         self.http2.go_away(debug, out);
     }
 
-    /// The open streams of a method.
     pub fn streams_of(&self, method: Method) -> Vec<u32> {
         let streams = self.http2.streams().iter();
         let open = streams

@@ -19,7 +19,6 @@ pub const STATUS_TEXT_BYTES_MAX: usize = 1_024;
 pub const TIMEOUT_MS_MAX: u64 = 86_400_000;
 /// Message buffers that a core keeps for reuse.
 pub const SPARE_BUFFERS_MAX: usize = 64;
-/// Maximum capacity of a buffer that is kept for reuse.
 pub const SPARE_BUFFER_BYTES_MAX: usize = 4_096;
 /// Capacity of the inflation buffer that is kept between messages.
 pub const INFLATED_BYTES_KEPT: usize = 65_536;
@@ -30,7 +29,6 @@ const _: () = assert!(CORE_BODY_BYTES_MAX >= CONNECTION_BODY_BYTES_MAX);
 /// A path that answers plain `GET`, for health checks of load balancers and protocol testers.
 #[derive(Debug, Clone)]
 pub struct PlainPath {
-    /// Exact path.
     pub path: Vec<u8>,
     pub body: bytes::Bytes,
 }

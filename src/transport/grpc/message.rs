@@ -5,7 +5,6 @@ use bytes::Bytes;
 /// Size of the message prefix: a flag byte and a four-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
-/// The prefix of a received message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Prefix {
     /// The message is compressed. Flags other than 0 and 1 are errors.
@@ -48,7 +47,6 @@ pub struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// A message that consists of one part.
     pub fn from_slice(bytes: &'a [u8]) -> Self {
         Self { head: bytes, shared: None, tail: &[] }
     }

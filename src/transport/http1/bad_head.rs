@@ -211,7 +211,6 @@ fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((&line[..space], target, &line[version + VERSION.len()..]))
 }
 
-/// Splits a header line into name and value.
 fn split_header(line: &[u8]) -> Option<(&[u8], &[u8])> {
     let colon = line.iter().position(|byte| *byte == b':')?;
     Some((&line[..colon], &line[colon + 1..]))

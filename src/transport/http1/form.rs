@@ -235,11 +235,9 @@ fn validate_text(bytes: Vec<u8>) -> Result<Cow<'static, str>, DecodeError> {
     }
 }
 
-/// One part of a multipart body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Part {
     pub name: String,
-    /// The file name, if the part is a file upload.
     pub file_name: Option<String>,
     pub content: Bytes,
 }

@@ -65,7 +65,6 @@ impl Readiness {
         self.readable.set(self.peer_closed.get());
     }
 
-    /// Records that a read would have blocked.
     pub(super) fn read_blocked(&self) {
         self.readable.set(false);
         self.waits_to_read.set(true);
@@ -77,7 +76,6 @@ impl Readiness {
         self.writable.get()
     }
 
-    /// Records that a write would have blocked.
     pub(super) fn write_blocked(&self) {
         self.writable.set(false);
         self.waits_to_write.set(true);

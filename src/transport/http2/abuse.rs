@@ -5,7 +5,7 @@
 
 use super::error::Reason;
 
-/// A class of cheap frames.
+/// A category of frames that are cheap to send, and are therefore rate-limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
     /// PING and SETTINGS: each requires an acknowledgement.
@@ -23,7 +23,7 @@ pub enum Class {
 struct Budget {
     burst: u16,
     per_second: u16,
-    /// Tokens returned with each message that the server sends.
+    /// Tokens refunded to the bucket for each message that the server sends.
     per_message: u16,
     reason: Reason,
 }

@@ -100,7 +100,6 @@ pub struct Connection<C> {
     peer_window: u32,
     last_stream: u32,
     opened_ms: u32,
-    /// Time at which bytes were last received.
     last_input_ms: u32,
     waiting_ms: u32,
     stuck_ms: u32,

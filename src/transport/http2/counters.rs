@@ -42,7 +42,6 @@ impl Counters {
         self.closed[reason as usize] += 1;
     }
 
-    /// Every reason with its count, for the metrics page.
     pub fn closed_by_reason(&self) -> impl Iterator<Item = (&'static str, u64)> {
         Reason::ALL.iter().map(|reason| (reason.name(), self.closed(*reason)))
     }

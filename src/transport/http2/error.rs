@@ -40,7 +40,6 @@ macro_rules! reasons {
                 match self { $(Reason::$variant => $name,)* }
             }
 
-            /// The error code in the GOAWAY frame.
             pub const fn code(self) -> ErrorCode {
                 match self { $(Reason::$variant => ErrorCode::$code,)* }
             }

@@ -44,13 +44,11 @@ pub const CORE_PENDING_BYTES_MAX: usize = 512 << 20;
 pub const PREFACE_MS: u32 = 5_000;
 /// Time limit for completing a frame or header block; at 16 KiB a frame that is 1.6 KB/s.
 pub const FRAME_MS: u32 = 10_000;
-/// Time limit for acknowledging the server's SETTINGS.
 pub const SETTINGS_ACK_MS: u32 = 10_000;
 /// Timeout for pending output or a full socket that makes no progress.
 pub const STALL_MS: u32 = 30_000;
 /// Idle time after which the server sends a PING; 0 disables it. Nacos uses two hours.
 pub const KEEP_ALIVE_MS: u32 = 7_200_000;
-/// Time limit for acknowledging a keep-alive PING.
 pub const KEEP_ALIVE_ACK_MS: u32 = 20_000;
 
 const _: () = assert!(HEADER_LIST_BYTES as usize <= HEADER_LIST_BYTES_MAX);
@@ -73,7 +71,7 @@ pub struct Limits {
     pub keep_alive_ack_ms: u32,
 }
 
-/// The maximum of the stream counter of a connection.
+/// The highest value that a connection's stream counter can hold.
 const STREAMS_CEILING: u32 = 65_535;
 /// 12 days: the longest duration that a wrapping 32-bit clock can distinguish from the past.
 const TIME_MS_CEILING: u32 = 1 << 30;

@@ -32,7 +32,7 @@ pub struct PendingMemory {
 }
 
 /// Identifies a shared body by address and length, which are unique while a chunk keeps it alive.
-fn identity(body: &Bytes) -> (usize, usize) {
+fn buffer_key(body: &Bytes) -> (usize, usize) {
     (body.as_ptr().addr(), body.len())
 }
 
@@ -43,13 +43,13 @@ impl PendingMemory {
 
     /// Whether a shared body is counted already.
     pub fn contains(&self, body: &Bytes) -> bool {
-        self.references.contains_key(&identity(body))
+        self.references.contains_key(&buffer_key(body))
     }
 
     /// Wraps `bytes` in a chunk, and counts its memory until [`Self::release`].
     pub fn retain(&mut self, bytes: Bytes, is_shared: bool) -> Chunk {
         let is_first = !is_shared || {
-            let references = self.references.entry(identity(&bytes)).or_default();
+            let references = self.references.entry(buffer_key(&bytes)).or_default();
             *references += 1;
             *references == 1
         };
@@ -61,7 +61,7 @@ impl PendingMemory {
 
     pub fn release(&mut self, chunk: Chunk) {
         if chunk.is_shared
-            && let Entry::Occupied(mut references) = self.references.entry(identity(&chunk.bytes))
+            && let Entry::Occupied(mut references) = self.references.entry(buffer_key(&chunk.bytes))
         {
             *references.get_mut() -= 1;
             if *references.get() > 0 {

@@ -22,7 +22,6 @@ pub struct PeerSettings {
     /// The smallest table size in the frame, because the peer's decoder may have shrunk to it
     /// before a later increase.
     pub header_table_bytes: Option<u32>,
-    /// The initial window of every stream.
     pub initial_window: Option<u32>,
     pub streams_max: Option<u32>,
 }

@@ -26,10 +26,8 @@ pub const END_QUEUED: u8 = 4;
 /// The response HEADERS were sent.
 pub const HEAD_SENT: u8 = 8;
 
-/// How a response, or a part of it, ends.
 #[derive(Debug, Clone, Copy)]
 pub enum End<'a> {
-    /// The stream stays open.
     Open,
     /// The stream ends with END_STREAM on the last frame.
     Stream,
@@ -37,7 +35,6 @@ pub enum End<'a> {
     Trailers(super::hpack::Block<'a>),
 }
 
-/// How a stream ends after its pending output is sent.
 #[derive(Debug)]
 pub enum PendingEnd {
     /// The response has not ended yet.
@@ -78,7 +75,6 @@ impl<C> Stream<C> {
         self.flags & flag != 0
     }
 
-    /// True if both sides have ended.
     pub fn is_closed(&self) -> bool {
         self.has_flag(REMOTE_CLOSED) && self.has_flag(LOCAL_CLOSED)
     }
@@ -178,7 +174,6 @@ pub struct ClosedStreams {
     next: u8,
 }
 
-/// Which side ended a closed stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClosedBy {
     /// The peer ended or reset the stream, so further frames are an error.

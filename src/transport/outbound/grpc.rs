@@ -27,7 +27,6 @@ const FRAME_BUDGET_BYTES_PER_CALL: usize = 1024;
 const WINDOW_BYTES_MIN: usize = 65_535;
 const WINDOW_BYTES_MAX: usize = 1 << 20;
 
-/// Why a call has no response message.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     #[error(transparent)]
@@ -206,7 +205,7 @@ impl Responses {
         loop {
             // The body of an HTTP error contains no messages.
             if self.head.status != 200 {
-                return self.outcome(None).map(|()| None);
+                return self.check_grpc_status(None).map(|()| None);
             }
             if let Some(message) = self.take_message()? {
                 return Ok(Some(message));
@@ -235,7 +234,7 @@ impl Responses {
         let Some(stream) = &mut self.stream else { return Ok(false) };
         let Some(chunk) = stream.data().await.transpose()? else {
             let trailers = stream.trailers().await?;
-            self.outcome(trailers.as_ref())?;
+            self.check_grpc_status(trailers.as_ref())?;
             self.stream = None;
             return Ok(false);
         };
@@ -245,7 +244,7 @@ impl Responses {
         Ok(true)
     }
 
-    fn outcome(&self, trailers: Option<&HeaderMap>) -> Result<(), CallError> {
+    fn check_grpc_status(&self, trailers: Option<&HeaderMap>) -> Result<(), CallError> {
         // A response without a message may carry its status in the headers.
         let status = trailers.and_then(status).or_else(|| status(&self.head.headers));
         match (self.head.status.as_u16(), status) {

@@ -4,7 +4,6 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 use ureq::{Error, Timeout};
 
-/// Why an HTTP request has no complete response.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
     #[error("{operation} timed out after {limit:?}")]

@@ -30,7 +30,6 @@ impl<S: AsFd> Socket<S> {
         Self { received_max: bytes as u64, ..self }
     }
 
-    /// Adds the number of received bytes to `received`.
     pub fn with_counter(self, received: Rc<Cell<u64>>) -> Self {
         Self { received, ..self }
     }

@@ -50,7 +50,6 @@ impl Trust {
         Self::new(certificates(content)?)
     }
 
-    /// Trusts the CAs of the system trust store.
     pub fn system() -> Result<Self, ConfigError> {
         Self::new(system_roots())
     }

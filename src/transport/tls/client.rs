@@ -10,7 +10,6 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// How strictly the server's certificate is verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VerifyMode {
     /// The certificate must chain to a trusted CA. The host name is not checked.
@@ -19,7 +18,6 @@ pub enum VerifyMode {
     Full,
 }
 
-/// Encrypts without verifying the server's certificate.
 pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
     config(None)
 }

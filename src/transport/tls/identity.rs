@@ -96,7 +96,7 @@ fn with_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyD
 }
 
 /// Repairs copy-and-paste damage to PEM text that Java tolerates: indentation and joined sections.
-fn normalized(pem: &[u8]) -> String {
+fn normalize_pem(pem: &[u8]) -> String {
     let text = String::from_utf8_lossy(pem).replace("-----BEGIN", "\n-----BEGIN");
     let text = text.replace("-----END", "\n-----END").replace("X509 CERTIFICATE", "CERTIFICATE");
     text.split(['\n', '\r']).map(str::trim).collect::<Vec<_>>().join("\n")
@@ -105,7 +105,7 @@ fn normalized(pem: &[u8]) -> String {
 /// Parses all certificates of a PEM file, or the single certificate of a DER file.
 pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let parsed: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(normalized(bytes).as_bytes()).collect();
+        CertificateDer::pem_slice_iter(normalize_pem(bytes).as_bytes()).collect();
     match parsed.map_err(|error| ConfigError::DamagedCertificate(error.into()))? {
         parsed if !parsed.is_empty() => Ok(parsed),
         _ if bytes.first() == Some(&DER_FIRST_BYTE) => {
@@ -151,7 +151,7 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, C
             Err(_) => decrypt_key(bytes, password),
         };
     }
-    let text = normalized(bytes);
+    let text = normalize_pem(bytes);
     if text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(ConfigError::LegacyKey);
     }

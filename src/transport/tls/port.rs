@@ -9,7 +9,6 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Port {
     config: ArcSwap<ServerConfig>,
-    /// Whether clients without TLS are served as well.
     pub allow_plaintext: bool,
     pub handshakes: HandshakeStats,
 }

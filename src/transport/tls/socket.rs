@@ -35,7 +35,6 @@ impl Socket {
         Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: Stage::New })
     }
 
-    /// True if output is buffered and not yet written to the socket.
     pub fn has_unsent(&self) -> bool {
         self.stream.conn.wants_write()
     }

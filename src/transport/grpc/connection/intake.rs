@@ -59,7 +59,6 @@ impl Rejection {
 }
 
 impl Connection {
-    /// Handles a part of a request body.
     pub(super) fn feed(
         &mut self,
         stream: u32,

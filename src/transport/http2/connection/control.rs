@@ -3,7 +3,7 @@
 use super::*;
 
 /// The stream that a priority depends on.
-pub(super) fn dependency(priority: &[u8; 5]) -> u32 {
+pub(super) fn stream_dependency(priority: &[u8; 5]) -> u32 {
     u32::from_be_bytes([priority[0], priority[1], priority[2], priority[3]]) & 0x7fff_ffff
 }
 
@@ -146,7 +146,7 @@ impl<C: Default> Connection<C> {
         let Ok(priority) = <[u8; 5]>::try_from(payload) else {
             return self.reset_on_error(frame.stream, ErrorCode::FrameSize, core, out);
         };
-        if dependency(&priority) == frame.stream {
+        if stream_dependency(&priority) == frame.stream {
             return self.reset_on_error(frame.stream, ErrorCode::Protocol, core, out);
         }
         Ok(None)

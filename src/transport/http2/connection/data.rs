@@ -35,7 +35,7 @@ impl<C: Default> Connection<C> {
                 | if end { DATA_END } else { 0 },
         };
         let Some(stream) = self.streams.get_mut(id) else {
-            return self.late_data(id, core).map(|()| None);
+            return self.on_closed_stream_data(id, core).map(|()| None);
         };
         if stream.has_flag(REMOTE_CLOSED) {
             self.data.flags |= DATA_DISCARD;
@@ -52,7 +52,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// Discards DATA for a closed stream; a connection error if the peer itself had ended it.
-    fn late_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
+    fn on_closed_stream_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         if self.closed_streams.find(id) == ClosedBy::Peer {
             return Err(Reason::StreamClosed);
         }

@@ -26,7 +26,7 @@ impl<C: Default> Connection<C> {
         let mut depends_on_itself = false;
         if frame.has(frame::PRIORITY_FLAG) {
             let priority = block.first_chunk::<5>().ok_or(Reason::FrameSize)?;
-            depends_on_itself = control::dependency(priority) == id;
+            depends_on_itself = control::stream_dependency(priority) == id;
             block = &block[5..];
         }
         let end = frame.has(frame::END_STREAM);
@@ -86,7 +86,7 @@ impl<C: Default> Connection<C> {
             return self.on_trailers(id, end, core, out);
         }
         if id <= self.last_stream {
-            return self.late_head(id, core).map(|()| None);
+            return self.on_closed_stream_headers(id, core).map(|()| None);
         }
         self.last_stream = id;
         self.check_unread(out)?;
@@ -192,7 +192,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// Handles a header block for a closed stream.
-    fn late_head(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
+    fn on_closed_stream_headers(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         match self.closed_streams.find(id) {
             ClosedBy::Peer => Err(Reason::StreamClosed),
             ClosedBy::Unknown => Err(Reason::Protocol),

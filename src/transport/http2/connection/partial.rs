@@ -2,7 +2,6 @@
 
 use super::*;
 
-/// The buffers of an incomplete frame or header block.
 #[derive(Default)]
 pub(super) struct PartialInput {
     pub frame: Vec<u8>,

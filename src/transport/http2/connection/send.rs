@@ -19,7 +19,6 @@ const TRAILERS_BYTES: usize = 64;
 /// The parts of a message, in order. Only `shared` may be large: it is not copied while pending.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Body<'a> {
-    /// The length prefix.
     pub prefix: &'a [u8],
     /// Precedes the shared part.
     pub head: &'a [u8],
@@ -206,7 +205,7 @@ impl<C: Default> Connection<C> {
                 }
             }
         }
-        self.update_stuck(core.now_ms);
+        self.update_blocked_since(core.now_ms);
     }
 
     /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
@@ -260,12 +259,11 @@ impl<C: Default> Connection<C> {
         true
     }
 
-    /// Drops the pending output of a stream that has ended.
     pub(super) fn discard_pending(&mut self, stream: &mut Stream<C>, core: &mut Core) {
         let Some(pending) = stream.pending.take() else { return };
         self.pending_bytes -= pending.bytes as u32;
         pending.chunks.into_iter().for_each(|chunk| core.pending.release(chunk));
-        self.update_stuck(core.now_ms);
+        self.update_blocked_since(core.now_ms);
     }
 
     /// Sets the number of unsent bytes besides those in `out`, and sends pending output if there is
@@ -283,10 +281,10 @@ impl<C: Default> Connection<C> {
         if self.pending_bytes > 0 {
             self.flush_pending(core, out);
         }
-        self.update_stuck(core.now_ms);
+        self.update_blocked_since(core.now_ms);
     }
 
-    fn update_stuck(&mut self, now_ms: u32) {
+    fn update_blocked_since(&mut self, now_ms: u32) {
         let stuck = self.pending_bytes > 0 || self.backlog > 0;
         if !stuck {
             self.flags &= !OUTPUT_BLOCKED;

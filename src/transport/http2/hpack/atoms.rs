@@ -10,14 +10,13 @@ use ahash::RandomState;
 
 use super::fields::{FieldKind, classify};
 
-/// The id of an atom on this core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AtomId(pub(super) u32);
 
 const NONE: u32 = u32::MAX;
 /// Reference count of a slot on the free list.
 const FREE: u32 = u32::MAX;
-/// Ids use 31 bits; dynamic tables use the last one.
+/// Atom IDs have 31 bits, because dynamic tables use the highest bit as a flag.
 const ATOMS_MAX: usize = (1 << 31) - 1;
 /// Buckets of an empty table. Doubled when there are as many atoms as buckets.
 const BUCKETS_MIN: usize = 64;

@@ -21,7 +21,7 @@ pub enum Block<'a> {
     Plain(&'a [u8]),
 }
 
-/// One preset in all its encodings.
+/// A predefined header block, in each of its HPACK encodings.
 pub struct Preset {
     /// Encoding that does not use the dynamic table.
     plain: Vec<u8>,

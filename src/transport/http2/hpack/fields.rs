@@ -220,12 +220,10 @@ impl Head {
         if self.malformed || pseudo { Err(HeadError::Malformed) } else { Ok(()) }
     }
 
-    /// The method; empty if there is none.
     pub fn method<'a>(&'a self, atoms: &'a Atoms) -> &'a [u8] {
         self.method.map_or(&[], |source| self.resolve(source, atoms).1)
     }
 
-    /// The path; empty if there is none.
     pub fn path<'a>(&'a self, atoms: &'a Atoms) -> &'a [u8] {
         self.path.map_or(&[], |source| self.resolve(source, atoms).1)
     }

@@ -9,7 +9,7 @@ pub const NAME: &[u8] = b"grpc-timeout";
 const DIGITS_MAX: usize = 8;
 const UNITS: &[u8; 6] = b"HMSmun";
 
-/// A packed value: number and unit. Less than 2^30.
+/// A `grpc-timeout` value with its number and unit packed into 30 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PackedTimeout(pub u32);
 

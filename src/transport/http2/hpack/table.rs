@@ -9,7 +9,6 @@ pub const ENTRY_OVERHEAD_BYTES: usize = 32;
 /// The initial size of every decoder's table (RFC 9113, 6.5.2).
 pub const TABLE_BYTES_INITIAL: u16 = 4_096;
 
-/// Marks a packed entry.
 const PACKED: u32 = 1 << 31;
 
 /// The stored form of an entry: an atom's id, or a packed value.

@@ -23,7 +23,6 @@ fn socket_pair() -> [Socket<UnixStream>; 2] {
     })
 }
 
-/// Responds to each call with its request message.
 async fn echo(stream: impl AsyncRead + AsyncWrite + Unpin, streams_max: u32) {
     let mut builder = h2::server::Builder::new();
     builder.max_concurrent_streams(streams_max).data_frame_budget(1 << 20);
