@@ -69,7 +69,7 @@ fn split_number(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The leading section numbers of a text, such as ` 4, 6.2 and 8 to 10`.
-fn numbers(text: &str) -> Vec<&str> {
+fn section_numbers(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut next = text.strip_prefix(' ').and_then(split_number);
     while let Some((current, rest)) = next {
@@ -171,13 +171,15 @@ fn find_page<'p>(
     let at = |path: &Path| pages.get(path);
     let is_document = |path: &&&Path| path.starts_with(DOCS_DIR) && path.ends_with(name);
     let in_docs = || pages.keys().find(is_document).and_then(|path| pages.get(path));
-    let numbered = at(&Path::new(WIRE_DIR).join(name)).filter(|_| !numbers(rest).is_empty());
+    let numbered =
+        at(&Path::new(WIRE_DIR).join(name)).filter(|_| !section_numbers(rest).is_empty());
     numbered.or_else(|| at(&sibling)).or_else(|| at(Path::new(name))).or_else(in_docs)
 }
 
 /// Returns the sections and the heading cited in `rest` that do not exist in the page.
 fn missing_sections(page: &Page, rest: &str) -> Vec<String> {
-    let sections = numbers(rest).into_iter().filter(|number| !page.numbers.contains(*number));
+    let sections =
+        section_numbers(rest).into_iter().filter(|number| !page.numbers.contains(*number));
     let heading = rest.strip_prefix(", \"").and_then(|rest| rest.split_once('"'));
     let heading = heading.filter(|(heading, _)| !page.headings.contains(*heading));
     let heading = heading.map(|(heading, _)| format!("\"{heading}\""));
@@ -205,7 +207,7 @@ fn cited_pages_and_sections_exist() {
             }
         }
         for (page, name, rest) in all {
-            count += numbers(rest).len();
+            count += section_numbers(rest).len();
             let missing = missing_sections(page, rest).into_iter();
             violations.extend(missing.map(|what| format!("{}: {name} {what}", path.display())));
         }

@@ -65,7 +65,7 @@ fn escape(text: &str) -> String {
     text.replace('|', "\\|").replace('*', "\\*").replace('<', "\\<")
 }
 
-fn row(key: &Key) -> String {
+fn render_row(key: &Key) -> String {
     let newer = NEWER.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
     let aliases: Vec<_> = key.aliases.iter().chain(newer).map(|name| format!("`{name}`")).collect();
     let mut description = escape(key.help);
@@ -81,7 +81,7 @@ fn row(key: &Key) -> String {
     )
 }
 
-fn page() -> String {
+fn render_page() -> String {
     let mut page = format!(
         "# Settings reference\n\n\
          Every key that has an effect. [Settings](operations.md#settings) describes files, \
@@ -91,14 +91,14 @@ fn page() -> String {
     for (title, _) in SECTIONS {
         page += &format!("\n## {title}\n\n");
         page += "| Key | Default | Description | Values |\n|---|---|---|---|\n";
-        page.extend(USED.iter().filter(|key| section(key) == *title).map(row));
+        page.extend(USED.iter().filter(|key| section(key) == *title).map(render_row));
     }
     page
 }
 
 #[test]
 fn the_settings_reference_is_current() {
-    let (path, page) = (root().join("docs/settings.md"), page());
+    let (path, page) = (root().join("docs/settings.md"), render_page());
     if std::env::var_os("NACRE_BLESS").is_some() {
         fs::write(&path, &page).expect("write docs/settings.md");
     }

@@ -43,14 +43,14 @@ impl Scenario {
         SHARED_IDS[self.random.below(SHARED_IDS.len() as u64) as usize]
     }
 
-    fn current(&self, id: &str) -> String {
+    fn current_content(&self, id: &str) -> String {
         self.read(Store::Node, id).expect("a shared config")
     }
 
     /// Reads a config for the writer's next step, and returns what it read in its previous one.
     fn swap_last_read(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
         let id = self.random_shared_id();
-        self.last_reads.insert(writer, (id, self.current(id)))
+        self.last_reads.insert(writer, (id, self.current_content(id)))
     }
 
     /// Randomly returns one of the writer's own configs, or `None`.
@@ -132,11 +132,11 @@ impl Scenario {
             return;
         }
         let (id, line) = (self.random_shared_id(), self.unique_line("gray"));
-        let base = self.current(id);
+        let base = self.current_content(id);
         let content = format!("{base}{line}\n");
         let form = [("content", &*content), ("grayVersion", "1.1.0"), ("grayRuleExp", "zone=a")];
         gray(self, "POST", id).form(&form).send_ok();
-        if self.current(id) == base {
+        if self.current_content(id) == base {
             self.last_reads.insert("gray", (id, content));
         } else {
             // The config changed before the gray release started, so discard the release.
@@ -193,7 +193,8 @@ impl Scenario {
             (self.random_shared_id(), self.unique_line("git"), self.pick_for_deletion("git"));
         for is_retry in [false, true] {
             if is_retry {
-                self.repository.extend(SHARED_IDS.map(|id| (id.to_owned(), self.current(id))));
+                self.repository
+                    .extend(SHARED_IDS.map(|id| (id.to_owned(), self.current_content(id))));
                 self.apply(&self.repository);
             }
             let mut files = self.repository.clone();

@@ -216,7 +216,7 @@ impl TestService {
             let end = End::Trailers(trailers);
             let is_open = match reply {
                 Reply::Message { bytes, compressed, is_last } => {
-                    let (prefix, bytes) = framed(bytes, compressed);
+                    let (prefix, bytes) = frame_message(bytes, compressed);
                     let body = Body { prefix: &prefix, tail: &bytes, ..Body::default() };
                     let end = if is_last { end } else { End::Open };
                     connection.send(stream, (head, &body, end), codec, out);
@@ -239,7 +239,7 @@ impl TestService {
 }
 
 /// Returns the gRPC length prefix and the message, gzipped if `compressed`.
-fn framed(bytes: Vec<u8>, compressed: bool) -> ([u8; 5], Vec<u8>) {
+fn frame_message(bytes: Vec<u8>, compressed: bool) -> ([u8; 5], Vec<u8>) {
     if !compressed {
         return (Prefix::write(bytes.len()), bytes);
     }
