@@ -7,6 +7,7 @@ use crate::config::change::{Change, ChangeAction, ChangeState, EventKind, Reason
 use crate::config::md5::Md5;
 use crate::sim::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const CONFIGS: [&str; 4] = ["p1", "p2", "p3", "free"];
 const USERS: [&str; 6] = ["ann", "bo", "cy", "oncall", "robot", ""];
@@ -206,7 +207,6 @@ fn change_invariants_hold_for_random_users_and_faults() {
     let seeds = std::env::var("NACRE_CHANGE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     let mut events = Vec::new();
     for seed in 0..seeds {
-        println!("seed {seed}");
         let mut world = World {
             random: Random::new(seed),
             replicas: Replicas::new(&CONFIGS, policy(2)),
@@ -216,7 +216,8 @@ fn change_invariants_hold_for_random_users_and_faults() {
             outdated: Vec::new(),
             now_ms: 0,
         };
-        (0..600).for_each(|_| world.run_step());
+        let run = AssertUnwindSafe(|| (0..600).for_each(|_| world.run_step()));
+        assert!(catch_unwind(run).is_ok(), "seed {seed}");
         events.extend(world.replicas.changes().into_iter().flat_map(|change| change.events));
     }
     for outcome in [
