@@ -114,7 +114,7 @@ pub async fn propose(
         _ => return Err(CallError::new(ErrorKind::Failed, Code::ServerError, "unexpected reply")),
     };
     let reason = match rejection.code {
-        Code::AccessDenied => ErrorKind::Forbidden,
+        Code::AccessDenied | Code::ApprovalRequired => ErrorKind::Forbidden,
         Code::ResourceNotFound => ErrorKind::NotFound,
         Code::ResourceConflict => ErrorKind::Conflict,
         Code::OverThreshold => return Err(over_limit(metrics, rejection.text.into_owned())),

@@ -1,6 +1,8 @@
 //! `nacre sharing`.
 
 use super::support::{assert_contains, start};
+use nacre_testkit::http::send_ok;
+use nacre_testkit::wait::until;
 
 #[test]
 fn linked_configs_reach_clients_but_are_not_pulled() {
@@ -23,6 +25,13 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     dev.ok("config pull out");
     assert!(dev.path("out/DEFAULT_GROUP/own.txt").exists());
     assert!(!dev.path("out/DEFAULT_GROUP/log.txt").exists());
+
+    let _watcher = dev.start("config watch log.txt", "");
+    until("the source lists its linked listener", || {
+        let target = "/nacos/v3/console/cs/config/delivery?groupName=DEFAULT_GROUP&dataId=log.txt";
+        send_ok(&server, "GET", target).data()["longPolls"] == 1
+    });
+    cli.fails(2, "namespace delete dev --force", "has exports or links");
 
     cli.ok("sharing export e --config * --to dev,public");
     cli.fails(2, "sharing export e --config * --to public", "dev/l");

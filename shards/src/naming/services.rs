@@ -256,16 +256,19 @@ impl Service {
         view
     }
 
+    pub fn view_metadata(&self) -> Option<ServiceMetadata> {
+        let explicit = self.entry()?.explicit.as_deref()?;
+        Some(ServiceMetadata { protect_threshold: explicit.settings.protect_threshold })
+    }
+
     fn build_view(&self, context: ViewContext<'_>, sources: Option<&Selection>) -> Arc<View> {
         let entry = self.entry();
-        let explicit = entry.and_then(|entry| entry.explicit.as_deref());
+        let inherited = || sources?.included().iter().find_map(|it| it.copy.as_ref()?.metadata);
         let frame = Frame {
             service: &self.key,
             revision: self.revision,
             cache_ms: context.cache_ms,
-            metadata: explicit.map(|explicit| ServiceMetadata {
-                protect_threshold: explicit.settings.protect_threshold,
-            }),
+            metadata: self.view_metadata().or_else(inherited),
             hasher: context.hasher,
         };
         if let Some(selection) = sources {

@@ -4,6 +4,7 @@
 
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
+use crate::naming::view::ServiceMetadata;
 use std::sync::Arc;
 
 /// A change copies the list of buckets and one bucket.
@@ -14,6 +15,7 @@ const BUCKETS: usize = 128;
 pub struct SourceCopy {
     pub key: ServiceKey,
     pub hosts: Box<[Host]>,
+    pub metadata: Option<ServiceMetadata>,
     /// The tick time before which the copy of a large service is not replaced.
     pub paced_until_ms: u64,
 }

@@ -100,7 +100,9 @@ pub fn check_ready(tables: &Tables) -> Result<(), CallError> {
 /// Maps an error from the replicated state to the kind of error that Nacos reports.
 pub fn to_call_error(rejection: crate::durable::answer::CommandRejection) -> CallError {
     let reason = match rejection.code {
-        Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist => ErrorKind::Invalid,
+        Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist | Code::IllegalNamespace => {
+            ErrorKind::Invalid
+        }
         Code::NamespaceNotExist => ErrorKind::NotFound,
         Code::ApprovalRequired | Code::AccessDenied => ErrorKind::Forbidden,
         // A conflict, and all other exceptions of Nacos' storage.

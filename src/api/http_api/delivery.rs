@@ -33,8 +33,8 @@ struct Delivery {
 /// The listeners of a config: `/v3/console/cs/config/delivery`.
 pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
-    let topic = Topic::Config(key);
-    let all = gather(api, &topic, |client| client.md5 == client.served).await?;
+    let topics: Vec<_> = api.tables.served_names(key).into_iter().map(Topic::Config).collect();
+    let all = gather(api, &topics, |client| client.md5 == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
     Ok(delivery_response(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
@@ -59,17 +59,19 @@ pub(super) async fn local_service_delivery(api: &Api, key: ServiceKey) -> Outcom
     };
     let revision = rows.first().map_or(0, |row| row.revision);
     Ok(delivery_response(
-        gather(api, &Topic::Service(key), |client| client.revision >= revision).await?,
+        gather(api, &[Topic::Service(key)], |client| client.revision >= revision).await?,
     ))
 }
 
 async fn gather(
     api: &Api,
-    topic: &Topic,
+    topics: &[Topic],
     has_newest: impl Fn(&SubscriberTrace) -> bool,
 ) -> Result<Delivery, CallError> {
     let mut all = Delivery::default();
-    for core in api.core_query.cores() {
+    for (core, topic) in
+        api.core_query.cores().flat_map(|core| topics.iter().map(move |it| (core, it)))
+    {
         let mut next = Some(0);
         while let Some(from) = next {
             let query = Inspection::SubscriberTrace { topic: topic.clone(), from };

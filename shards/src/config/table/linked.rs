@@ -93,6 +93,13 @@ impl Tables {
         names.into_iter().map(|name| ConfigKey::from_valid(config_name(name))).collect()
     }
 
+    /// A config's own name, and the linked names that are served from it.
+    pub fn served_names(&self, key: ConfigKey) -> Vec<ConfigKey> {
+        let mut names = self.readers_of(&self.sharing.rules(), key.name());
+        names.push(key);
+        names
+    }
+
     /// The configs of a namespace that have formal content in a source. Scans the sources' names.
     pub fn linked_configs(&self, rules: &Rules, namespace: &str) -> BTreeSet<ConfigKey> {
         let (names, mut found) = (self.names(), BTreeSet::new());

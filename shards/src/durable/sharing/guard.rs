@@ -59,6 +59,7 @@ impl Guard<'_> {
             Command::Sharing { request } => {
                 self.check_edit(&decode(request).map_err(|_| kind::unhandled())?)
             }
+            Command::DeleteNamespace { id } => self.check_deletion(id),
             Command::Change(change) => match change.request().operation {
                 ChangeOperation::SetPolicy { policy } => {
                     let links = self.rules.links_of(change.namespace());
@@ -68,6 +69,17 @@ impl Guard<'_> {
             },
             _ => Ok(()),
         }
+    }
+
+    /// A later namespace with the same ID would otherwise inherit the access.
+    fn check_deletion(&self, id: &str) -> Checked {
+        if self.rules.links_of(id).is_empty() && self.rules.exports_of(id).is_empty() {
+            return Ok(());
+        }
+        reject(
+            Code::IllegalNamespace,
+            format!("namespace {id} has exports or links: delete them first"),
+        )
     }
 
     fn check_edit(&self, EditRequest { if_revision, edit }: &EditRequest) -> Checked {

@@ -91,5 +91,10 @@ impl Exports {
 fn copy_of(now: Now, service: &Service) -> Arc<SourceCopy> {
     let hosts: Box<[_]> = service.hosts().map(|host| host.into_owned()).collect();
     let pause_ms = ((hosts.len() / CHANGE_PACE_INSTANCES) as u64).min(CHANGE_PACE_MS_MAX);
-    Arc::new(SourceCopy { key: service.key.clone(), hosts, paced_until_ms: now.tick_ms + pause_ms })
+    Arc::new(SourceCopy {
+        key: service.key.clone(),
+        hosts,
+        metadata: service.view_metadata(),
+        paced_until_ms: now.tick_ms + pause_ms,
+    })
 }

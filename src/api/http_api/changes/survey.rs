@@ -17,11 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// An address, the number of its listeners, and the number of those with the new content.
 type AddressRow = (String, u32, u32);
 
-/// A config's own name, and the linked names that are served from it.
-fn readers(api: &Api, key: ConfigKey) -> impl Iterator<Item = ConfigKey> + use<> {
-    api.tables.readers_of(&api.tables.sharing().rules(), key.name()).into_iter().chain([key])
-}
-
 /// This node's listeners of a change's staged configs, as a list of [`AddressRow`]s.
 pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Value, CallError> {
     let stored = api.tables.changes().get(namespace, id).cloned();
@@ -29,7 +24,7 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
     let (change, mut addresses) = (&stored.change, BTreeMap::<_, ListenerCounts>::new());
     for item in change.items.iter().filter(|item| item.is_staged()) {
         let key = ConfigKey::new(change.name(item))?;
-        for key in readers(api, key) {
+        for key in api.tables.served_names(key) {
             let entries = api.tables.candidates(key.name());
             let releases: Vec<_> = entries.iter().flat_map(|entry| entry.releases()).collect();
             let mut count = |ip, md5: String| {
@@ -79,7 +74,7 @@ pub async fn healthy_instances(
     api.info.readiness.check_lists()?;
     let mut namespaces = BTreeSet::from([change.namespace.clone()]);
     for item in change.items.iter().filter(|item| item.is_staged()) {
-        let keys = readers(api, ConfigKey::new(change.name(item))?);
+        let keys = api.tables.served_names(ConfigKey::new(change.name(item))?);
         for_each(keys, |key| _ = namespaces.insert(key.name().namespace.to_owned())).await;
     }
     let namespace = (namespaces.len() == 1).then(|| change.namespace.clone());

@@ -99,14 +99,17 @@ pub async fn local_listeners(
     api: &Api,
     filter: &ListenerQuery,
 ) -> Result<Map<String, Value>, CallError> {
-    let filter = match filter {
+    let filters = match filter {
         ListenerQuery::To((namespace, group, data_id)) => {
-            ListenerFilter::Config(ConfigKey::new(ConfigName { data_id, group, namespace })?)
+            let key = ConfigKey::new(ConfigName { data_id, group, namespace })?;
+            api.tables.served_names(key).into_iter().map(ListenerFilter::Config).collect()
         }
-        ListenerQuery::Client(ip) => ListenerFilter::Client(ip.as_str().into()),
+        ListenerQuery::Client(ip) => vec![ListenerFilter::Client(ip.as_str().into())],
     };
     let mut all = Map::new();
-    visit_listeners(api, &filter, &mut |name, md5| drop(all.insert(name, md5.into()))).await?;
+    for filter in filters {
+        visit_listeners(api, &filter, &mut |name, md5| drop(all.insert(name, md5.into()))).await?;
+    }
     Ok(all)
 }
 

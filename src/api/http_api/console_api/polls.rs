@@ -35,7 +35,10 @@ pub async fn local_receipts(
 ) -> Result<Value, CallError> {
     let config = ConfigKey::new(ConfigName { data_id, group, namespace })?;
     let mut all = Vec::new();
-    for core in api.core_query.cores() {
+    let names = api.tables.served_names(config);
+    for (core, config) in
+        api.core_query.cores().flat_map(|core| names.iter().map(move |it| (core, it)))
+    {
         let query = Inspection::PollReceipts { config: config.clone() };
         let InspectionReply::PollReceipts(receipts) = api.inspect(core, query).await? else {
             return Err(unexpected_reply());
