@@ -368,8 +368,8 @@ impl RowFilter {
 
 fn is_degraded(service: &Service) -> bool {
     let InstanceCounts { instances, healthy, .. } = service.counts();
-    let is_watched = !service.subscribed_cores.is_empty() || service.pollers.is_some();
-    if instances == 0 { is_watched } else { healthy < instances || !any_available(service) }
+    let is_missing = service.is_watched() && !service.has_active_source();
+    if instances == 0 { is_missing } else { healthy < instances || !any_available(service) }
 }
 
 fn any_available(service: &Service) -> bool {

@@ -118,10 +118,12 @@ pub struct Proxy {
 /// What the proxy does in one direction.
 #[derive(Default)]
 struct Rules {
-    /// The start of the next request to hold, and where to send its release handle.
-    hold: Mutex<Option<(&'static str, SyncSender<SyncSender<()>>)>>,
+    hold: Mutex<Option<HoldRule>>,
     replacements: Mutex<Replacements>,
 }
+
+/// The start of the next request to hold, and where to send its release handle.
+type HoldRule = (&'static str, SyncSender<SyncSender<()>>);
 
 /// Same-length byte replacements.
 type Replacements = &'static [(&'static [u8], &'static [u8])];

@@ -7,11 +7,6 @@ use std::borrow::{Borrow, Cow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Whether clients send requests to an instance.
-pub fn is_available(host: &Host) -> bool {
-    host.healthy() && host.enabled() && host.weight() > 0.0
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fallback {
     pub min_available: usize,
@@ -78,7 +73,7 @@ impl Selection {
         let Some(Fallback { min_available, .. }) = self.fallback else { return self.sources.len() };
         let mut addresses = BTreeSet::new();
         let mut suffices = |host: &Host| {
-            is_available(host)
+            host.is_available()
                 && (min_available == 1
                     || (addresses.insert((host.ip().to_owned(), host.port()))
                         && addresses.len() >= min_available))
@@ -115,7 +110,7 @@ impl Selection {
         if all.first().map(|first| first.0) != all.last().map(|last| last.0) {
             let mut best = BTreeMap::new();
             for &(source, host) in &all {
-                let rank = (!is_available(host), source);
+                let rank = (!host.is_available(), source);
                 let best = best.entry((host.port(), host.ip())).or_insert(rank);
                 *best = rank.min(*best);
             }

@@ -55,6 +55,7 @@ impl Store {
             exempt_users,
         };
         let request = ChangeRequest {
+            closed_bytes_max: 0,
             namespace: "dev".into(),
             at_ms: 1,
             actor: Actor::default(),

@@ -15,7 +15,7 @@ use nacre_shards::message::call::{Call, Case, Name, Page};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::fuzzy::Name as _;
 use nacre_shards::naming::host::{GroupedName, Host};
-use nacre_shards::naming::linked::{ServiceSources, is_available};
+use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::validate;
 use serde_json::{Value, json};
 
@@ -111,7 +111,7 @@ pub async fn service(api: &Api, input: &Input<'_>) -> JsonResult {
 
 fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Value {
     let ServiceSources { own, selection } = found;
-    let available = |hosts: &[Host]| hosts.iter().filter(|host| is_available(host)).count();
+    let available = |hosts: &[Host]| hosts.iter().filter(|host| host.is_available()).count();
     let (link, included) = (rules.link(Kind::Service, key.parts()), selection.included().len());
     let sources = selection.sources.iter().enumerate().map(|(at, source)| {
         json!({
