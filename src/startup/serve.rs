@@ -105,7 +105,6 @@ pub(super) async fn serve(
         if let Some(webhook) = &shared.webhook {
             replica.set_webhook(Arc::clone(webhook));
         }
-
         kubernetes.serve(replica, &peer_client, &shared.info.members)?;
     }
     reactor_state.started = Some(started.clone());
