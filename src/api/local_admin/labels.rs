@@ -31,6 +31,7 @@ pub fn table(name: &str) -> &str {
         "global" => "internal state record",
         "change" => "change or policy record",
         "apitoken" => "API token",
+        "sharing" => "export or link",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,
