@@ -453,8 +453,8 @@ impl Server {
         self.change_instance(Method::Delete, &pairs)
     }
 
-    /// Deregisters a mirror. Requires [`Server::checks_mirrors`]: any other server ignores the
-    /// condition, and would remove a client that has registered the address since.
+    /// Deregisters a mirror. A server without [`Server::checks_mirrors`] ignores the condition,
+    /// and would remove an HTTP client that has registered the address since.
     pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);

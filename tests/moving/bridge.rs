@@ -1,7 +1,7 @@
 //! `nacre bridge` between two servers that clients use.
 
 use crate::moving::process::{self, Bridge, Proxy};
-use crate::moving::support::{WAIT, get, output, until};
+use crate::moving::support::{WAIT, data, get, output, until};
 use nacre_client::{self as client, Client, Profile, ServiceName};
 use nacre_testkit::agent::send_signal;
 use nacre_testkit::server::{Server, free_port};
@@ -48,6 +48,25 @@ fn instances_are_mirrored_both_ways_until_removed() {
 fn instances_are_mirrored_both_ways_with_nacos_2_x() {
     let old = Server::start();
     check_instances_are_mirrored(&old, &Proxy::as_2_x(&old).address());
+}
+
+#[test]
+fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster() {
+    let (old, new) = (Server::start(), Server::start());
+    let (proxy, _before) = (Proxy::as_2_x(&old), publisher(&new, "s", 1));
+    let _bridge = Bridge::start(&proxy.address(), &new);
+    until("there is a mirror", || ports(&old, "s") == Some(vec![1]));
+    let removed = || {
+        let query = [("serviceName", "s"), ("clusterName", "nacre-bridge-removed")];
+        data(&old, "/v3/admin/ns/instance/list", &query)[0].clone()
+    };
+    let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
+    let _after = publisher(&old, "s", 1);
+    let handle = held.recv_timeout(WAIT).expect("the bridge's request");
+    // Nacos deletes the override in the cluster of the instance that this request removes.
+    until("the mirror has left the client's cluster", || removed()["enabled"] == false);
+    drop(handle);
+    until("only the client is left", || removed().is_null() && ports(&old, "s") == Some(vec![1]));
 }
 
 fn check_instances_are_mirrored(old: &Server, address: &str) {

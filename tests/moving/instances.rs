@@ -157,7 +157,7 @@ fn updating_a_copy_on_nacos_keeps_a_client_that_is_not_listed_yet() {
 }
 
 #[test]
-fn a_copy_on_nacos_is_never_deregistered() {
+fn a_copy_that_an_http_client_may_share_is_never_deregistered() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));

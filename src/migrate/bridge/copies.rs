@@ -7,7 +7,12 @@
 //! register at any time. So a copy is deregistered only where the server checks the mark in the
 //! same step. Elsewhere it gets no more heartbeats, and expires. If it does not, a client is
 //! sending heartbeats for it, and it counts as that client's registration.
+//!
+//! A gRPC client has its own entry, so the copy beside it can be removed on any server. The two
+//! share an override, which Nacos deletes a minute after either has gone, unless another
+//! registration follows at that address.
 
+use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey};
 use std::collections::{HashMap, HashSet};
 
@@ -27,6 +32,12 @@ const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
 
 /// A copy that is still healthy this long after the bridge's last heartbeat gets a client's.
 const EXPIRED_MS: u64 = 32_000;
+
+/// A copy that disappears this long after the bridge's last heartbeat may have expired.
+const MAY_EXPIRE_MS: u64 = 20_000;
+
+/// The cluster of a [`tombstone`].
+const TOMBSTONE_CLUSTER: &str = "nacre-bridge-removed";
 
 /// The metadata keys that the bridge adds to a copy.
 pub const BRIDGE_KEYS: [&str; 4] = [MARK, TTL_METADATA[0].0, TTL_METADATA[1].0, INTERVAL_KEY];
@@ -95,6 +106,11 @@ pub enum CopyStep {
     /// Sends a heartbeat for the copy of this instance.
     Heartbeat(Instance),
     Remove(Instance),
+    /// Removes a copy that is listed beside a gRPC client at its address, and keeps their override.
+    RemoveDuplicate(Instance),
+    /// Creates the copy of this instance again, because it may have expired beside a gRPC client.
+    /// That cancels the deletion of their override. The new copy is then removed as a duplicate.
+    Recreate(Instance),
     /// Removes [`BRIDGE_KEYS`] from the override of this instance. A console saves all metadata of
     /// an edited copy there, and the client that registers next would look like a copy.
     Unmark(Instance),
@@ -108,6 +124,8 @@ impl CopyStep {
         let (Self::Register { original: it, .. }
         | Self::Heartbeat(it)
         | Self::Remove(it)
+        | Self::RemoveDuplicate(it)
+        | Self::Recreate(it)
         | Self::Unmark(it)
         | Self::Inherit(it)) = self;
         it
@@ -132,6 +150,19 @@ pub fn original(copy: &Instance) -> Instance {
     let mut original = copy.clone();
     original.metadata.retain(|key, _| !BRIDGE_KEYS.contains(&key.as_str()));
     original
+}
+
+/// A disabled, unhealthy instance that replaces `duplicate` on Nacos. An HTTP registration is
+/// identified by IP and port, but an override also by cluster, so removing this one affects none.
+pub fn tombstone(duplicate: &Instance, side: &str) -> Instance {
+    let instance = Instance {
+        ip: duplicate.ip.clone(),
+        port: duplicate.port,
+        cluster: TOMBSTONE_CLUSTER.to_owned(),
+        ephemeral: true,
+        ..Instance::default()
+    };
+    copy(&instance, side, CopyForm::Full)
 }
 
 /// Whether weight and `enabled` are equal.
@@ -279,7 +310,14 @@ pub fn plan_steps<'a>(
             now_ms,
         ));
     }
-    for (address, found) in copies {
+    for client in listed.iter().filter(|it| it.ephemeral && !is_copy(it)) {
+        let address = client.key();
+        steps.extend(match copies.remove(&address) {
+            Some(found) => Some(CopyStep::RemoveDuplicate(found.clone())),
+            None => records.get(&address).and_then(|it| plan_recreation(it, now_ms)),
+        });
+    }
+    for (address, found) in copies.into_iter().filter(|(_, it)| it.cluster != TOMBSTONE_CLUSTER) {
         steps.extend(match records.get(&address) {
             Some(record) if record.phase != Phase::Live && !record.is_past_list_lag(now_ms) => None,
             Some(record) if record.phase != Phase::Removed => Some(CopyStep::Remove(found.clone())),
@@ -287,6 +325,19 @@ pub fn plan_steps<'a>(
         });
     }
     steps
+}
+
+/// Plans [`CopyStep::Recreate`] if a copy with an override may just have expired.
+fn plan_recreation(record: &CopyRecord, now_ms: u64) -> Option<CopyStep> {
+    let has_just_gone = record.phase == Phase::Removed && !record.is_past_list_lag(now_ms);
+    let Override { weight: Some(_), enabled: Some(_) } = record.copy.overridden else {
+        return None;
+    };
+    // A heartbeat creates only enabled instances. The override decides whether this one is served.
+    (has_just_gone && now_ms >= record.heartbeat_ms + MAY_EXPIRE_MS).then(|| {
+        let (overridden, original) = (Override::default(), original(&record.copy));
+        CopyStep::Recreate(Instance { healthy: true, enabled: true, overridden, ..original })
+    })
 }
 
 /// Plans the step that keeps the copy of one original up to date. An operator's edit of the copy is
@@ -357,7 +408,7 @@ pub fn record_step(
         *record = CopyRecord { accepted: previous, is_new, ..registered };
     }
     match step {
-        CopyStep::Register { .. } => {}
+        CopyStep::Register { .. } | CopyStep::RemoveDuplicate(_) | CopyStep::Recreate(_) => {}
         CopyStep::Heartbeat(_) => {
             (record.heartbeat_ms, record.copy.healthy, record.is_dormant) = (now_ms, true, false);
         }

@@ -552,6 +552,10 @@ fn execute(
         CopyStep::Remove(copy) => {
             target.call(|it| it.remove_mirror(name, &copy.key())).map(|()| None)
         }
+        CopyStep::RemoveDuplicate(copy) => {
+            target.call(|_| writer.remove_duplicate(copy)).map(|()| None)
+        }
+        CopyStep::Recreate(original) => target.call(|_| writer.recreate(original)),
         // On nacre, overrides were already copied while the client was registered there.
         CopyStep::Inherit(_) if target.side.is_nacre() => Ok(None),
         CopyStep::Inherit(copy) => origin

@@ -17,7 +17,7 @@ pub type Written = Result<Option<CopyForm>, HttpError>;
 
 impl CopyWriter<'_> {
     /// The form of the existing copy, if the server can tell it from a client's registration. Only
-    /// such a copy is ever deregistered.
+    /// such a copy, or a duplicate, is ever deregistered.
     pub fn checked_form(&self) -> Option<CopyForm> {
         self.record.map(CopyRecord::form).filter(|form| self.is_checked(*form))
     }
@@ -52,6 +52,32 @@ impl CopyWriter<'_> {
             }
         }
         self.target.register(self.service, &copy).map(|()| Some(form))
+    }
+
+    /// Removes a copy that is listed beside a gRPC client. On nacre 0.1 it is left to expire.
+    pub fn remove_duplicate(&self, copy: &Instance) -> Result<(), HttpError> {
+        if self.target.checks_mirrors {
+            return self.target.remove_mirror(self.service, &copy.key());
+        }
+        if self.target.is_nacre() {
+            return Ok(());
+        }
+        // An HTTP client may have replaced the copy since it was listed.
+        let interval = self.target.heartbeat_interval(self.service, &copy.key())?;
+        if interval.is_some_and(|ms| !copies::matches_interval(copy, ms)) {
+            return Ok(());
+        }
+        let tombstone = copies::tombstone(copy, self.side_name);
+        self.target.register(self.service, &tombstone)?;
+        self.target.remove_mirror(self.service, &tombstone.key())
+    }
+
+    /// Creates an expired copy on Nacos again, unless an HTTP client has the address.
+    pub fn recreate(&self, original: &Instance) -> Written {
+        let form = self.record.map(CopyRecord::form).filter(|_| !self.target.is_nacre());
+        let Some(form) = form else { return Ok(None) };
+        let copy = copies::copy(original, self.side_name, form);
+        Ok(self.target.create_mirror(self.service, &copy)?.then_some(form))
     }
 
     /// Keeps the copy of a healthy original alive.

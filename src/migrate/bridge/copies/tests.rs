@@ -1,5 +1,4 @@
 use super::*;
-use crate::provenance::Override;
 
 fn instance(port: u64) -> Instance {
     Instance {
@@ -38,7 +37,8 @@ fn round(
     observe(listed, records, 0, now_ms);
     let planned = plan_steps(originals.iter().copied(), listed, records, "new", now_ms);
     for step in &planned {
-        let form = matches!(step, CopyStep::Register { .. }).then_some(CopyForm::Full);
+        let form = matches!(step, CopyStep::Register { .. } | CopyStep::Recreate(_))
+            .then_some(CopyForm::Full);
         record_step(records, step.clone(), form, "new", now_ms);
     }
     planned
@@ -116,8 +116,25 @@ fn a_client_on_both_sides_has_no_copy() {
     let (one, records) = (instance(1), &mut Records::new());
     round(records, &[&one], &[], 0);
     let listed = [one.clone(), full_copy(&one)];
-    assert_eq!(round(records, &[&one], &listed, 1), [CopyStep::Remove(full_copy(&one))]);
-    assert_eq!(round(records, &[&one], &listed[..1], 2), []);
+    let removal = [CopyStep::RemoveDuplicate(full_copy(&one))];
+    assert_eq!(round(records, &[&one], &listed, 1), removal);
+    assert_eq!(round(records, &[&one], &listed, 2 * LIST_LAG_MS), removal, "the list lags");
+    let listed = [one.clone(), tombstone(&one, "new")];
+    assert_eq!(round(records, &[&one], &listed, 3 * LIST_LAG_MS), []);
+}
+
+#[test]
+fn a_copy_with_an_override_that_expires_beside_a_client_is_recreated_once() {
+    let offline = [Instance { enabled: false, ..instance(1) }];
+    let steps = |overridden, now_ms| {
+        let records = &mut Records::new();
+        round(records, &[&Instance { overridden, ..offline[0].clone() }], &[], 0);
+        [now_ms, 2 * now_ms].map(|ms| round(records, &[], &offline, ms)).concat()
+    };
+    let overridden = Override::from_instance(&offline[0]);
+    assert_eq!(steps(overridden, MAY_EXPIRE_MS), [CopyStep::Recreate(instance(1))]);
+    assert_eq!(steps(overridden, MAY_EXPIRE_MS - 1), [], "the copy was replaced or removed");
+    assert_eq!(steps(Override::default(), MAY_EXPIRE_MS), [], "the client has drained");
 }
 
 #[test]
