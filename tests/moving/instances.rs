@@ -226,6 +226,32 @@ fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
 }
 
 #[test]
+fn a_bridge_that_restarts_while_its_node_is_unready_maintains_the_mirrors() {
+    let (old, new) = (Server::start(), Server::start());
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    post(&new, INSTANCE_PATH, &instance_params("2", &[LONG_TTL]));
+    let proxy = Proxy::new(&old);
+    let bridge = Bridge::start(&proxy.address(), &new);
+    let has_copies = || is_copy(&instance(&new, 1)) && is_copy(&instance(&old, 2));
+    until("there are copies", has_copies);
+    drop(bridge);
+    // The node fails its readiness check, and its services cannot be listed.
+    proxy.replace_in_requests(&[
+        (b"/state/readiness", b"/state/not-ready"),
+        (b"/namespace/list", b"/namespace/fail"),
+    ]);
+    let bridge = Bridge::spawn(&proxy.address(), &new, &["--mode", "two-way"]);
+    until("the copy is adopted", || bridge.status()["old"]["instances"] == 1);
+    assert_eq!(bridge.status()["old"]["answers"], false);
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
+    delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
+    until("both copies are registered again", has_copies);
+    proxy.replace_in_requests(&[]);
+    until("the node is read again", || bridge.status()["old"]["answers"] == true);
+    assert!(has_copies());
+}
+
+#[test]
 fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {

@@ -77,6 +77,8 @@ struct ServerState<'a> {
     down_since_ms: Option<u64>,
     /// The server counts as down because it is not ready, but still accepts mirrors.
     is_write_only: bool,
+    /// The server has been read completely, so the copies of earlier runs are known.
+    has_adopted: bool,
 }
 
 /// The result of one sync round.
@@ -150,7 +152,6 @@ pub struct InstanceMirror<'a> {
     clock: Epoch,
     jobs: usize,
     is_read_only: bool,
-    has_adopted: bool,
     services: BTreeSet<ServiceName>,
     /// When both addresses were first found to lead to the same server.
     same_since_ms: Option<u64>,
@@ -175,13 +176,13 @@ impl<'a> InstanceMirror<'a> {
             has_been_down: false,
             down_since_ms: None,
             is_write_only: false,
+            has_adopted: false,
         };
         Self {
             servers: sides.map(server),
             clock,
             jobs,
             is_read_only,
-            has_adopted: false,
             services: BTreeSet::new(),
             same_since_ms: None,
             connections_due_ms: 0,
@@ -197,15 +198,14 @@ impl<'a> InstanceMirror<'a> {
         has_one_id: bool,
         now_ms: u64,
     ) -> RoundReport {
-        for server in &mut self.servers {
+        for (server, names) in self.servers.iter_mut().zip(names) {
             let has_stayed_up = server.probe(now_ms);
-            server.try_recovery(has_stayed_up, now_ms);
+            if !names.is_listed {
+                server.mark_down(now_ms);
+            }
+            server.try_recovery(has_stayed_up, names.is_listed, now_ms);
         }
         self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
-        // Wait until both servers are listed, so the first round finds all earlier runs' copies.
-        if !names.iter().all(|it| it.is_listed) {
-            return self.base_report();
-        }
         let tracked = self
             .servers
             .iter()
@@ -222,9 +222,7 @@ impl<'a> InstanceMirror<'a> {
         for at in [0, 1] {
             self.add_overrides(at, &mut lists[at]);
         }
-        if !std::mem::replace(&mut self.has_adopted, true) {
-            self.adopt(&lists);
-        }
+        self.adopt(&lists);
         for at in [0, 1] {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
@@ -295,9 +293,13 @@ impl<'a> InstanceMirror<'a> {
         lines
     }
 
-    /// Takes over the copies that an earlier run of the bridge has made.
+    /// Takes over the copies that an earlier run has made, when a server is first read.
     fn adopt(&mut self, lists: &Lists) {
         for (to, from) in [(0, 1), (1, 0)] {
+            if self.servers[to].has_adopted {
+                continue;
+            }
+            self.servers[to].has_adopted = self.servers[to].down_since_ms.is_none();
             for (name, list) in &lists[to] {
                 for copy in list.iter().filter(|it| is_copy(it)) {
                     let key = copy.key();
@@ -310,16 +312,17 @@ impl<'a> InstanceMirror<'a> {
                         && other.is_some_and(is_copy)
                         && !has_client();
                     let records = self.servers[to].records.entry(name.clone()).or_default();
+                    if records.contains_key(&key) {
+                        continue;
+                    }
                     if is_claimed {
                         records.insert(key, CopyRecord::claimed(copy));
                         continue;
                     }
                     records.insert(key.clone(), CopyRecord::adopted(copy, other));
                     let originals = self.servers[from].originals.entry(name.clone()).or_default();
-                    originals.insert(
-                        key,
-                        ListedInstance { instance: copies::original(copy), at_ms: None },
-                    );
+                    let adopted = ListedInstance { instance: copies::original(copy), at_ms: None };
+                    originals.entry(key).or_insert(adopted);
                 }
             }
         }
@@ -598,11 +601,11 @@ impl ServerState<'_> {
         has_stayed_up
     }
 
-    /// Marks an unreachable server as up if it is ready again.
-    fn try_recovery(&mut self, has_stayed_up: bool, now_ms: u64) {
+    /// Marks an unreachable server as up if it is ready again, and its services have been listed.
+    fn try_recovery(&mut self, has_stayed_up: bool, is_listed: bool, now_ms: u64) {
         let Some(down_since_ms) = self.down_since_ms else { return };
         let responds = has_stayed_up && self.side.http.responds_within(RECOVERY_TIMEOUT);
-        let is_ready = responds && self.side.is_ready();
+        let is_ready = responds && is_listed && self.side.is_ready();
         self.is_write_only = responds && !is_ready && self.side.checks_mirrors;
         if is_ready {
             (self.down_since_ms, self.since_ms) = (None, now_ms);
