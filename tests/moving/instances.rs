@@ -157,7 +157,7 @@ fn updating_a_copy_on_nacos_keeps_a_client_that_is_not_listed_yet() {
 }
 
 #[test]
-fn a_copy_on_nacos_is_never_deregistered() {
+fn a_copy_that_an_http_client_may_share_is_never_deregistered() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
@@ -223,6 +223,32 @@ fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
     bridge.kill();
     let (text, exit) = import(&proxy.address(), &new, &[]);
     assert!(exit == 2 && text.contains("is not ready"), "{exit}: {text}");
+}
+
+#[test]
+fn a_bridge_that_restarts_while_its_node_is_unready_maintains_the_mirrors() {
+    let (old, new) = (Server::start(), Server::start());
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    post(&new, INSTANCE_PATH, &instance_params("2", &[LONG_TTL]));
+    let proxy = Proxy::new(&old);
+    let bridge = Bridge::start(&proxy.address(), &new);
+    let has_copies = || is_copy(&instance(&new, 1)) && is_copy(&instance(&old, 2));
+    until("there are copies", has_copies);
+    drop(bridge);
+    // The node fails its readiness check, and its services cannot be listed.
+    proxy.replace_in_requests(&[
+        (b"/state/readiness", b"/state/not-ready"),
+        (b"/namespace/list", b"/namespace/fail"),
+    ]);
+    let bridge = Bridge::spawn(&proxy.address(), &new, &["--mode", "two-way"]);
+    until("the copy is adopted", || bridge.status()["old"]["instances"] == 1);
+    assert_eq!(bridge.status()["old"]["answers"], false);
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
+    delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
+    until("both copies are registered again", has_copies);
+    proxy.replace_in_requests(&[]);
+    until("the node is read again", || bridge.status()["old"]["answers"] == true);
+    assert!(has_copies());
 }
 
 #[test]
