@@ -169,6 +169,7 @@ fn spawn_background_tasks(
     core: usize,
     core_waker: Arc<CoreWaker>,
 ) {
+    static DRAIN_LOGGED: std::sync::OnceLock<()> = std::sync::OnceLock::new();
     let metrics = shared.metrics.core(core);
     let deadlines = server.clone();
     executor::spawn(async move { deadlines.enforce_deadlines().await }).detach();
@@ -182,7 +183,8 @@ fn spawn_background_tasks(
             readiness.set(State::Stopping);
             let clients = node.connections();
             core_waker.wake();
-            if core == 0 && clients > 0 && stop.phase() == Phase::Drain {
+            // Any core may log this, because one without clients can exit before its task runs.
+            if clients > 0 && stop.phase() == Phase::Drain && DRAIN_LOGGED.set(()).is_ok() {
                 tracing::info!(
                     target: "nacre::start",
                     clients,

@@ -103,7 +103,7 @@ fn takes_content(row: &Route, method: &str) -> bool {
         "/nacre/review",
     ];
     let is_config = paths.iter().any(|path| row.path.ends_with(path));
-    method == "POST" && is_config
+    method == "POST" && is_config || method != "GET" && row.path.ends_with("/cs/change")
 }
 
 /// Sends each bad body, with a valid query, to each route. Returns the wrongly accepted requests.
@@ -163,7 +163,7 @@ fn oversized_bodies_are_rejected_on_config_routes() {
     content.resize(content.len() + LARGE_BYTES, b'x');
     for row in rows().iter().filter(|row| takes_content(row, methods(row.verb)[0])) {
         // These routes have no form field `content`.
-        if row.path.ends_with("/import") || row.path.ends_with("/batch") {
+        if ["/import", "/batch", "/change"].iter().any(|end| row.path.ends_with(end)) {
             continue;
         }
         // The review route diffs texts, so its size limit is lower.

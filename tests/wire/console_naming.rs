@@ -275,6 +275,7 @@ fn users_can_query_their_own_permissions() {
     };
     let read = json!({
         "namespace": "prod", "name": "prod", "services": "r", "configs": "r", "ai": "r", "some": [],
+        "protected": false,
     });
     let (_, profile) = me(&reader, "");
     assert_eq!(

@@ -487,7 +487,7 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     let wait_for_endpoint = |stream: &mut Stream<DiscoveryResponse>| loop {
         let response = stream.next();
         if has_endpoint(&response) {
-            break;
+            break response;
         }
         stream.ack(&response, &[]);
     };
@@ -499,7 +499,11 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     send("PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PUBLIC");
     wait_for_endpoint(&mut anonymous);
 
-    let name = clusters(&open(&[]).next()).into_iter().find(|it| it.contains("|81|")).unwrap();
+    // A new stream may be on a core that has not seen the change yet.
+    let name = clusters(&wait_for_endpoint(&mut open(&[])))
+        .into_iter()
+        .find(|it| it.contains("|81|"))
+        .unwrap();
     let open_endpoints = |credentials: &[(&str, &str)]| {
         let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(ENDPOINTS, &[&name]);

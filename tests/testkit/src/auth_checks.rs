@@ -123,6 +123,8 @@ impl Node {
                 send(&mut call, &config::GetConfigRequest { key });
             }
             "SaveChange" | "GetChange" | "ListChanges" | "ActOnChange" => {
+                // These requests name no group, so another group stands for another namespace.
+                let namespace = if group == "g" { namespace } else { group };
                 send(&mut call, &config::ListChangesRequest { namespace, open_only: false });
             }
             "WatchEvents" => send(&mut call, &events::WatchEventsRequest::default()),
