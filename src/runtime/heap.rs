@@ -35,6 +35,7 @@ pub enum RequestError {
 const REQUEST_COPIES: usize = 3;
 
 static ALLOCATED: AtomicIsize = AtomicIsize::new(0);
+static RESERVED: AtomicU64 = AtomicU64::new(0);
 static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
@@ -96,8 +97,13 @@ pub fn report_in_steps() {
 }
 
 /// Bytes of all live allocations; 0 unless the global allocator is [`CountingAllocator`].
-pub fn allocated() -> u64 {
+fn live_bytes() -> u64 {
     ALLOCATED.load(Relaxed).try_into().unwrap_or(0)
+}
+
+/// Bytes of all live allocations and reservations.
+pub fn allocated() -> u64 {
+    live_bytes() + RESERVED.load(Relaxed)
 }
 
 /// Sets the heap size from which buffers are rejected.
@@ -116,12 +122,12 @@ pub fn limit() -> u64 {
 
 /// Bytes that count as allocated until dropped, so two threads cannot reserve the same memory.
 #[derive(Debug)]
-pub struct Reservation(isize);
+pub struct Reservation(u64);
 
 impl Drop for Reservation {
     fn drop(&mut self) {
         if self.0 > 0 {
-            ALLOCATED.fetch_sub(self.0, Relaxed);
+            RESERVED.fetch_sub(self.0, Relaxed);
         }
     }
 }
@@ -131,8 +137,10 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     if bytes <= UNCHECKED_BYTES {
         return Some(Reservation(0));
     }
-    ALLOCATED.fetch_add(bytes as isize, Relaxed);
-    Some(Reservation(bytes as isize)).filter(|_| admit(0))
+    let (bytes, free) = (bytes as u64, limit().saturating_sub(live_bytes()));
+    let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= free);
+    let is_reserved = RESERVED.fetch_update(Relaxed, Relaxed, add).is_ok();
+    record_admission(is_reserved).then(|| Reservation(bytes))
 }
 
 /// Reserves memory for `copies` copies of a stored value. A small value is always admitted.
@@ -158,10 +166,11 @@ pub fn admit_request(buffered: usize, request: usize) -> bool {
 }
 
 /// Returns true if a connection may keep a send backlog of `bytes`. A rejection closes the
-/// connection, so the threshold is 1/16 above the limit.
+/// connection, so the threshold is 1/16 above the limit, and reservations do not count: one that is
+/// being used is also part of the live bytes.
 pub fn admit_backlog(bytes: usize) -> bool {
     let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
-    bytes <= UNCHECKED_BYTES || record_admission(allocated() <= limit())
+    bytes <= UNCHECKED_BYTES || record_admission(live_bytes() <= limit())
 }
 
 pub fn rejections() -> u64 {
