@@ -136,6 +136,11 @@ impl Mount {
     pub fn repair_disk(&self) {
         // Retry: an io_uring briefly outlives its process and keeps the admin socket open.
         until("nobody uses the disk", || run(Command::new("umount").arg(self.data())).is_ok());
+        // A mount namespace that another test has created meanwhile keeps the broken file system
+        // mounted, and the same image file would be attached to it again.
+        let copy = self.data().with_file_name("copy");
+        fs::copy(image(&self.data()), &copy).expect("copy an image");
+        fs::rename(copy, image(&self.data())).expect("replace an image");
         // Exit code 1: errors were found and corrected, as expected.
         let checked = Command::new("e2fsck").arg("-fp").arg(image(&self.data())).output();
         let checked = checked.expect("run e2fsck");

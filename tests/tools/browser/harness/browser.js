@@ -76,6 +76,12 @@ function checks(page) {
     async checkAccessibility(schemes = ["light", "dark"]) {
       if (!(await page.evaluate(() => "axe" in window))) {
         await page.evaluate(readFileSync(require.resolve("axe-core/axe.min.js"), "utf8"));
+        // A live table can start to reload at any time, and is dimmed until it has.
+        await page.evaluate(() => {
+          const sheet = new CSSStyleSheet();
+          sheet.replaceSync(".async .table { opacity: 1 !important }");
+          document.adoptedStyleSheets.push(sheet);
+        });
       }
       for (const [index, colorScheme] of schemes.entries()) {
         await page.emulateMedia({ colorScheme });
