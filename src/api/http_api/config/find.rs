@@ -216,6 +216,7 @@ impl Search {
         let text = content[line..].lines().next().unwrap_or_default().chars();
         let snippet = text.skip(column.saturating_sub(CHARS_BEFORE_MATCH)).take(SNIPPET_CHARS);
         row["text"] = snippet.collect::<String>().into();
+        row["bytes"] = content.len().into();
         row["places"] = (1 + hits.count()).into();
         Some(row)
     }

@@ -1007,6 +1007,8 @@ db:
   secret: \${plain}
 {"apiKey":"s3cret\\"s3cret","user":"plain"}
 <password>s3cret</password><p name="pwd" value="s3cret"/>plain
+{"credentials":{"a":{"b":"s3cret}"},"c":["s3cret"]},"user":"plain"}
+db.password s3cret
 oss.access-key=s3cret\\
 s3cret
 private-key: |
@@ -1059,6 +1061,12 @@ async function secrets({
     await see("Show secrets");
     await isMasked(page.locator("main"));
   }
+
+  // The key of a secret is not part of its excerpt.
+  await publish("nested", "credentials:\n  replica: s3cret\n");
+  await open("#/find?text=replica&contents=true");
+  await page.locator("code").getByText("replica:").waitFor();
+  await isMasked(page.locator("main"));
 }
 
 async function misleadingUrls({ page, server, open, see, click, publish, listed, edit }) {

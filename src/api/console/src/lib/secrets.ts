@@ -35,6 +35,8 @@ const DELIMITED =
 const URL_PARAMETER = /([^\s&;"'<]*)/dy;
 const JSON_SCALAR = /([^,{}\r\n]*)/dy;
 const REST_OF_LINE = /((?:.*\\\r?\n)*.*)/dy;
+/** In a properties file, whitespace alone can separate the key from its value. */
+const SPACED_PROPERTY = /(?<=^[ \t]{0,64}[\w.[\]-]{1,256})[ \t]+((?:.*\\\r?\n)*.*)/dmy;
 const NEXT_LINE = /\s*[\r\n](.+)/dy;
 
 /** Limits the search for the start of a line, because a minified file has only one. */
@@ -68,9 +70,23 @@ function withNestedLines(text: string, keyAt: number, value: Range): Range[] {
   return ranges;
 }
 
+/** The inside of the JSON object or array at `start`, or all that follows if it is not closed. */
+function nestedValue(text: string, start: number): Range {
+  const tokens = /"[^"\\\r\n]*(?:\\.[^"\\\r\n]*)*"|([[{])|([\]}])/g;
+  tokens.lastIndex = start;
+  let depth = 0;
+  for (const { 1: open, 2: close, index } of text.matchAll(tokens)) {
+    if (open) depth++;
+    if (close && --depth === 0) return [start + 1, index];
+  }
+  return [start + 1, text.length];
+}
+
 function valuesOfKey(text: string, [keyAt, keyEnd]: Range): (Range | undefined)[] {
   const start = matchAt(SEPARATOR, text, keyEnd)?.[1];
-  if (start === undefined) return [matchAt(XML_VALUE, text, keyEnd)];
+  if (start === undefined)
+    return [matchAt(XML_VALUE, text, keyEnd) ?? matchAt(SPACED_PROPERTY, text, keyEnd)];
+  if (text[keyEnd] === '"' && /[[{]/.test(text[start] ?? "")) return [nestedValue(text, start)];
   const delimited = matchAt(DELIMITED, text, start);
   if (delimited) return [delimited];
   if (text[keyEnd] === '"') return [matchAt(JSON_SCALAR, text, start)];

@@ -1,7 +1,10 @@
 import type { ComponentChildren, InputHTMLAttributes, TextareaHTMLAttributes } from "preact";
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import Search from "~icons/search";
+import { findSecrets, secretsRevealed } from "@/lib/secrets";
+import { useStore } from "@/lib/store";
 import { classes } from "./classes";
+import { SecretsToggle } from "./secrets";
 
 const DEBOUNCE_MS = 200;
 
@@ -56,6 +59,9 @@ export function Field({
 
 type Native<T> = Omit<T, keyof ValueProps | "role">;
 
+/** A control that contains a secret is masked as a whole, unless it has the focus. */
+const useMasked = (value: string) => !useStore(secretsRevealed) && findSecrets(value).length > 0;
+
 export function TextField({
   label,
   hint,
@@ -65,12 +71,14 @@ export function TextField({
   onChange,
   ...native
 }: ValueProps & Native<InputHTMLAttributes<HTMLInputElement>>) {
+  const isMasked = useMasked(native.value);
   return (
     <Field {...{ label, hint, error, inline }}>
       {(attributes) => (
         <input
           autocomplete="off"
           spellcheck={false}
+          data-masked={isMasked}
           {...(native as object)}
           {...attributes}
           class={classes("input", mono && "mono")}
@@ -90,17 +98,22 @@ export function TextAreaField({
   onChange,
   ...native
 }: ValueProps & Native<TextareaHTMLAttributes<HTMLTextAreaElement>>) {
+  const isMasked = useMasked(native.value);
   return (
     <Field {...{ label, hint, error, inline }}>
       {(attributes) => (
-        <textarea
-          rows={3}
-          spellcheck={false}
-          {...native}
-          {...attributes}
-          class={classes("input", mono && "mono")}
-          onInput={(event) => onChange(event.currentTarget.value)}
-        />
+        <>
+          <textarea
+            rows={3}
+            data-masked={isMasked}
+            spellcheck={false}
+            {...native}
+            {...attributes}
+            class={classes("input", mono && "mono")}
+            onInput={(event) => onChange(event.currentTarget.value)}
+          />
+          <SecretsToggle text={native.value} />
+        </>
       )}
     </Field>
   );

@@ -13,7 +13,6 @@ import {
   Empty,
   ErrorAlert,
   Loading,
-  Masked,
   Name,
   NoResults,
   Page,
@@ -23,6 +22,7 @@ import {
   Tabs,
   Toolbar,
 } from "@/ui";
+import { Excerpt } from "./Excerpt";
 import { type Found, configHit, find, findUrl, rankedHits } from "./find";
 import { t } from "./texts";
 
@@ -121,16 +121,12 @@ function ContentResults({ text }: { text: string }) {
             },
             {
               header: t.match,
-              cell: (match) => (
-                <code class="name">
-                  <Masked text={match.text} />
-                </code>
-              ),
+              cell: (match) => <Excerpt match={match} />,
             },
           ]}
         />
       )}
-      <SecretsToggle text={matches.map((match) => match.text).join("\n")} />
+      {matches.length > 0 && <SecretsToggle />}
       <div class="search-progress">
         <span class="grow">{found && t.searched(found.searched, found.total)}</span>
         {isSearching && (

@@ -5,7 +5,8 @@ export interface ConfigMatch {
   namespaceId: string;
   groupName: string;
   dataId: string;
-  /** These four only for a search in contents. */
+  /** The remaining fields only for a search in contents. */
+  bytes: number;
   line: number;
   column: number;
   places: number;
