@@ -60,7 +60,8 @@ use starts::*;
 
 on_both! {
     a_publish_is_written_as_nacos_writes_it
-    a_batch_is_one_transaction
+        a_batch_is_one_transaction
+    a_node_with_a_policy_does_not_start
     external_changes_arrive_within_a_second
     nodes_see_each_other_through_the_database
     ai_resources_are_written_on_nodes_that_lag

@@ -210,8 +210,12 @@ fn apply_change(
     let replaces = current.as_ref().map(|config| &*config.md5);
     let pollers = mode.wait.then(|| Pollers::read(session, &key, replaces)).transpose()?;
     let mut md5 = new.map(|(content, _)| content::md5(content));
-    if !mode.dry_run && old != new {
+    if old != new {
+        if new.is_none() {
+            api::warn_about_links(session, &key);
+        }
         match new {
+            _ if mode.dry_run => api::check_write(session, &key, new, replaces)?,
             Some((content, metadata)) => {
                 api::publish(session, &key, content, metadata, replaces, comment)?
             }

@@ -144,6 +144,9 @@ pub async fn open(
         Ok::<_, StoreError>(has_restored)
     });
     let Some(has_restored) = loaded.await.transpose()? else { return Ok(()) };
+    if database.is_some() {
+        group.with(check_database_compatibility)?;
+    }
     ensure_signing_key(replica, policy).await;
     if let (Some(database), Some(config)) = (database, &settings.database)
         && !database
@@ -156,6 +159,19 @@ pub async fn open(
     replica.tables.set_ready();
     executor::spawn(saved.run(has_restored, stop.clone())).detach();
     Ok(())
+}
+
+/// Rejects an external database if it would switch off approval policies or links.
+fn check_database_compatibility(replica: &Replica) -> Result<(), StoreError> {
+    let namespaces = Vec::from_iter(replica.state().namespaces_requiring_embedded_store());
+    if namespaces.is_empty() {
+        return Ok(());
+    }
+    Err(StoreError::Rejected(format!(
+        "approval policies and links require the embedded store; start without the external \
+         database, and delete those of these namespaces: {:.1000}",
+        namespaces.join(", ")
+    )))
 }
 
 /// If tokens are required and no signing key is configured, stores a random one in the replicated

@@ -17,6 +17,8 @@ fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
 
     edit("new\n");
     pipeline.fails(4, "config apply configs", "requires approval by policy production");
+    pipeline.fails(4, "config delete a --dry-run", "requires approval by policy production");
+    admin.fails(1, "policy set production -n prdo", "does not exist");
     pipeline.fails(2, "config apply configs --rollout 50%:1s,1:1s", "stages must grow");
     let apply = "config apply configs --rollout 100%:1s";
     let change = pipeline.json(&format!("{apply} --propose"));

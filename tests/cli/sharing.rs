@@ -26,6 +26,10 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     assert!(dev.path("out/DEFAULT_GROUP/own.txt").exists());
     assert!(!dev.path("out/DEFAULT_GROUP/log.txt").exists());
 
+    cli.fails(0, "config delete log.txt --dry-run", "as a source: 1");
+    dev.put("log.txt", "own");
+    dev.fails(0, "config delete log.txt", "receive the config of namespace public");
+
     let _watcher = dev.start("config watch log.txt", "");
     until("the source lists its linked listener", || {
         let target = "/nacos/v3/console/cs/config/delivery?groupName=DEFAULT_GROUP&dataId=log.txt";

@@ -1,8 +1,10 @@
-//! The atomic batch as one transaction.
+//! The atomic batch as one transaction, and the approval policies that a database cannot enforce.
 
 use crate::database::support::*;
+use nacre_testkit::auth_checks::Node;
 use nacre_testkit::database::Engine;
 use nacre_testkit::http::send_with;
+use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
 
 const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
@@ -45,4 +47,16 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     let (target, lines) = ("/nacos/v3/admin/cs/policy", "content-type: application/json\r\n");
     let policy = send_with(&node, "PUT", target, lines, br#"{"name":"p"}"#);
     assert!(policy.status == 400 && policy.text().contains("embedded store"), "{}", policy.text());
+}
+
+pub fn a_node_with_a_policy_does_not_start(engine: &mut Engine) {
+    let Node { mut server, admin, .. } = Node::start(&[]);
+    let lines = format!("content-type: application/json\r\naccessToken: {admin}\r\n");
+    let set = send_with(&server, "PUT", "/nacos/v3/admin/cs/policy", &lines, br#"{"name":"p"}"#);
+    assert_eq!(set.status, 200);
+    server.kill();
+    server.add_arguments(&engine.settings().iter().map(String::as_str).collect::<Vec<_>>());
+    server.respawn();
+    assert!(!server.wait_exit(WAIT).expect("an exit").success());
+    assert!(server.log().contains("delete those of these namespaces: public"));
 }

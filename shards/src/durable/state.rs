@@ -24,6 +24,7 @@ use crate::durable::namespace::Namespaces;
 use crate::durable::sharing::guard::Guard;
 use crate::durable::{Record, RecordError, Table, record};
 use nacre_proto::code::Code;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -72,7 +73,8 @@ impl ReplicatedState {
 
     fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
         let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
-        let guard = Guard { rules: &sharing.rules, namespaces, changes: &configs.changes.table };
+        let (changes, config_counts) = (&configs.changes.table, &configs.counts);
+        let guard = Guard { rules: &sharing.rules, namespaces, changes, config_counts };
         if let Err(rejection) = guard.check(command) {
             return rejection;
         }
@@ -184,6 +186,13 @@ impl ReplicatedState {
     /// Number of formal configs in a namespace.
     pub fn config_count(&self, namespace: &str) -> usize {
         self.kinds.configs.counts.get(namespace)
+    }
+
+    /// The namespaces with approval policies or links, which an external database does not support.
+    pub fn namespaces_requiring_embedded_store(&self) -> BTreeSet<&str> {
+        let changes = self.kinds.configs.changes.table.namespaces.iter();
+        let protected = changes.filter(|(_, it)| !it.policies.is_empty()).map(|(id, _)| &**id);
+        protected.chain(self.kinds.sharing.rules.linking_namespaces()).collect()
     }
 
     /// Number of changes so far.

@@ -6,10 +6,11 @@ use crate::error::Error;
 use crate::http::{Method, NO_CONTENT_MD5, Pair};
 use crate::output::note;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fmt;
 
 const CONFIG_PATH: &str = "/v3/console/cs/config";
+pub const BATCH_PATH: &str = "/v3/console/cs/config/batch";
 
 /// A config's name within a namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -110,6 +111,54 @@ pub fn warn_about_orphaned_grays(session: &Session, key: &Key) {
         session.client.get(&format!("{CONFIG_PATH}/list"), &pairs).unwrap_or_default();
     let names = Vec::<String>::deserialize(&page["pageItems"][0]["grayNames"]);
     warn_about_grays(key, &names.unwrap_or_default());
+}
+
+/// Warns if deleting a config affects links. Servers without links have no such route.
+pub fn warn_about_links(session: &Session, key: &Key) {
+    let path = format!("{CONFIG_PATH}/sources");
+    let links: Value = session.client.get(&path, &key.query_params(session)).unwrap_or_default();
+    if let Some(source) = links["activatedByDeletion"]["namespaceId"].as_str() {
+        note(&format!("without {key}, its clients receive the config of namespace {source}"));
+    }
+    if let Some(count @ 1..) = links["dependentCount"].as_u64() {
+        note(&format!("linked configs that have {key} as a source: {count}"));
+    }
+}
+
+pub fn batch_item(
+    action: &str,
+    key: &Key,
+    new: Option<(&str, &Metadata)>,
+    base_md5: Option<&str>,
+) -> Value {
+    let mut item = json!({
+        "action": action,
+        "groupName": key.group,
+        "dataId": key.data_id,
+        "baseMd5": base_md5.unwrap_or_default(),
+    });
+    if let Some((content, metadata)) = new {
+        for (name, value) in publish_fields(content, metadata) {
+            item[name] = value.into();
+        }
+    }
+    item
+}
+
+/// Checks permissions, policies and quotas for a publish or deletion, if the server has batches.
+pub fn check_write(
+    session: &Session,
+    key: &Key,
+    new: Option<(&str, &Metadata)>,
+    base_md5: Option<&str>,
+) -> Result<(), Error> {
+    let action = if new.is_some() { "publish" } else { "delete" };
+    let body = json!({"items": [batch_item(action, key, new, base_md5)]}).to_string();
+    let pairs = [("namespaceId", &*session.namespace), ("dryRun", "true")];
+    session.client.call(|http| match http.send_json(Method::Post, BATCH_PATH, &pairs, &body) {
+        Err(error) if error.status == 404 => Ok(()),
+        result => result.map(drop),
+    })
 }
 
 /// A config in a list.

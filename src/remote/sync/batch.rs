@@ -3,15 +3,14 @@
 use super::order::Applied;
 use super::workspace::Item;
 use crate::client::Session;
-use crate::config::api::{self, Key, Metadata};
+use crate::config::api::{self, BATCH_PATH, Key, Metadata};
 use crate::error::Error;
 use crate::http::Method;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
-const BATCH_PATH: &str = "/v3/console/cs/config/batch";
 const BASELINES_PATH: &str = "/v3/console/cs/config/baselines";
 
 /// Upper bound of what the server adds to an item: namespace, author and current limits.
@@ -69,17 +68,10 @@ pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result
 
 /// Encodes one item of a batch as JSON.
 pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str>)>) -> String {
-    let mut json = json!({
-        "action": action,
-        "groupName": item.key.group,
-        "dataId": item.key.data_id,
-        "baseMd5": item.versions.server.as_deref().unwrap_or_default(),
-    });
-    if let Some((metadata, comment)) = publish {
-        let content = item.content.as_deref().unwrap_or_default();
-        for (name, value) in api::publish_fields(content, metadata) {
-            json[name] = value.into();
-        }
+    let content = item.content.as_deref().unwrap_or_default();
+    let new = publish.map(|(metadata, _)| (content, metadata));
+    let mut json = api::batch_item(action, &item.key, new, item.versions.server.as_deref());
+    if let Some((_, comment)) = publish {
         json["comment"] = comment.into();
     }
     json.to_string()

@@ -12,6 +12,7 @@ use crate::config::sharing::rules::{Rules, is_reserved};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
 use crate::durable::command::Command;
+use crate::durable::configs::NamespaceCounts;
 use crate::durable::kind;
 use crate::durable::namespace::Namespaces;
 use crate::key::PUBLIC;
@@ -51,6 +52,7 @@ pub struct Guard<'a> {
     pub rules: &'a Rules,
     pub namespaces: &'a Namespaces,
     pub changes: &'a ChangeTable,
+    pub(in crate::durable) config_counts: &'a NamespaceCounts,
 }
 
 impl Guard<'_> {
@@ -62,6 +64,10 @@ impl Guard<'_> {
             Command::DeleteNamespace { id } => self.check_deletion(id),
             Command::Change(change) => match change.request().operation {
                 ChangeOperation::SetPolicy { policy } => {
+                    // A mistyped ID would protect nothing. Configs can exist without a namespace.
+                    if self.config_counts.get(change.namespace()) == 0 {
+                        self.check_namespace(change.namespace())?;
+                    }
                     let links = self.rules.links_of(change.namespace());
                     links.iter().try_for_each(|link| check_approval(link, &policy))
                 }
