@@ -247,6 +247,7 @@ impl HomeState {
                 self.close(close, turn);
             }
         } else {
+            self.cx.conns.request_reauthorization(&mut self.cx.env, turn);
             for conn in self.cx.conns.next_revoked(&mut self.cx.env) {
                 self.close(Close(conn, CloseReason::Revoked), turn);
             }

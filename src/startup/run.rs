@@ -136,7 +136,10 @@ fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), Fatal
 }
 
 fn new_tables(settings: &Settings) -> Tables {
-    Tables::new(budget::create(settings)).with_function_mode(settings.function_mode)
+    let controlled = settings.auth.ext_authz.as_ref().map_or(&[][..], |it| &it.namespaces);
+    Tables::new(budget::create(settings))
+        .with_function_mode(settings.function_mode)
+        .with_controlled_namespaces(controlled)
 }
 
 fn start_metrics(

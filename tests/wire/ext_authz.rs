@@ -242,3 +242,35 @@ fn policy_of_a_source_applies_to_linked_reads() {
         }
     }
 }
+
+#[test]
+fn a_subscription_that_is_older_than_its_link_is_authorized_again() {
+    let port = free_port();
+    let (_policy, _) = start_policy(port);
+    let auth = start_server(port, &[]);
+    let (dev, boss) = (auth.user("dev", "team:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
+    let register = |name: &str, ip: &str| {
+        let form = format!("namespaceId=shop&groupName=G&serviceName={name}&ip={ip}&port=1");
+        assert_eq!(auth.send("POST", "/nacos/v1/ns/instance", &form, &boss).status, 200);
+    };
+    let subscribe = |client: &Client, name: &str| {
+        let body =
+            json!({"namespace": "team", "groupName": "G", "serviceName": name, "subscribe": true});
+        grpc(client, "SubscribeServiceRequest", &body, &[("accessToken", &dev)])["errorCode"]
+            .clone()
+    };
+    register("closed", "10.0.0.1");
+    let before = client(&auth.server);
+    assert_eq!(subscribe(&before, "closed"), 0);
+    crate::wire::sharing::share(&auth.server, &auth.admin, ["shop", "team"], "*");
+    let reset = before.wait_push(WAIT, "a reset", |push| {
+        assert!(!push.parse::<serde_json::Value>().unwrap().to_string().contains("10.0.0.1"));
+        push.kind == "ConnectResetRequest"
+    });
+    reset.unwrap();
+
+    let after = client(&auth.server);
+    assert_eq!([subscribe(&after, "closed"), subscribe(&after, "open")], [403, 0]);
+    register("open", "10.0.0.2");
+    after.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+}

@@ -74,6 +74,24 @@ pub struct SharingTable {
 }
 
 impl SharingTable {
+    /// `controlled` are the namespaces that external authorization controls.
+    pub(crate) fn new(controlled: &[String]) -> Self {
+        let mut rules = Rules::default();
+        rules.controlled = controlled.into();
+        let sharing = Sharing { rules: rules.into(), ..Sharing::default() };
+        Self { version: AtomicU64::new(0), current: ArcSwap::from_pointee(sharing) }
+    }
+
+    /// The epoch of the rules against which a request is now authorized.
+    pub(crate) fn epoch(&self) -> u32 {
+        if self.version() == 0 { 0 } else { self.load().rules.epoch() as u32 }
+    }
+
+    /// See [`Rules::needs_authorization`].
+    pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u32) -> bool {
+        self.version() > 0 && self.load().rules.needs_authorization(namespace, epoch.into())
+    }
+
     /// Increases after each change; 0 if nothing was ever shared.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)

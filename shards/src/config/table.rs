@@ -120,6 +120,12 @@ impl Tables {
         Self { modules: Modules::new(mode), ..self }
     }
 
+    /// Sets the namespaces that external authorization controls.
+    #[must_use]
+    pub fn with_controlled_namespaces(self, namespaces: &[String]) -> Self {
+        Self { sharing: SharingTable::new(namespaces), ..self }
+    }
+
     pub fn modules(&self) -> &Modules {
         &self.modules
     }

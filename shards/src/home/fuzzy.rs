@@ -401,7 +401,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     /// Ends the fuzzy watches of a connection for which its user has no permission any more.
     pub(crate) fn end_forbidden(&mut self, cx: &mut Context, conn: ConnKey, turn: &mut Turn<'_>) {
         let Some(connection) = cx.conns.get_mut(conn) else { return };
-        if connection.user == END {
+        if connection.user == END && cx.env.config_tables.sharing().version() == 0 {
             return;
         }
         let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::watches(links).as_ref())
@@ -410,9 +410,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         };
         let patterns: Vec<Box<str>> = fuzzy.patterns().map(Into::into).collect();
         for pattern in patterns {
-            let (connection, resource) =
-                (cx.conns.at(conn.slot), for_watch_pattern(&pattern, M::KIND));
-            if !cx.conns.may_read(connection, &cx.env.config_tables, &resource) {
+            if !cx.conns.authorize_push(&cx.env, conn.slot, &for_watch_pattern(&pattern, M::KIND)) {
                 cx.env.counters.withheld += 1;
                 self.unwatch(cx, conn, &pattern);
                 M::on_watch_ended(cx, conn, pattern, turn);

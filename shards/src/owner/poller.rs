@@ -38,6 +38,8 @@ struct Subscription {
     filter: Filter,
     /// The authenticated user; `None` while authentication is off.
     user: Option<Box<Subject>>,
+    /// The epoch of the exports and links at the last poll.
+    sharing_epoch: u32,
     /// Name and version of the client's software.
     agent: Box<str>,
     /// Time of the last poll, in monotonic time that excludes stalls of the process.
@@ -83,6 +85,7 @@ pub struct ReadyPoller<'a> {
     pub to: SocketAddr,
     pub filter: &'a Filter,
     pub user: Option<&'a Subject>,
+    pub sharing_epoch: u32,
 }
 
 /// A subscription as shown to operators.
@@ -151,6 +154,7 @@ impl Pollers {
         service: ServiceId,
         Poller { to, user, agent }: Poller,
         filter: &Filter,
+        sharing_epoch: u32,
         now_ms: u64,
         wheel: &mut Wheel,
     ) -> AddOutcome {
@@ -160,6 +164,7 @@ impl Pollers {
             let record = &mut self.records[at];
             record.seen_ms = now_ms;
             record.user = user;
+            record.sharing_epoch = sharing_epoch;
             if record.filter.clusters != filter.clusters {
                 record.filter.clusters.clone_from(&filter.clusters);
                 record.repeat_ms = now_ms + u64::from(FIRST_PUSH_DELAY_MS);
@@ -175,6 +180,7 @@ impl Pollers {
             to,
             filter: Filter { clusters: filter.clusters.clone(), healthy_only: false },
             user,
+            sharing_epoch,
             agent,
             seen_ms: now_ms,
             repeat_ms: now_ms + u64::from(FIRST_PUSH_DELAY_MS),
@@ -216,8 +222,9 @@ impl Pollers {
             let is_ready = |record: &mut Subscription| std::mem::replace(&mut record.ready, false);
             if self.records.get_mut(at).is_some_and(is_ready) {
                 let record = &self.records[at];
-                let Subscription { service, to, ref filter, ref user, .. } = *record;
-                return Some(ReadyPoller { at, service, to, filter, user: user.as_deref() });
+                let Subscription { service, to, ref filter, ref user, sharing_epoch, .. } = *record;
+                let user = user.as_deref();
+                return Some(ReadyPoller { at, service, to, filter, user, sharing_epoch });
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
 use crate::config::sharing::pattern::{overlap, specificity};
-use crate::config::sharing::record::{Export, Kind, Link, Source};
+use crate::config::sharing::record::{Export, Header, Kind, Link, Source};
 use crate::key::slot_of;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -23,6 +23,10 @@ pub struct Rules {
     epoch: u64,
     /// By the slot of a namespace: the last epoch that may have changed its configs' sources.
     config_epochs: BTreeMap<u32, u64>,
+    /// The namespaces that external authorization controls on this node.
+    pub(super) controlled: Arc<[String]>,
+    /// For each consumer of a controlled namespace: the last epoch that may have added a source.
+    authorization_epochs: BTreeMap<String, u64>,
 }
 
 /// Whether a name may belong to the AI registry, whose resources have owners and scopes of their
@@ -152,6 +156,36 @@ impl Rules {
         self.config_epochs.get(&slot_of(namespace)).is_some_and(|changed| *changed > epoch)
     }
 
+    /// Whether a namespace may have gained a source after `epoch` that external authorization
+    /// controls. Earlier subscriptions in it were not checked against that source.
+    pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u64) -> bool {
+        self.authorization_epochs.get(namespace).is_some_and(|changed| *changed > epoch)
+    }
+
+    /// The exports of controlled namespaces that a namespace's links use.
+    fn controlled_exports<'a>(&'a self, consumer: &'a str) -> Vec<&'a Header> {
+        let exports = self.controlled.iter().flat_map(|source| self.exports_of(source));
+        let uses = |link: &Link, export| link.sources.iter().any(|it| supplies(export, link, it));
+        exports
+            .filter(|export| self.links_of(consumer).iter().any(|link| uses(link, export)))
+            .map(|export| &export.header)
+            .collect()
+    }
+
+    /// The entry of a namespace in `authorization_epochs`. Any change of its links counts, because
+    /// removing one can activate a less specific one.
+    fn authorization_epoch(&self, previous: &Self, consumer: &str) -> Option<u64> {
+        let (old, new) = (previous.controlled_exports(consumer), self.controlled_exports(consumer));
+        let is_old = |new: &&Header| {
+            old.iter().any(|old| old.namespace == new.namespace && old.has_patterns_of(new))
+        };
+        let has_same_links = || self.links_of(consumer) == previous.links_of(consumer);
+        if new.is_empty() || has_same_links() && new.iter().all(is_old) {
+            return previous.authorization_epochs.get(consumer).copied();
+        }
+        Some(self.epoch)
+    }
+
     /// These records as the next epoch after `previous`.
     pub(crate) fn succeeding(&self, previous: &Self) -> Self {
         let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
@@ -172,7 +206,10 @@ impl Rules {
                 config_epochs.extend(changed.map(|consumer| (slot_of(consumer), epoch)));
             }
         }
-        Self { exports: self.exports.clone(), links: self.links.clone(), epoch, config_epochs }
+        let controlled = previous.controlled.clone();
+        let next = Self { epoch, config_epochs, controlled, ..self.clone() };
+        let entry = |id: &str| next.authorization_epoch(previous, id).map(|it| (id.to_owned(), it));
+        Self { authorization_epochs: next.linking_namespaces().filter_map(entry).collect(), ..next }
     }
 }
 

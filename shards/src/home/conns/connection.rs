@@ -63,6 +63,8 @@ pub struct Connection {
     pub profile: u32,
     /// Index of the interned user; [`END`] if authentication is off.
     pub user: u32,
+    /// The epoch of the exports and links when the connection was accepted.
+    pub sharing_epoch: u32,
     pub subscriptions: SubscriptionList,
     /// Tick of the connection's current entry in the timer wheel.
     pub timer: Tick,
@@ -118,6 +120,7 @@ impl Connection {
             generation: key.generation,
             profile: END,
             user: END,
+            sharing_epoch: 0,
             subscriptions: SubscriptionList::default(),
             timer: NO_TICK,
             peer_port: peer.port(),

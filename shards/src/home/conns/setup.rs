@@ -44,7 +44,9 @@ impl Connections {
         id_ms: u64,
         turn: &mut Turn<'_>,
     ) {
-        self.table.insert(conn, Connection::new(conn, peer, id_ms, turn.run_time_ms));
+        let mut connection = Connection::new(conn, peer, id_ms, turn.run_time_ms);
+        connection.sharing_epoch = env.config_tables.sharing().epoch();
+        self.table.insert(conn, connection);
         self.arm_connection(env, conn.slot, turn.run_time_ms);
     }
 

@@ -17,6 +17,7 @@ mod revocation;
 use crate::auth::subject::Subject;
 use crate::containers::intern::Interner;
 use crate::containers::slab::END;
+use crate::key::ConnKey;
 use ahash::RandomState;
 
 #[derive(Debug)]
@@ -26,11 +27,18 @@ pub struct ConnectionUsers {
     epoch: u64,
     /// Connections in slots below this one have yet to be checked for a revoked user.
     unchecked_slots: u32,
+    /// The connections that must reconnect, so that their subscriptions are authorized again.
+    to_reauthorize: Vec<ConnKey>,
 }
 
 impl ConnectionUsers {
     pub fn new(hasher: RandomState) -> Self {
-        Self { users: Interner::new(hasher), epoch: 0, unchecked_slots: 0 }
+        Self {
+            users: Interner::new(hasher),
+            epoch: 0,
+            unchecked_slots: 0,
+            to_reauthorize: Vec::new(),
+        }
     }
 
     pub fn release(&mut self, user: u32) {

@@ -25,8 +25,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// Returns whether the subscriber may get a push; if not, marks the subscription withheld.
     pub(crate) fn may_be_pushed(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
-        let connection = cx.conns.at(self.records[index].conn);
-        if cx.conns.may_read(connection, &cx.env.config_tables, &M::resource(key))
+        if cx.conns.authorize_push(&cx.env, self.records[index].conn, &M::resource(key))
             || M::is_withdrawn(cx, self.records[index].conn, key)
         {
             return true;

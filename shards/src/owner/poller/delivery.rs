@@ -30,7 +30,7 @@ impl Pollers {
         }
         let run_time_ms = cx.run_time_ms();
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
-        match self.add(id, poller, filter, run_time_ms, cx.wheel) {
+        match self.add(id, poller, filter, cx.env.tables.sharing().epoch(), run_time_ms, cx.wheel) {
             AddOutcome::New(at) => service.pollers.get_or_insert_default().0.push(at),
             AddOutcome::Existing => {}
             AddOutcome::Full => cx.services.remove_idle(id),
@@ -67,8 +67,11 @@ impl Pollers {
         let mut last: Option<(_, Box<str>, u64, Bytes)> = None;
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
             let Some(ready) = self.next_ready() else { return false };
-            let ReadyPoller { at, service: id, to, filter, user } = ready;
+            let ReadyPoller { at, service: id, to, filter, user, sharing_epoch } = ready;
             let Some(service) = cx.services.get(id) else { continue };
+            if tables.sharing().needs_authorization(service.key.namespace(), sharing_epoch) {
+                continue;
+            }
             let is_denied = !may_read(tables, user, service);
             if is_denied && !private::is_hidden(&tables.identities().load(), user, &service.key) {
                 continue;

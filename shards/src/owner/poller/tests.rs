@@ -34,7 +34,7 @@ impl Fixture {
     fn poll_clusters(&mut self, to: &str, clusters: &str) -> AddOutcome {
         let filter = Filter { clusters: Some(clusters.into()), healthy_only: false };
         let poller = Poller { to: to.parse().unwrap(), user: None, agent: "x".into() };
-        self.pollers.add(self.service, poller, &filter, self.now_ms, &mut self.wheel)
+        self.pollers.add(self.service, poller, &filter, 0, self.now_ms, &mut self.wheel)
     }
 
     /// Sends all datagrams that are ready. Returns their numbers.

@@ -9,6 +9,7 @@ use crate::containers::slab::END;
 use crate::home::conns::Connections;
 use crate::home::conns::connection::{Connection, Stage as ConnectionStage};
 use crate::home::env::Env;
+use crate::home::turn::Turn;
 use crate::key::ConnKey;
 
 impl ConnectionUsers {
@@ -50,6 +51,26 @@ impl ConnectionUsers {
 }
 
 impl Connections {
+    /// Whether a change of the resource may be pushed. Schedules a reconnect if the resource may
+    /// have a source that external authorization has not checked, since only requests are checked.
+    pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
+        let (connection, tables) = (self.table.at(slot), &env.config_tables);
+        if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)
+            && tables.sharing().needs_authorization(namespace, connection.sharing_epoch)
+        {
+            self.connection_users.to_reauthorize.push(self.table.key_of(slot, connection));
+            return false;
+        }
+        self.connection_users.may_read(connection, tables, resource)
+    }
+
+    /// Sends the reconnect requests that [`Self::authorize_push`] has scheduled.
+    pub(crate) fn request_reauthorization(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
+        for conn in std::mem::take(&mut self.connection_users.to_reauthorize) {
+            self.send_reset_to(env, conn, None, turn);
+        }
+    }
+
     /// The items of a namespace that are hidden from this connection's user, if there are any.
     pub(crate) fn hidden_items(
         &self,

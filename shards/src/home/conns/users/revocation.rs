@@ -18,7 +18,7 @@ use nacre_proto::request::Kind;
 
 impl ConnectionUsers {
     pub(crate) fn is_sweeping(&self) -> bool {
-        self.unchecked_slots > 0
+        self.unchecked_slots > 0 || !self.to_reauthorize.is_empty()
     }
 
     /// Schedules a check of all connections if any of their users is revoked.
