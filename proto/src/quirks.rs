@@ -7,6 +7,9 @@ pub struct Quirks {
     pub requires_legacy_all_ips: bool,
     /// The client caches a subscribe response even if a newer push has overtaken it.
     pub caches_stale_responses: bool,
+    /// After a reconnect, the client ignores the subscribe response, and caches the first push
+    /// whatever its revision.
+    pub ignores_resubscribe_responses: bool,
 }
 
 /// The first version of the Rust SDK that accepts `allIps`.
@@ -19,9 +22,11 @@ impl Quirks {
         let (sdk, version) = client_version.split_once(':').unwrap_or((client_version, ""));
         let is_old_rust = sdk == "Nacos-Rust-Client"
             && parse_version(version).is_some_and(|version| version < RUST_ALL_IPS_SINCE);
+        let is_java_or_port = matches!(sdk, "Nacos-Java-Client" | "Nacos-CSharp-Client");
         Self {
             requires_legacy_all_ips: sdk == "Nacos-Hyperf-Client" || is_old_rust,
-            caches_stale_responses: matches!(sdk, "Nacos-Java-Client" | "Nacos-CSharp-Client"),
+            caches_stale_responses: is_java_or_port,
+            ignores_resubscribe_responses: is_java_or_port,
         }
     }
 }
@@ -64,7 +69,11 @@ mod tests {
             ("Nacos-Go-Client:v2.2.7", false, false),
             ("", false, false),
         ] {
-            let expected = Quirks { requires_legacy_all_ips, caches_stale_responses };
+            let expected = Quirks {
+                requires_legacy_all_ips,
+                caches_stale_responses,
+                ignores_resubscribe_responses: caches_stale_responses,
+            };
             assert_eq!(Quirks::new(client), expected, "{client}");
         }
     }

@@ -200,6 +200,8 @@ pub struct Reachability {
     pub blocks_cleanup: bool,
     /// A new subscriber may have a different list, with a higher revision, from another node.
     pub peers_may_differ: bool,
+    /// This node has no quorum, and other nodes may have one.
+    pub is_in_minority: bool,
 }
 
 impl Reachability {

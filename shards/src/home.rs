@@ -200,7 +200,7 @@ impl HomeState {
             {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
             }
-            CoreReply::Subscribed { waiter, service, filter, view } => {
+            CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated } => {
                 self.subscriptions.on_subscribed(
                     &mut self.cx,
                     waiter,
@@ -209,6 +209,14 @@ impl HomeState {
                     view,
                     turn,
                 );
+                if may_be_outdated {
+                    self.subscriptions.postpone_first_push(
+                        &mut self.cx,
+                        waiter.conn,
+                        &service,
+                        turn,
+                    );
+                }
             }
             CoreReply::Changed { service, view } => {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);

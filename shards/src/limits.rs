@@ -90,6 +90,10 @@ pub const STORM_SERVICE_MS: u32 = 5_000;
 /// and the Python binding of the Rust SDK cannot receive a push while it waits for a response.
 pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 
+/// How long a client that has moved to an isolated node keeps its own list of an unchanged service.
+/// The node redirects its clients at least this often.
+pub const OUTDATED_LIST_DELAY_MS: u32 = 120_000;
+
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
 /// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 50_000;

@@ -213,7 +213,14 @@ pub enum CoreReply {
     Confirmed,
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the
     /// next message, or it would miss a change.
-    Subscribed { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, view: Arc<View> },
+    Subscribed {
+        waiter: Waiter,
+        service: ServiceKey,
+        filter: Box<Filter>,
+        view: Arc<View>,
+        /// The subscriber may have a newer list from another node.
+        may_be_outdated: bool,
+    },
     /// The latest state of a changed service that this home core subscribes to. Not a response.
     Changed { service: ServiceKey, view: Arc<View> },
     /// The response to a `Watch`, with the client's response `body` and the name changes to push.

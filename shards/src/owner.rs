@@ -202,8 +202,8 @@ impl OwnerState {
                 requests::query(cx, (from, waiter), &service, &filter, purpose)
             }
             CoreRequest::Subscribe { waiter, service, filter, age_ms } => {
-                let view = requests::subscribe(cx, from, &service, age_ms);
-                CoreReply::Subscribed { waiter, service, filter, view }
+                let (view, may_be_outdated) = requests::subscribe(cx, from, &service, age_ms);
+                CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated }
             }
             CoreRequest::Uninterested { service } => {
                 if let Some(id) = cx.services.find(&service) {
@@ -372,6 +372,7 @@ impl OwnerState {
         self.catch_up(now);
         self.directory.tick(now);
         self.services.tick(now);
+        self.services.tick_revisions(now, &self.env);
         self.heartbeats.expire_tombstones(now.tick_ms);
         self.retention.expire_retained(&mut context!(self, now));
         self.services.events().tick(now.tick_ms);
@@ -380,6 +381,10 @@ impl OwnerState {
         self.log.maintain(&mut context!(self, now), &mut self.proposals);
         self.services
             .clean(now, &self.env, |id, service| self.log.schedule_expiry(now, id, service));
+    }
+
+    pub fn is_in_minority(&self) -> bool {
+        self.env.reachability.is_in_minority
     }
 
     /// Handles a bounded number of due timers. Returns true if any state changed.

@@ -232,6 +232,11 @@ impl Shard {
         self.turn(now, effects, |home, _, turn| home.tick(turn));
     }
 
+    /// Whether this node has no quorum, while other nodes may have one.
+    pub fn is_in_minority(&self) -> bool {
+        self.owner.is_in_minority()
+    }
+
     /// Returns true if the last [`Shard::tick`] left due timers for the next one.
     pub fn has_overdue_timers(&self, now: Now) -> bool {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);

@@ -6,11 +6,13 @@ mod login;
 use crate::backoff::Backoff;
 use crate::report::{Component, Event, Limit, Report};
 use crate::settings::connection::{ConnectionSettings as Settings, Server};
-use grpc::{CallError, Responses, UNAUTHENTICATED, UNAVAILABLE};
+use grpc::{CallError, NOT_FOUND, Responses, UNAUTHENTICATED, UNAVAILABLE};
 use http::HeaderValue;
 use login::LoginError;
 use nacre_proto::standard::Message;
-use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use nacre_proto::standard::health::{
+    HealthCheckRequest, HealthCheckResponse, QUORUM_SERVICE, ServingStatus,
+};
 use nacre_transport::outbound::grpc::Client as Channel;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::IpAddr;
@@ -23,6 +25,9 @@ use tokio::time::{Instant, sleep, timeout};
 pub const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a failover waits for a server with a quorum. Leases are not renewed meanwhile.
+const FAILOVER_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A timeout causes no failover if at least this many bytes arrived during the call.
 const CONGESTED_BYTES: u64 = 1_024;
@@ -40,6 +45,13 @@ pub struct Client {
     pub has_bad_credentials: Cell<bool>,
     /// Serializes logins, and holds the earliest time of the next one.
     next_login: Mutex<(Instant, Backoff)>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Health {
+    Serving,
+    NoQuorum,
+    NotServing,
 }
 
 pub struct Connection {
@@ -115,7 +127,8 @@ impl Client {
         for index in (0..count).cycle().skip(rand::random_range(0..count)) {
             let started = Instant::now();
             // The last candidate is accepted even if unready, since it may still renew leases.
-            let Err(error) = self.run_connection(index, failures + 1 >= count).await;
+            let run = async |connection| self.keep_alive(connection, failures + 1 >= count).await;
+            let Err(error) = self.with_connection(index, run).await;
             let was_connected = self.current.send_replace(None).is_some();
             let server = &self.servers()[index];
             let error = format!("gRPC port {}: {error}", server.grpc_port);
@@ -131,46 +144,84 @@ impl Client {
         }
     }
 
-    async fn run_connection(
+    /// Opens a connection for the duration of `work`.
+    async fn with_connection<T>(
         &self,
         server: usize,
-        accepts_unready: bool,
-    ) -> Result<std::convert::Infallible, CallError> {
+        work: impl AsyncFnOnce(Rc<Connection>) -> Result<T, CallError>,
+    ) -> Result<T, CallError> {
         let connect = async { Ok(grpc::connect(&self.servers()[server]).await?) };
         let (channel, driver, local_ip) = self.with_timeout(connect).await?;
-        let connection = Rc::new(Connection {
-            channel,
-            local_ip,
-            server_index: server,
-            has_failed_call: false.into(),
-        });
-        let keepalive = async {
-            if !self.is_serving(&connection).await? && !accepts_unready {
-                return Err(CallError::NotServing);
-            }
-            self.current.send_replace(Some(connection.clone()));
-            self.is_offline.send_replace(false);
-            self.report.event(Event::Connected, &self.servers()[server].endpoint.authority());
-            self.report.clear_all(Component::Server);
-            loop {
-                sleep(KEEPALIVE_INTERVAL).await;
-                let is_usable =
-                    self.is_serving(&connection).await? && !connection.has_failed_call.get();
-                if !is_usable && self.servers().len() > 1 {
-                    return Err(CallError::NotServing);
-                }
-            }
-        };
+        let connection =
+            Connection { channel, local_ip, server_index: server, has_failed_call: false.into() };
         tokio::select! {
-            result = keepalive => result,
+            result = work(Rc::new(connection)) => result,
             result = driver => Err(result.err().map_or(CallError::Closed, CallError::from)),
         }
     }
 
+    /// Makes a connection the current one until it fails, or only another server has a quorum.
+    async fn keep_alive(
+        &self,
+        connection: Rc<Connection>,
+        accepts_unready: bool,
+    ) -> Result<std::convert::Infallible, CallError> {
+        let authority = self.servers()[connection.server_index].endpoint.authority();
+        match self.health(&connection).await? {
+            Health::NotServing if !accepts_unready => return Err(CallError::NotServing),
+            Health::NoQuorum if !accepts_unready => {
+                timeout(FAILOVER_PROBE_TIMEOUT, self.prefer_quorum(&connection))
+                    .await
+                    .unwrap_or(Ok(()))?
+            }
+            _ => {}
+        }
+        self.current.send_replace(Some(connection.clone()));
+        self.is_offline.send_replace(false);
+        self.report.event(Event::Connected, &authority);
+        self.report.clear_all(Component::Server);
+        loop {
+            sleep(KEEPALIVE_INTERVAL).await;
+            let health = self.health(&connection).await?;
+            let is_usable = health != Health::NotServing && !connection.has_failed_call.get();
+            if !is_usable && self.servers().len() > 1 {
+                return Err(CallError::NotServing);
+            }
+            if health == Health::NoQuorum {
+                self.report.fail(Component::Server, &authority, CallError::NoQuorum);
+                self.prefer_quorum(&connection).await?;
+            } else {
+                self.report.clear(Component::Server, &authority);
+            }
+        }
+    }
+
+    /// Fails if another server has a quorum.
+    async fn prefer_quorum(&self, current: &Connection) -> Result<(), CallError> {
+        for server in (0..self.servers().len()).filter(|it| *it != current.server_index) {
+            let probe = self.with_connection(server, async |other| self.health(&other).await);
+            if probe.await.is_ok_and(|health| health == Health::Serving) {
+                return Err(CallError::NoQuorum);
+            }
+        }
+        Ok(())
+    }
+
+    async fn health(&self, connection: &Connection) -> Result<Health, CallError> {
+        let if_serving = match self.is_serving(connection, QUORUM_SERVICE).await {
+            Ok(true) => return Ok(Health::Serving),
+            Ok(false) => Health::NoQuorum,
+            // Earlier releases do not report their quorum.
+            Err(CallError::Status(NOT_FOUND, _)) => Health::Serving,
+            Err(error) => return Err(error),
+        };
+        Ok(if self.is_serving(connection, "").await? { if_serving } else { Health::NotServing })
+    }
+
     /// Checks the server's health. The timeout is extended while other data arrives, because on a
     /// slow link the response waits behind large messages.
-    async fn is_serving(&self, connection: &Connection) -> Result<bool, CallError> {
-        let request = HealthCheckRequest::default();
+    async fn is_serving(&self, connection: &Connection, service: &str) -> Result<bool, CallError> {
+        let request = HealthCheckRequest { service: service.to_owned() };
         let channel = &connection.channel;
         let mut call =
             pin!(async { connection.open(HEALTH_CHECK, &request, None).await?.single().await });

@@ -215,7 +215,7 @@ fn apply_change(
             api::warn_about_links(session, &key);
         }
         match new {
-            _ if mode.dry_run => api::check_write(session, &key, new, replaces)?,
+            _ if mode.dry_run => api::dry_run(session, &key, new, replaces)?,
             Some((content, metadata)) => {
                 api::publish(session, &key, content, metadata, replaces, comment)?
             }

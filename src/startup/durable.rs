@@ -145,7 +145,7 @@ pub async fn open(
     });
     let Some(has_restored) = loaded.await.transpose()? else { return Ok(()) };
     if database.is_some() {
-        group.with(check_database_compatibility)?;
+        group.with(|replica| check_database_compatibility(replica))?;
     }
     ensure_signing_key(replica, policy).await;
     if let (Some(database), Some(config)) = (database, &settings.database)

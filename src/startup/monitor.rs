@@ -235,6 +235,7 @@ impl Monitor {
         shared.members.set_alert("members-not-ready", (!unready.is_empty()).then(message));
         shared.members.set_health(ClusterHealth {
             has_quorum,
+            has_complete_lists: assessment.has_complete_lists(),
             hides_heartbeats: assessment.hides_heartbeats(),
             is_behind,
             is_forked,

@@ -6,6 +6,7 @@ use nacre_client::{Client, ServiceName};
 use nacre_proto::typed::naming::{
     ListServicesRequest, ListServicesResponse, Service, SubscribeRequest, SubscribeResponse,
 };
+use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::{Client as HttpClient, Response};
 use nacre_testkit::server::binary;
 use nacre_testkit::testbed::firewall::{ConnectionKind, Rule};
@@ -182,7 +183,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     let poll = HttpClient::new(bed[2].endpoint().http(), DEADLINE);
     let poll = std::thread::spawn(move || {
         let request = poll.request("POST", "/nacos/v1/cs/configs/listener");
-        let request = request.header("User-Agent", "Nacos-Java-Client:v1.4.8");
+        let request = request.header("User-Agent", "Java/17").header("Client-Version", "1.4.8");
         let request = request.header("Long-Pulling-Timeout", "10000");
         request.form(&[("Listening-Configs", "app\u{2}g\u{2}\u{1}")]).send().status
     });
@@ -192,6 +193,20 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     assert_eq!(poll.join().expect("a response"), 503, "the listener moves to another node");
     assert!(bed[2].endpoint().is_ready());
     assert!(provider.query(&ServiceName::public("live"), "", false).is_ok());
+}
+
+#[test]
+fn agent_leaves_an_isolated_node() {
+    let (bed, _) = Testbed::running(&[]);
+    let addresses = ALL.map(|node| bed[node].endpoint().http().to_string());
+    let home = AgentEnv::new(&addresses.join(","));
+    let agent = home.start("--watch orders");
+    agent.wait_status("/live", true);
+    let current = || addresses.iter().position(|it| agent.status()["server"] == **it);
+    let node = current().expect("a server");
+    bed.network.add_rule(Rule::REJECT.to(node));
+    bed.network.add_rule(Rule::REJECT.from(node));
+    wait_until("a failover", || current().is_some_and(|other| other != node));
 }
 
 /// Applies `rule` in one direction between each pair of nodes, so that no node is complete.

@@ -3,6 +3,9 @@
 pub use crate::generated::grpc::health::v1::health_check_response::ServingStatus;
 pub use crate::generated::grpc::health::v1::*;
 
+/// The service that is not serving while the node has no quorum and other nodes may have one.
+pub const QUORUM_SERVICE: &str = "nacre.quorum";
+
 impl HealthCheckResponse {
     pub fn new(status: ServingStatus) -> Self {
         Self { status: status as i32 }

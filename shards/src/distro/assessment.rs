@@ -334,6 +334,12 @@ impl Assessment {
         self.is_in_minority && self.report.lists == ListState::Isolated
     }
 
+    /// Whether this node has the current instances of every member that its quorum can reach.
+    pub fn has_complete_lists(&self) -> bool {
+        self.report.lists == ListState::Complete
+            && matches!(self.visibility, Visibility::Complete | Visibility::MemberUnreachable)
+    }
+
     /// Returns true if a client may arrive with a list that differs from this node's: a voter is
     /// unreachable or does not report complete lists, or did so until just now.
     pub fn peers_may_differ(&self) -> bool {
@@ -377,7 +383,11 @@ impl Assessment {
             has_quorum,
             is_in_minority: !has_quorum && inputs.voters.iter().any(may_have_quorum),
             visibility: inputs.visibility(now_ms, &timers, !unreachable.is_empty()),
-            missing: if is_unready { non_empty_or(missing, &self.missing) } else { Vec::new() },
+            missing: match is_unready {
+                _ if timers.stays_fragmented() => timers.absent_since_ms.keys().copied().collect(),
+                true => non_empty_or(missing, &self.missing),
+                false => Vec::new(),
+            },
             unreachable,
             replacements: match is_unready && is_replaced {
                 true => non_empty_or(complete, &self.replacements),
@@ -406,6 +416,11 @@ fn non_empty_or(nodes: Vec<u64>, previous: &[u64]) -> Vec<u64> {
 }
 
 impl Timers {
+    fn stays_fragmented(&self) -> bool {
+        let is_long = |streak: Streak| streak.duration_ms() >= INCOMPLETE_UNREADY_MS;
+        self.fragmentation.streak.is_some_and(is_long) && self.isolation.streak.is_none()
+    }
+
     fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>, has_better_leader: bool) -> Self {
         let since = |last: Option<u64>, holds: bool| holds.then(|| last.unwrap_or(now_ms));
         let absent_since = |voter: &Voter<'_>| {

@@ -124,7 +124,13 @@ impl Fixture {
         let waiter = Waiter { conn, stream: 9 };
         let (service, filter) = (key.clone(), Box::new(Filter::all()));
         let view = view(key, revision);
-        self.owner_reply(CoreReply::Subscribed { waiter, service, filter, view })
+        self.owner_reply(CoreReply::Subscribed {
+            waiter,
+            service,
+            filter,
+            view,
+            may_be_outdated: false,
+        })
     }
 
     pub fn notify_change(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {

@@ -62,22 +62,25 @@ pub fn withdraw(
 }
 
 /// Records a home core's interest, and returns the view for a subscriber whose connection is
-/// `age_ms` old.
+/// `age_ms` old, with whether that subscriber may have a newer list.
 pub fn subscribe(
     cx: &mut Context<'_>,
     from: Core,
     key: &ServiceKey,
     age_ms: Option<u32>,
-) -> Arc<View> {
+) -> (Arc<View>, bool) {
     debug_assert_eq!(cx.env.map.owner(key).0, cx.env.core, "another core's service");
     let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms);
     cx.services.attach_sources(cx.now, id);
-    if let Some(age_ms) = age_ms.filter(|_| cx.env.reachability.peers_may_differ) {
+    let may_be_outdated = age_ms.is_some() && cx.services.defer_revision(cx.now, cx.env, id);
+    if let Some(age_ms) = age_ms.filter(|_| cx.env.reachability.peers_may_differ)
+        && !may_be_outdated
+    {
         cx.services.refresh_revision(cx.now, id, age_ms);
     }
     let service = cx.services.get(id).expect("indexed services exist");
     service.subscribed_cores.insert(from);
-    service.view(cx.env.view_context())
+    (service.view(cx.env.view_context()), may_be_outdated)
 }
 
 pub fn query(

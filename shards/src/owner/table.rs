@@ -6,6 +6,7 @@
 
 mod exports;
 mod links;
+mod revisions;
 
 use crate::auth::private::may_be_private;
 use crate::budget::quota::account;
@@ -14,7 +15,6 @@ use crate::config::sharing::Sharing;
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::item::Items;
-use crate::distro::limits::REVISION_LEAP_MS;
 use crate::distro::{Digests, Reply};
 use crate::key::{ClientKey, Core, Home, ServiceKey};
 use crate::limits::CHANGES_PER_TURN_MAX;
@@ -47,6 +47,7 @@ pub struct ServiceTable {
     changes: ChangeQueues,
     listing: Listing,
     links: links::Links,
+    revisions: revisions::Revisions,
     publications: usize,
     instances: usize,
     persistent_instances: usize,
@@ -132,6 +133,7 @@ impl ServiceTable {
             },
             listing: Listing::new(env.map, &env.rules),
             links: links::Links::default(),
+            revisions: revisions::Revisions::default(),
             publications: 0,
             instances: 0,
             persistent_instances: 0,
@@ -202,48 +204,6 @@ impl ServiceTable {
     /// Returns true if the service exists in Nacos' sense: published, created or awaiting cleanup.
     pub fn exists(&self, key: &ServiceKey) -> bool {
         self.service(key).is_some_and(|service| service.listed)
-    }
-
-    /// Makes all further revisions higher than `revision`, which clients may have seen before a
-    /// restart or on another node.
-    pub fn set_revision_floor(&mut self, revision: u64) {
-        self.changes.floor = self.changes.floor.max(revision);
-        self.services.raise_floor(revision);
-    }
-
-    /// The highest revision that was served.
-    pub fn highest_revision(&self) -> u64 {
-        self.changes
-            .revision
-            .max(self.services.created_revision())
-            .max(self.services.revision_floor() + 1)
-    }
-
-    /// Makes all further revisions higher than a peer's. If that is far ahead of the clock, a
-    /// starting node also raises the revisions of the services loaded from the log, which no change
-    /// would raise otherwise.
-    pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
-        let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
-        self.set_revision_floor(revision);
-        if is_leap && !env.reachability.has_started {
-            for id in self.services.ids() {
-                if let Some(service) = self.services.get(id) {
-                    self.changes.record(now, id, service);
-                }
-            }
-        }
-    }
-
-    /// Gives a service a new revision, unless it got one in the last `age_ms`. A client that left
-    /// another node that long ago ignores a list with a lower revision than that node's. One new
-    /// revision covers all clients that have connected so far, so they share its view.
-    pub fn refresh_revision(&mut self, now: Now, id: ServiceId, age_ms: u32) {
-        // The floor stands in for the clock of a peer that is ahead.
-        let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
-        if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
-            // The publishers are the same, so the cleanup of an empty service is not postponed.
-            self.changes.revise(now, id, service);
-        }
     }
 
     /// Gives the services of MCP servers a new revision after scopes or users have changed. A

@@ -31,6 +31,8 @@ pub enum CallError {
     Closed,
     #[error("the server is not ready")]
     NotServing,
+    #[error("the server has no quorum, so its data may be outdated")]
+    NoQuorum,
     #[error("the response is not valid gRPC; check the server's port")]
     Malformed,
     #[error("the message exceeds {MESSAGE_BYTES_MAX} bytes")]

@@ -9,6 +9,7 @@ use nacre_auth::token::Claims;
 use nacre_node::jobs::Tenant;
 use nacre_proto::code::Code;
 use nacre_proto::open_api;
+use nacre_proto::quirks::is_sdk;
 use nacre_proto::text::Pairs;
 use nacre_shards::message::call::{Address, Name};
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -50,6 +51,12 @@ pub struct Input<'a> {
 }
 
 impl Input<'_> {
+    /// Whether a Nacos SDK sent the request. The config clients of Java 1.x and C++ identify
+    /// themselves only with `Client-Version`.
+    pub fn is_from_sdk(&self) -> bool {
+        is_sdk(self.agent) || self.headers.contains_key("client-version")
+    }
+
     /// The credentials in headers and parameters; a parameter overrides a header of the same name.
     pub fn credentials(&self) -> Credentials<'_> {
         let mut credentials = Credentials::default();

@@ -13,7 +13,7 @@ use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, Beat};
-use nacre_proto::quirks::{Quirks, is_sdk};
+use nacre_proto::quirks::Quirks;
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::limits;
 use nacre_shards::message::call::{Address, Call, MustExist, Poller};
@@ -204,7 +204,7 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Fails for an SDK while this node is isolated from a quorum that may be running elsewhere.
 pub(super) fn check_isolation(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
-    if is_sdk(input.agent) { require_quorum(api) } else { Ok(()) }
+    if input.is_from_sdk() { require_quorum(api) } else { Ok(()) }
 }
 
 /// Fails while this node is isolated from the quorum.

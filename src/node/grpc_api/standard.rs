@@ -4,7 +4,7 @@
 
 use super::is_service_enabled;
 use nacre_proto::standard::health::{
-    HealthCheckRequest, HealthCheckResponse, HealthListResponse, ServingStatus,
+    HealthCheckRequest, HealthCheckResponse, HealthListResponse, QUORUM_SERVICE, ServingStatus,
 };
 use nacre_proto::standard::reflection::{DESCRIPTORS, Schema};
 use nacre_proto::standard::{DecodeError, Message};
@@ -56,11 +56,12 @@ pub fn respond(
     method: Method,
     message: &[u8],
     serves: bool,
+    has_quorum: bool,
     mode: FunctionMode,
 ) -> StandardResponse {
     let schema = schema(mode);
     match method {
-        CHECK => check(schema, message, serves),
+        CHECK => check(schema, message, serves, has_quorum),
         LIST => list(schema, serves),
         WATCH => match HealthCheckRequest::decode(message) {
             Ok(request) if is_known_service(schema, &request.service) => {
@@ -95,8 +96,11 @@ fn encode_status(status: ServingStatus) -> Vec<u8> {
     HealthCheckResponse::new(status).encode_to_vec()
 }
 
-fn check(schema: &Schema, message: &[u8], serves: bool) -> StandardResponse {
+fn check(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> StandardResponse {
     match HealthCheckRequest::decode(message) {
+        Ok(request) if request.service == QUORUM_SERVICE => {
+            StandardResponse::Reply(health(serves && has_quorum))
+        }
         Ok(request) if is_known_service(schema, &request.service) => {
             StandardResponse::Reply(health(serves))
         }
@@ -142,7 +146,7 @@ mod tests {
     const HEALTH: &str = "grpc.health.v1.Health";
 
     fn respond(method: Method, message: &[u8], serves: bool) -> StandardResponse {
-        super::respond(method, message, serves, FunctionMode::All)
+        super::respond(method, message, serves, true, FunctionMode::All)
     }
 
     fn request(service: &str) -> Vec<u8> {

@@ -117,7 +117,8 @@ impl Service for Incoming<'_> {
             _ => {
                 self.dispatch(Message::WithoutSetup { conn: self.conn });
                 let (serves, mode) = (self.shard.is_serving(), self.shard.function_mode());
-                let response = standard::respond(method, message, serves, mode);
+                let has_quorum = !self.shard.is_in_minority();
+                let response = standard::respond(method, message, serves, has_quorum, mode);
                 self.postponed.responses.push((stream, response));
             }
         }

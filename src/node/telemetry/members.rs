@@ -35,6 +35,7 @@ pub enum MemberStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClusterHealth {
     pub has_quorum: bool,
+    pub has_complete_lists: bool,
     /// Whether a quorum may be running behind a partition, unaware of this node's heartbeats.
     pub hides_heartbeats: bool,
     pub is_behind: bool,

@@ -146,7 +146,7 @@ pub fn batch_item(
 }
 
 /// Checks permissions, policies and quotas for a publish or deletion, if the server has batches.
-pub fn check_write(
+pub fn dry_run(
     session: &Session,
     key: &Key,
     new: Option<(&str, &Metadata)>,

@@ -298,6 +298,16 @@ fn one_way_cuts_in_a_ring_end_isolation_after_the_grace_period() {
     }
 }
 
+#[test]
+fn one_way_cuts_in_a_ring_are_reported_as_missing_members() {
+    let mut cluster = Cluster::new(3);
+    assert_eq!(cluster.per_node(Assessment::has_complete_lists), [true; 3]);
+    cluster.blocked = vec![(0, 1), (1, 2), (2, 0)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    assert_eq!(cluster.per_node(|node| node.missing.clone()), [[2], [0], [1]]);
+    assert_eq!(cluster.per_node(Assessment::has_complete_lists), [false; 3]);
+}
+
 /// Covers every combination of working, blocked and failing links between three nodes.
 #[test]
 fn only_a_node_without_any_connection_retains_instances_without_limit() {

@@ -67,6 +67,7 @@ impl Peers {
             awaits_clients,
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
             peers_may_differ: assessment.peers_may_differ(),
+            is_in_minority: assessment.is_in_minority,
         };
         self.excluded.clone_from(&assessment.excluded);
         if self.reachability != reachability {

@@ -82,7 +82,7 @@ fn a_publish_and_a_revert_keep_later_edits_of_attributes() {
 
 #[test]
 fn a_large_withdrawn_draft_does_not_evict_completed_changes() {
-    let (mut replicas, large) = (Replicas::new(&[], policy(1)), "x".repeat(1 << 20));
+    let (mut replicas, large) = (Replicas::new(&["other"], policy(1)), "x".repeat(1 << 20));
     for (content, action) in [("1", Publish), ("2", Publish), (&large, Withdraw), ("3", Publish)] {
         let change = replicas.save("ann", None, &[("a", content)], None).unwrap();
         replicas.act("ann", &change, action).unwrap();
@@ -114,7 +114,7 @@ fn a_rollout_ranks_below_gray_releases_and_blocks_a_new_policy() {
 
 #[test]
 fn limits_reject_new_records_and_evict_closed_changes() {
-    let mut replicas = Replicas::new(&[], policy(1));
+    let mut replicas = Replicas::new(&["other"], policy(1));
     let fills = |max, add: &mut dyn FnMut(String) -> fixture::Outcome| {
         (0..max).for_each(|number: usize| add(number.to_string()).unwrap());
         assert_eq!(add("more".into()), Err(Code::OverThreshold));

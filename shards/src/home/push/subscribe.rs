@@ -10,7 +10,8 @@ use crate::home::push::watcher::Watchers;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{
-    FIRST_PUSH_DELAY_MS, SUBSCRIPTIONS_PER_CONNECTION_MAX, SUBSCRIPTIONS_PER_CORE_MAX,
+    FIRST_PUSH_DELAY_MS, OUTDATED_LIST_DELAY_MS, SUBSCRIPTIONS_PER_CONNECTION_MAX,
+    SUBSCRIPTIONS_PER_CORE_MAX,
 };
 use crate::message::CoreRequest;
 use crate::message::body::Body;
@@ -167,6 +168,24 @@ impl Subscriptions<Services> {
         let delay_ms =
             self.push_delay_ms(cx, service, turn.run_time_ms).unwrap_or(FIRST_PUSH_DELAY_MS);
         self.delay_push(cx, index, delay_ms, turn.run_time_ms);
+    }
+
+    /// Lets a client keep the list that it has from another node. A starting application still gets
+    /// this node's list, from the response.
+    pub(crate) fn postpone_first_push(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnKey,
+        key: &ServiceKey,
+        turn: &Turn<'_>,
+    ) {
+        if cx.conns.get(conn).is_some_and(|it| it.quirks.ignores_resubscribe_responses)
+            && let Some(index) = self.find(conn.slot, key)
+            && self.records[index].number == 0
+            && self.records[index].stage == Stage::Delayed
+        {
+            self.delay_push(cx, index, OUTDATED_LIST_DELAY_MS, turn.run_time_ms);
+        }
     }
 
     /// Records that a subscribed connection received this revision in a query response. Older

@@ -417,17 +417,22 @@ fn starting_node_adopts_revision_from_peer_with_fast_clock() {
     assert!(starting.service(&service(1)).is_some_and(|service| service.revision > revision));
 }
 
+fn subscribe(
+    owner: &mut OwnerState,
+    at_ms: u64,
+    age_ms: u32,
+) -> std::sync::Arc<crate::naming::view::View> {
+    let waiter = Waiter::no_reply(Home(Core(0)));
+    let (filter, age_ms) = (Box::new(crate::naming::view::Filter::all()), Some(age_ms));
+    let request = CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms };
+    match owner.handle(now(at_ms), Core(0), request) {
+        CoreReply::Subscribed { view, .. } => view,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
 fn subscriber_from_a_differing_node_gets_a_revision_above_that_nodes() {
-    let subscribe = |owner: &mut OwnerState, at_ms, age_ms| {
-        let waiter = Waiter::no_reply(Home(Core(0)));
-        let (filter, age_ms) = (Box::new(crate::naming::view::Filter::all()), Some(age_ms));
-        let request = CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms };
-        match owner.handle(now(at_ms), Core(0), request) {
-            CoreReply::Subscribed { view, .. } => view,
-            other => panic!("{other:?}"),
-        }
-    };
     let mut owner = node();
     publish(&mut owner, 1, 1, 80);
     let first = subscribe(&mut owner, 10_000, 0);
@@ -444,6 +449,22 @@ fn subscriber_from_a_differing_node_gets_a_revision_above_that_nodes() {
     let ahead = now(3_600_000).unix_ms;
     owner.set_revision_floor(ahead);
     assert!(subscribe(&mut owner, 23_000, 2_000).revision > ahead, "a peer's clock is ahead");
+    assert!(subscribe(&mut owner, 33_000, 2_000).revision > ahead + 5_000, "and keeps running");
+}
+
+#[test]
+fn isolated_node_raises_an_old_revision_only_after_the_partition() {
+    let mut owner = node();
+    publish(&mut owner, 1, 1, 80);
+    let mut reachability = Reachability { peers_may_differ: true, ..Reachability::default() };
+    reachability.conditions.visibility = Visibility::Isolated;
+    execute(&mut owner, Request::Reachability(reachability));
+    let raised = subscribe(&mut owner, 10_000, 0).revision;
+    assert_eq!(raised, now(10_000).unix_ms, "the client may have missed a recent change");
+    assert_eq!(subscribe(&mut owner, 40_000, 0).revision, raised);
+    execute(&mut owner, Request::Reachability(Reachability::default()));
+    owner.tick(now(41_000));
+    assert_eq!(owner.service(&service(1)).unwrap().revision, now(41_000).unix_ms);
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.

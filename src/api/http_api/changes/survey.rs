@@ -71,7 +71,9 @@ pub async fn healthy_instances(
     api: &Api,
     change: &Change,
 ) -> Result<BTreeMap<String, u32>, CallError> {
-    api.info.readiness.check_lists()?;
+    if api.info.members.health().is_some_and(|health| !health.has_complete_lists) {
+        return Err(CallError::busy("this node's instance lists are incomplete"));
+    }
     let mut namespaces = BTreeSet::from([change.namespace.clone()]);
     for item in change.items.iter().filter(|item| item.is_staged()) {
         let keys = api.tables.served_names(ConfigKey::new(change.name(item))?);

@@ -15,7 +15,6 @@ use nacre_node::hooks::encryption;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::State;
 use nacre_proto::long_poll;
-use nacre_proto::quirks::is_sdk;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::auth::{Action, Denial, Subject};
 use nacre_shards::config::switches::PollSwitches;
@@ -85,7 +84,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Defers the response to a long poll, so that the request's memory is freed while it waits.
 fn hold(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
     let (claims, version, needs_quorum) =
-        (input.claims.clone(), input.version, is_sdk(input.agent));
+        (input.claims.clone(), input.version, input.is_from_sdk());
     reply::deferred(async move {
         let user = claims.as_ref().map(|claims| &claims.user);
         match changes(&api, poll, user, needs_quorum).await {

@@ -26,6 +26,24 @@ fn first_push_follows_response_after_500_ms() {
 }
 
 #[test]
+fn an_outdated_list_is_not_pushed_to_a_client_that_would_cache_it() {
+    let mut bench = Fixture::new(Settings::default());
+    let conn = bench.client(1);
+    bench.home.cx.conns.get_mut(conn).unwrap().quirks.ignores_resubscribe_responses = true;
+    bench.subscribe(conn, &service(0), true);
+    only_reply(&bench.owner_reply(CoreReply::Subscribed {
+        waiter: Waiter { conn, stream: 9 },
+        service: service(0),
+        filter: Box::new(Filter::all()),
+        view: view(&service(0), 5),
+        may_be_outdated: true,
+    }));
+    assert_eq!(bench.advance(5_000), []);
+    bench.notify_change(&service(0), 6);
+    assert_eq!(pushes(&bench.drain()).len(), 1);
+}
+
+#[test]
 fn early_change_is_pushed_at_once_and_repeated_only_for_affected_sdks() {
     for caches_stale_responses in [false, true] {
         let mut bench = Fixture::new(Settings::default());
@@ -65,6 +83,7 @@ fn resubscribe_replaces_filter_without_a_push() {
         service: service(0),
         filter: Box::new(filter),
         view: view_2,
+        may_be_outdated: false,
     });
     only_reply(&effects);
     assert_eq!(bench.drain(), [], "what was just answered is not pushed");
@@ -134,6 +153,7 @@ fn reply_activates_only_its_own_subscription() {
         service: service(0),
         filter,
         view,
+        may_be_outdated: false,
     }));
     assert_eq!(pushes(&bench.advance(2_000)).len(), 1);
 }

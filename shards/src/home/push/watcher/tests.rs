@@ -26,7 +26,13 @@ fn send_first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
     let waiter = Waiter::for_ticket(crate::key::Home(Core(0)), 0);
     let (service, filter) = (service(), Box::new(Filter::all()));
     let view = view(&service, revision);
-    bench.owner_reply(CoreReply::Subscribed { waiter, service, filter, view })
+    bench.owner_reply(CoreReply::Subscribed {
+        waiter,
+        service,
+        filter,
+        view,
+        may_be_outdated: false,
+    })
 }
 
 /// Ticket and revision of each reply.

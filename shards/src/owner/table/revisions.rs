@@ -1,0 +1,123 @@
+//! Orders revisions across nodes, so that a client that moves ends up with the better list.
+
+use super::ServiceTable;
+use crate::distro::limits::REVISION_LEAP_MS;
+use crate::distro::retention::Visibility;
+use crate::limits::{CHANGES_PER_TURN_MAX, OUTDATED_LIST_DELAY_MS};
+use crate::naming::services::ServiceId;
+use crate::owner::environment::Environment;
+use crate::time::Now;
+use std::collections::{BTreeSet, VecDeque};
+
+/// A floor that is ahead of the clock advances this many times slower than the clock. Revisions
+/// then still order the changes on different nodes, and the clock catches up.
+const FLOOR_SLOWDOWN: u64 = 2;
+
+/// A client may have missed the changes of this period while it was reconnecting.
+const RECONNECT_MS: u64 = 30_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Revisions {
+    /// The tick time up to which the floor has advanced.
+    floor_tick_ms: Option<u64>,
+    /// The services whose new subscribers keep their own lists, each until a tick time.
+    deferred: VecDeque<(u64, ServiceId)>,
+    deferred_ids: BTreeSet<ServiceId>,
+}
+
+fn is_isolated(env: &Environment) -> bool {
+    env.reachability.conditions.visibility == Visibility::Isolated
+}
+
+impl ServiceTable {
+    /// Makes all further revisions higher than `revision`, which clients may have seen before a
+    /// restart or on another node.
+    pub fn set_revision_floor(&mut self, revision: u64) {
+        self.changes.floor = self.changes.floor.max(revision);
+        self.services.raise_floor(revision);
+    }
+
+    /// The highest revision that was served.
+    pub fn highest_revision(&self) -> u64 {
+        self.changes
+            .revision
+            .max(self.services.created_revision())
+            .max(self.services.revision_floor() + 1)
+    }
+
+    /// Makes all further revisions higher than a peer's. If that is far ahead of the clock, a
+    /// starting node also raises the revisions of the services loaded from the log, which no change
+    /// would raise otherwise.
+    pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
+        self.advance_floor(now);
+        let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
+        self.set_revision_floor(revision);
+        if is_leap && !env.reachability.has_started {
+            for id in self.services.ids() {
+                if let Some(service) = self.services.get(id) {
+                    self.changes.record(now, id, service);
+                }
+            }
+        }
+    }
+
+    /// Gives a service a new revision, unless it got one in the last `age_ms`. A client that left
+    /// another node that long ago ignores a list with a lower revision than that node's. One new
+    /// revision covers all clients that have connected so far, so they share its view.
+    pub fn refresh_revision(&mut self, now: Now, id: ServiceId, age_ms: u32) {
+        self.advance_floor(now);
+        // The floor stands in for the clock of a peer that is ahead.
+        let left_ms = match self.changes.floor {
+            floor if floor > now.unix_ms => {
+                floor.saturating_sub(u64::from(age_ms) / FLOOR_SLOWDOWN)
+            }
+            _ => now.unix_ms.saturating_sub(age_ms.into()),
+        };
+        if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
+            // The publishers are the same, so the cleanup of an empty service is not postponed.
+            self.changes.revise(now, id, service);
+        }
+    }
+
+    /// Returns true if a new subscriber may have a newer list, but no older one: this node is
+    /// isolated, and the service has not changed recently. Its new revision is then deferred.
+    pub fn defer_revision(&mut self, now: Now, env: &Environment, id: ServiceId) -> bool {
+        let Some(service) = self.services.get(id).filter(|_| is_isolated(env)) else {
+            return false;
+        };
+        let sources = service.linked.iter().flat_map(|part| part.selection.included());
+        let copied_ms = sources.filter_map(|it| Some(it.copy.as_ref()?.paced_until_ms));
+        let changed_ms = copied_ms.fold(service.changed_ms, u64::max);
+        if now.tick_ms < changed_ms + RECONNECT_MS {
+            return false;
+        }
+        if self.revisions.deferred_ids.insert(id) {
+            let until_ms = now.tick_ms + u64::from(OUTDATED_LIST_DELAY_MS);
+            self.revisions.deferred.push_back((until_ms, id));
+        }
+        true
+    }
+
+    /// Advances the floor, and assigns the deferred revisions that are due.
+    pub fn tick_revisions(&mut self, now: Now, env: &Environment) {
+        self.advance_floor(now);
+        for _ in 0..CHANGES_PER_TURN_MAX {
+            let is_due = |next: &&(u64, _)| now.tick_ms >= next.0 || !is_isolated(env);
+            let Some(&(_, id)) = self.revisions.deferred.front().filter(is_due) else { break };
+            self.revisions.deferred.pop_front();
+            self.revisions.deferred_ids.remove(&id);
+            if let Some(service) = self.services.get(id) {
+                self.changes.revise(now, id, service);
+            }
+        }
+    }
+
+    fn advance_floor(&mut self, now: Now) {
+        let last_ms = self.revisions.floor_tick_ms.get_or_insert(now.tick_ms);
+        let step = now.tick_ms.saturating_sub(*last_ms) / FLOOR_SLOWDOWN;
+        *last_ms += step * FLOOR_SLOWDOWN;
+        if self.changes.floor > now.unix_ms {
+            self.set_revision_floor(self.changes.floor + step);
+        }
+    }
+}
