@@ -264,7 +264,7 @@ fn a_subscription_that_is_older_than_its_link_is_authorized_again() {
     assert_eq!(subscribe(&before, "closed"), 0);
     crate::wire::sharing::share(&auth.server, &auth.admin, ["shop", "team"], "*");
     let reset = before.wait_push(WAIT, "a reset", |push| {
-        assert!(!push.parse::<serde_json::Value>().unwrap().to_string().contains("10.0.0.1"));
+        assert!(!String::from_utf8_lossy(&push.body).contains("10.0.0.1"));
         push.kind == "ConnectResetRequest"
     });
     reset.unwrap();
