@@ -436,6 +436,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
             &format!("{instance}&ephemeral=false"),
         );
     }
+    create_private_endpoint(&auth);
     let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
     let mut anonymous = subscribe(&auth, &[]);
     assert_eq!(clusters(&anonymous.next()), [name("dev")]);
@@ -465,18 +466,26 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
 }
 
-/// An anonymous stream receives the service of an MCP server only while that server is public.
-fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
+fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
+    auth.admin_ok(method, &format!("/nacos/v3/{path}?namespaceId=dev&{query}"), "");
+}
+
+/// Call this before the first stream opens. From then on, each core caches the service names and
+/// learns of a new service with a delay. Scopes are shared by all cores, and apply immediately.
+fn create_private_endpoint(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
     let server = nacre_shards::config::entry::url_encode(server);
-    let send = |method, path: &str, form: &str| {
-        let target = format!("/nacos/v3/{path}?namespaceId=dev&{form}");
-        auth.admin_ok(method, &target, "");
-    };
-    send("POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
-    send("PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PRIVATE");
+    send_to_dev(auth, "POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
+    send_to_dev(auth, "PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PRIVATE");
     let instance = "groupName=mcp-endpoints&serviceName=m::1&ip=127.0.0.1&port=81&ephemeral=false";
-    send("POST", "client/ns/instance", instance);
+    send_to_dev(auth, "POST", "client/ns/instance", instance);
+}
+
+/// An anonymous stream receives the service of an MCP server only while that server is public.
+fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
+    let set_scope = |scope: &str| {
+        send_to_dev(auth, "PUT", "admin/ai/mcp/scope", &format!("mcpName=m&scope={scope}"));
+    };
     let open = |credentials: &[(&str, &str)]| {
         let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(CLUSTERS, &[]);
@@ -484,26 +493,15 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     };
     let has_endpoint =
         |response: &DiscoveryResponse| clusters(response).iter().any(|it| it.contains("|81|"));
-    let wait_for_endpoint = |stream: &mut Stream<DiscoveryResponse>| loop {
-        let response = stream.next();
-        if has_endpoint(&response) {
-            break response;
-        }
-        stream.ack(&response, &[]);
-    };
-    wait_for_endpoint(&mut open(&[("accesstoken", &auth.admin)]));
+    assert!(has_endpoint(&open(&[("accesstoken", &auth.admin)]).next()));
     let mut anonymous = open(&[]);
     let response = anonymous.next();
     assert!(!has_endpoint(&response));
     anonymous.ack(&response, &[]);
-    send("PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PUBLIC");
-    wait_for_endpoint(&mut anonymous);
+    set_scope("PUBLIC");
+    let name = clusters(&open(&[]).next()).into_iter().find(|it| it.contains("|81|")).unwrap();
+    assert!(has_endpoint(&anonymous.next()));
 
-    // A new stream may be on a core that has not seen the change yet.
-    let name = clusters(&wait_for_endpoint(&mut open(&[])))
-        .into_iter()
-        .find(|it| it.contains("|81|"))
-        .unwrap();
     let open_endpoints = |credentials: &[(&str, &str)]| {
         let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(ENDPOINTS, &[&name]);
@@ -514,10 +512,11 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     let mut streams = [open_endpoints(&[]), open_endpoints(&[("accesstoken", &reader)])];
     assert_eq!(streams.each_mut().map(count), [1, 1]);
     for (scope, expected) in [("PRIVATE", 0), ("PUBLIC", 1)] {
-        send("PUT", "admin/ai/mcp/scope", &format!("mcpName=m&scope={scope}"));
+        set_scope(scope);
+        assert_eq!(count(&mut open_endpoints(&[])), expected, "a new stream: {scope}");
+        assert_eq!(has_endpoint(&open(&[]).next()), expected == 1, "a new stream: {scope}");
         assert_eq!(streams.each_mut().map(count), [expected; 2], "{scope}");
         assert_eq!(has_endpoint(&anonymous.next()), expected == 1, "{scope}");
-        assert_eq!(count(&mut open_endpoints(&[])), expected, "after a reconnect: {scope}");
     }
 }
 
