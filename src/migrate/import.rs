@@ -12,6 +12,7 @@ use super::removed;
 use super::side::{ApiVersion, Namespace, PUBLIC, Server};
 use super::source::Source;
 use super::state::{ImportedItems, StateDirectory};
+use super::uncopied;
 use super::users::{Accounts, TargetNode};
 use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,6 +130,7 @@ impl Import<'_> {
         plan.new_namespaces = plan.namespaces.iter().filter(is_new).cloned().collect();
         match self.source {
             Source::Server(source) => {
+                Self::plan_uncopied(source, &mut plan)?;
                 let accounts = self.plan_accounts(source, &mut plan);
                 self.plan_limits(source, &mut plan);
                 self.plan_ai(source, &mut plan)?;
@@ -295,6 +297,20 @@ impl Import<'_> {
         plan.ai_missing = remainder.missing;
         plan.unsupported.extend(remainder.notes);
         plan.failures.extend(remainder.failures);
+        Ok(())
+    }
+
+    fn plan_uncopied(source: &Server, plan: &mut ImportPlan) -> Result<(), HttpError> {
+        if !source.is_nacre() {
+            return Ok(());
+        }
+        match uncopied::describe(source, &plan.namespaces) {
+            Ok(lines) => plan.unsupported.extend(lines),
+            Err(error) if error.is_retryable() => return Err(error),
+            Err(error) => {
+                plan.failures.push(format!("policies, exports, links and tokens: {error}"))
+            }
+        }
         Ok(())
     }
 

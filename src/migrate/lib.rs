@@ -24,6 +24,7 @@ mod services;
 pub mod side;
 pub mod source;
 pub mod state;
+mod uncopied;
 pub mod users;
 
 use nacre_remote::resolver;

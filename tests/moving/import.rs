@@ -390,3 +390,39 @@ fn the_plan_warns_if_tokens_of_the_old_server_are_invalid_on_the_new_one() {
         assert_eq!((exit, text.contains("rejects the old server's tokens")), (0, warns), "{text}");
     }
 }
+
+#[test]
+fn the_plan_lists_policies_exports_links_and_tokens() {
+    let old = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
+    let (file, new) = (create_administrator(&old), Server::start());
+    let password = std::fs::read_to_string(&file).expect("the password");
+    let login = request(&old, "POST", "/v3/auth/user/login");
+    let login = login.form(&[("username", "nacos"), ("password", &password)]).try_send();
+    let token = login.expect("a response").json()["accessToken"].take();
+    let admin = |method, path| {
+        request(&old, method, path).header("accessToken", token.as_str().expect("a token"))
+    };
+    admin("POST", "/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev").send_ok();
+    admin("POST", "/v3/auth/role?role=ci&username=nacos").send_ok();
+    admin("POST", "/v3/auth/token?name=t&role=ci&ttlSeconds=3600").send_ok();
+    let rule = |key: &str, value: Value| json!({"kind": "service", "groupName": "G", "pattern": "*", key: [value]});
+    for (path, body) in [
+        ("/v3/admin/cs/policy?namespaceId=dev", json!({"name": "p"})),
+        (
+            "/v3/admin/core/sharing/export?namespaceId=dev&name=e",
+            rule("consumers", json!("public")),
+        ),
+        ("/v3/admin/core/sharing/link?name=l", rule("sources", json!({"namespaceId": "dev"}))),
+    ] {
+        admin("PUT", path)
+            .header("content-type", "application/json")
+            .body(body.to_string())
+            .send_ok();
+    }
+    let (text, exit) =
+        import(&old.address(), &new, &["--user", "nacos", "--password-file", &file, "--dry-run"]);
+    assert_eq!(exit, 0, "{text}");
+    for line in ["approval policies dev/p:", "exports dev/e:", "links public/l:", "API tokens t:"] {
+        assert!(text.contains(line), "{text}");
+    }
+}

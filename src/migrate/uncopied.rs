@@ -1,0 +1,38 @@
+//! Lists the records of a nacre source that an import does not copy.
+
+use super::http::{HttpError, Method, Pair};
+use super::side::{Namespace, Server, rows, text};
+use serde_json::Value;
+
+/// Returns one plan line for each kind of record that the source has, with all names.
+pub fn describe(source: &Server, namespaces: &[Namespace]) -> Result<Vec<String>, HttpError> {
+    let get = |path, pairs: &[Pair<'_>]| match source.http.json(Method::Get, path, pairs, &[]) {
+        // Release 0.1 has none of these routes.
+        Err(error) if matches!(error.status, 404 | 501) => Ok(Value::Null),
+        response => response,
+    };
+    let list = |path, pairs: &[Pair<'_>]| {
+        get(path, pairs).map(|it| it.as_array().cloned().unwrap_or_default())
+    };
+    let (mut policies, mut exports, mut links) = (Vec::new(), Vec::new(), Vec::new());
+    for Namespace { id, .. } in namespaces {
+        let pairs = [("namespaceId", id.as_str())];
+        let name = |row: &Value| format!("{id}/{}", text(row, &["name"]));
+        policies.extend(list("/v3/admin/cs/policy/list", &pairs)?.iter().map(name));
+        let sharing = get("/v3/admin/core/sharing", &pairs)?;
+        exports.extend(rows(&sharing, &["exports"]).iter().map(name));
+        links.extend(rows(&sharing, &["links"]).iter().map(name));
+    }
+    let tokens = list("/v3/auth/token/list", &[])?.iter().map(|it| text(it, &["name"])).collect();
+    let kinds = [
+        ("approval policies", policies),
+        ("exports", exports),
+        ("links", links),
+        ("API tokens", tokens),
+    ];
+    let lines = kinds.iter().filter(|(_, names)| !names.is_empty()).map(|(kind, names)| {
+        format!("{kind} {}: create them on the new server before clients switch", names.join(", "))
+    });
+    let others = "config changes and the baselines of `nacre config apply`: only a backup has them";
+    Ok(lines.chain([others.to_owned()]).collect())
+}
