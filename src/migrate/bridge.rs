@@ -12,6 +12,7 @@ mod journal;
 mod lineage;
 mod liveness;
 pub mod options;
+mod overrides;
 mod resources;
 mod scanner;
 mod status;
@@ -25,6 +26,7 @@ use arc_swap::ArcSwapOption;
 use instances::{InstanceMirror, RoundReport, ServiceNames};
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
+use overrides::OverrideTracker;
 use status::Status;
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -72,10 +74,11 @@ impl Bridge<'_> {
     /// exit, copies survive for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
+        let overrides = OverrideTracker::load(self.state)?;
         let latest = &LatestResults::default();
         thread::scope(|scope| {
             scope.spawn(|| self.list_names(latest));
-            scope.spawn(|| self.copy_instances(latest));
+            scope.spawn(|| self.copy_instances(overrides, latest));
             scope.spawn(|| self.reconcile(stored, latest));
             // Exit the process, because the other threads never return.
             std::process::exit(self.report_until_done(latest).into())
@@ -122,14 +125,17 @@ impl Bridge<'_> {
         }
     }
 
-    fn copy_instances(&self, latest: &LatestResults) {
+    fn copy_instances(&self, overrides: OverrideTracker, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
         let mut instances = InstanceMirror::new(self.sides, self.options.jobs, false, self.clock);
+        instances.overrides = overrides;
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {
                 let has_one_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
-                let round = instances.round(&names, has_one_id, start_ms);
+                let mut round = instances.round(&names, has_one_id, start_ms);
+                let saved = instances.overrides.save(self.state);
+                round.failures.extend(saved.err().map(|error| error.to_string()));
                 latest
                     .round
                     .store(Some(Arc::new(RoundReport { took_ms: now() - start_ms, ..round })));

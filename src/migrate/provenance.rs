@@ -7,10 +7,11 @@ use super::http::{HttpError, Method};
 use super::services::{Instance, InstanceKey, ServiceName};
 use super::side::{Paths, Server, rows, text};
 use nacre_reconcile::instance::Stamp;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
-use std::thread;
 use std::time::Duration;
+use std::{fmt, thread};
 
 const PROVENANCE: &str = "/v3/admin/ns/instance/provenance";
 
@@ -26,7 +27,7 @@ const LIST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LIST_POLLS_MAX: usize = 15;
 
 /// Values set by an operator; they survive re-registration.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Override {
     pub weight: Option<f64>,
     pub enabled: Option<bool>,
@@ -40,6 +41,19 @@ impl Override {
 
     pub fn is_empty(self) -> bool {
         self == Self::default()
+    }
+
+    /// Whether both values are set, as in every override on Nacos.
+    pub fn is_complete(self) -> bool {
+        self.weight.is_some() && self.enabled.is_some()
+    }
+}
+
+impl fmt::Display for Override {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let weight = self.weight.map(|it| format!("weight={it}"));
+        let enabled = self.enabled.map(|it| format!("enabled={it}"));
+        f.write_str(&weight.into_iter().chain(enabled).collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -110,6 +124,11 @@ impl Server {
     /// Returns false for Nacos 1.x, which has no overrides and edits the registration itself.
     fn has_overrides(&self) -> bool {
         self.is_nacre() || !self.version.starts_with("1.")
+    }
+
+    /// Whether the server has overrides but does not report them.
+    pub fn hides_overrides(&self) -> bool {
+        self.has_overrides() && !self.is_nacre()
     }
 
     /// Sets an operator's override. Nacos can only override weight and `enabled` together, which

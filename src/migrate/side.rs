@@ -5,6 +5,7 @@ use nacre_reconcile::ClusterId;
 use nacre_shards::budget::quota::AI_CLIENTS_NAMESPACE;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use nacre_shards::key::PUBLIC;
 
@@ -38,8 +39,7 @@ pub struct Server {
     pub requires_login: bool,
     /// Whether the server is a nacre that stores configs in an external database.
     pub has_database: bool,
-    /// Whether the server keeps the writes of a mirror from changing a client's registration.
-    pub checks_mirrors: bool,
+    checks_mirrors: AtomicBool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl Server {
         let requires_login = state["auth_enabled"] == "true";
         let has_database = state["external_database"] == "true";
         let product = if state.get("cluster_id").is_some() { "nacre" } else { "Nacos" };
-        let checks_mirrors = state["conditional_mirrors"] == "true";
+        let checks_mirrors = AtomicBool::new(state["conditional_mirrors"] == "true");
         Ok(Self {
             http,
             generation,
@@ -93,6 +93,20 @@ impl Server {
 
     pub fn is_nacre(&self) -> bool {
         self.product == "nacre"
+    }
+
+    /// Whether the server keeps the writes of a mirror from changing a client's registration.
+    pub fn checks_mirrors(&self) -> bool {
+        self.checks_mirrors.load(Ordering::Relaxed)
+    }
+
+    /// Reads [`Server::checks_mirrors`] again, which an upgrade or a rollback of nacre changes.
+    pub fn refresh_features(&self) -> Result<(), HttpError> {
+        if self.is_nacre() {
+            let state = self.get(STATE, &[])?;
+            self.checks_mirrors.store(state["conditional_mirrors"] == "true", Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     /// Fetches the current version of the server at this address.

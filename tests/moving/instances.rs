@@ -186,22 +186,62 @@ fn a_copy_that_an_http_client_may_share_is_never_deregistered() {
 }
 
 #[test]
-fn a_client_that_only_sends_heartbeats_gets_its_own_registration() {
+fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
+    let (old, new) = (Server::start(), Server::start());
+    let offline = [LONG_TTL, ("enabled", "false"), ("weight", "5")];
+    // An operator takes the first client offline. The others drain.
+    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    put(&old, INSTANCE_PATH, &instance_params("1", &offline[1..]));
+    for port in ["2", "3"] {
+        post(&old, INSTANCE_PATH, &instance_params(port, &offline));
+    }
+    let metadata = instance(&old, 2)["metadata"].take();
+    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    until("there are copies", || (1..=3).all(|it| is_copy(&instance(&new, it))));
+    let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 3, "weight": 7}).to_string();
+    for (port, more) in [(1, &[][..]), (2, &[]), (3, &[("beat", beat.as_str())])] {
+        let text = port.to_string();
+        put(&new, HEARTBEAT_PATH, &instance_params(&text, more));
+        assert_eq!(state(&new, port), json!([false, false, 5.0]));
+        assert_eq!(instance(&new, port)["metadata"], metadata);
+        delete(&old, INSTANCE_PATH, &instance_params(&text, &[]));
+    }
+    until("they are copied the other way, and the override follows", || {
+        let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
+        provenance["overrides"][0]["port"] == 1
+            && (1..=3).all(|it| state(&old, it) == json!([true, false, 5.0]))
+    });
+    for port in ["1", "2"] {
+        post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
+    }
+    assert_eq!(state(&new, 1), json!([false, false, 5.0]));
+    assert_eq!(state(&new, 2), json!([false, true, 1.0]));
+    for port in ["1", "3"] {
+        put(&new, INSTANCE_PATH, &instance_params(port, &[("enabled", "true"), ("weight", "1")]));
+    }
+    until("all are served", || (1..=3).all(|it| state(&old, it) == json!([true, true, 1.0])));
+}
+
+#[test]
+fn the_heartbeat_of_a_0_1_bridge_does_not_adopt_its_mirror() {
     let server = Server::start();
-    post(
-        &server,
-        INSTANCE_PATH,
-        &instance_params("1", &[("metadata", r#"{"nacre.bridge":"new"}"#)]),
-    );
-    let heartbeat = |more: &[(&str, &str)]| {
-        let request = request(&server, "PUT", HEARTBEAT_PATH).query(&instance_params("1", more));
-        request.try_send().expect("a response").json()["code"].clone()
-    };
-    assert_eq!(heartbeat(&[]), 20_404, "the client must register");
-    let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 1, "weight": 7}).to_string();
-    assert_eq!(heartbeat(&[("beat", &beat)]), 10_200);
-    delete(&server, INSTANCE_PATH, &instance_params("1", &[("mirrorOnly", "true")]));
-    assert_eq!(state(&server, 1), json!([false, true, 7.0]));
+    let metadata = r#"{"nacre.bridge":"new","preserved.heart.beat.timeout":"30000"}"#;
+    post(&server, INSTANCE_PATH, &instance_params("1", &[("metadata", metadata)]));
+    let heartbeat = request(&server, "PUT", HEARTBEAT_PATH).query(&instance_params("1", &[]));
+    assert_eq!(heartbeat.try_send().expect("a response").json()["code"], 20_404);
+    assert!(is_copy(&instance(&server, 1)));
+}
+
+#[test]
+fn a_client_that_times_out_on_the_server_that_it_left_is_mirrored_there() {
+    let (old, new) = (Server::start(), Server::start());
+    for (port, left, current) in [("1", &old, &new), ("2", &new, &old)] {
+        post(left, INSTANCE_PATH, &instance_params(port, &[LONG_TTL, ("healthy", "false")]));
+        post(current, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
+    }
+    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    until("there are copies", || is_copy(&instance(&old, 1)) && is_copy(&instance(&new, 2)));
+    assert!(!is_copy(&instance(&new, 1)) && !is_copy(&instance(&old, 2)));
 }
 
 #[test]

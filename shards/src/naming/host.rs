@@ -7,6 +7,7 @@
 mod checked;
 mod edit;
 mod encoding;
+pub mod mirror;
 
 use crate::budget::usage::Amount;
 use crate::key::{Core, ServiceKey};
@@ -15,7 +16,7 @@ use crate::naming::digits::Digits;
 use crate::time::Now;
 use checked::CheckOptIn;
 pub use checked::{CheckStatus, KUBERNETES_MARKS};
-pub use edit::{Edit, MIRROR_MARK, cluster_or_default};
+pub use edit::{Edit, cluster_or_default};
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;

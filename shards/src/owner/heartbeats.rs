@@ -54,7 +54,7 @@ impl Heartbeats {
         (self.timed_out, self.expired)
     }
 
-    /// Registers an instance. A mirror does not replace a client's own registration.
+    /// Registers an instance. A mirror replaces a client's registration only if that is unhealthy.
     pub fn api_register(
         &mut self,
         cx: &mut Context<'_>,
@@ -64,8 +64,8 @@ impl Heartbeats {
         via: Route,
     ) -> Outcome {
         let (ip, port) = (host.ip(), host.port());
-        if host.is_mirror() && self.registered(cx, key, ip, port).is_some_and(|it| !it.is_mirror())
-        {
+        let is_live_client = |it: &Host| it.healthy() && !it.is_mirror();
+        if host.is_mirror() && self.registered(cx, key, ip, port).is_some_and(is_live_client) {
             return Ok(CallResult::Done);
         }
         let registration = self.new_registration(cx, key, ip, port);
@@ -144,8 +144,8 @@ impl Heartbeats {
         via: Route,
     ) -> Outcome {
         if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
-            if self.host(cx, id, at).is_some_and(Host::is_mirror) {
-                return self.replace_mirror(cx, retention, key, register, via);
+            if let Some(mirror) = self.host(cx, id, at).filter(|it| it.is_mirror()).cloned() {
+                return self.adopt_mirror(cx, retention, key, &mirror, via);
             }
             let run_time_ms = cx.run_time_ms();
             if self.table.add_route(at, via) {
@@ -159,8 +159,8 @@ impl Heartbeats {
             return Ok(CallResult::Heartbeat { interval_ms });
         }
         let mut taken_over = self.find_remote_instance(cx, key, address);
-        if taken_over.as_ref().is_some_and(|(host, ..)| host.is_mirror()) {
-            return self.replace_mirror(cx, retention, key, register, via);
+        if let Some((mirror, ..)) = taken_over.as_ref().filter(|(host, ..)| host.is_mirror()) {
+            return self.adopt_mirror(cx, retention, key, mirror, via);
         }
         // Old clients resend their first registration in heartbeats, so any other one wins.
         let repeated = register.map(|(host, timeouts)| {
@@ -179,16 +179,22 @@ impl Heartbeats {
     }
 
     /// Handles a heartbeat for a mirror. The bridge renews its mirrors by registering them, so the
-    /// sender is a client that has switched servers, and needs a registration of its own.
-    fn replace_mirror(
+    /// sender is a client that has switched servers. It gets the mirror's values: old clients
+    /// would register their first ones again, and without `enabled`.
+    fn adopt_mirror(
         &mut self,
         cx: &mut Context<'_>,
         retention: &mut Retention,
         key: &ServiceKey,
-        register: Option<(Host, HeartbeatTimes)>,
+        mirror: &Host,
         via: Route,
     ) -> Outcome {
-        let Some((host, timeouts)) = register else { return Ok(CallResult::UnknownInstance) };
+        if mirror.is_legacy_mirror() {
+            return Ok(CallResult::UnknownInstance);
+        }
+        let mut host = mirror.to_original();
+        host.set_healthy(true);
+        let timeouts = host.heartbeat_times();
         let interval_ms = cx.env.heartbeat_interval(cx.env.timeouts(timeouts).interval);
         self.api_register(cx, retention, key, (host, timeouts), via)?;
         Ok(CallResult::Heartbeat { interval_ms })

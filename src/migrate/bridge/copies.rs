@@ -9,38 +9,44 @@
 //! sending heartbeats for it, and it counts as that client's registration.
 //!
 //! A gRPC client has its own entry, so the copy beside it can be removed on any server. The two
-//! share an override, which Nacos deletes a minute after either has gone, unless another
-//! registration follows at that address.
+//! share an override; see [`super::overrides`].
 
-use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey};
+use nacre_shards::naming::host::mirror::{
+    self, DELETE_TIMEOUT_KEY, INTERVAL_KEY, SAVED_KEYS, TIMEOUT_KEY,
+};
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
 /// The metadata key of a copy. Its value is the side on which the copy was made.
-pub const MARK: &str = nacre_shards::naming::host::MIRROR_MARK;
+pub const MARK: &str = mirror::MARK;
+
+/// The additional metadata key of a probe.
+pub const PROBE_MARK: &str = "nacre.bridge.probe";
 
 /// Metadata that keeps a copy alive without heartbeats for long enough to restart the bridge.
 /// Nacos checks every 5 s, so the copy is gone within 30 s. The unusual interval identifies a copy
 /// in the response to a heartbeat.
-const TTL_METADATA: [(&str, &str); 3] = [
-    ("preserved.heart.beat.timeout", "24000"),
-    ("preserved.ip.delete.timeout", "24000"),
-    (INTERVAL_KEY, "5003"),
-];
-
-const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
+const TTL_METADATA: [(&str, &str); 3] =
+    [(TIMEOUT_KEY, "24000"), (DELETE_TIMEOUT_KEY, "24000"), (INTERVAL_KEY, "5003")];
 
 /// A copy that is still healthy this long after the bridge's last heartbeat gets a client's.
-const EXPIRED_MS: u64 = 32_000;
-
-/// A copy that disappears this long after the bridge's last heartbeat may have expired.
-const MAY_EXPIRE_MS: u64 = 20_000;
+pub const EXPIRED_MS: u64 = 32_000;
 
 /// The cluster of a [`tombstone`].
 const TOMBSTONE_CLUSTER: &str = "nacre-bridge-removed";
 
 /// The metadata keys that the bridge adds to a copy.
-pub const BRIDGE_KEYS: [&str; 4] = [MARK, TTL_METADATA[0].0, TTL_METADATA[1].0, INTERVAL_KEY];
+pub const BRIDGE_KEYS: [&str; 8] = [
+    MARK,
+    PROBE_MARK,
+    TIMEOUT_KEY,
+    DELETE_TIMEOUT_KEY,
+    INTERVAL_KEY,
+    SAVED_KEYS[0].1,
+    SAVED_KEYS[1].1,
+    SAVED_KEYS[2].1,
+];
 
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
@@ -92,6 +98,15 @@ pub struct CopyRecord {
 
 pub type Records = HashMap<InstanceKey, CopyRecord>;
 
+/// What the registration of a copy may replace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occupant {
+    Nobody,
+    Copy,
+    /// The registration that a client left behind when it switched servers without deregistering.
+    UnhealthyClient,
+}
+
 /// A change of a copy.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CopyStep {
@@ -100,17 +115,13 @@ pub enum CopyStep {
     Register {
         original: Instance,
         with_override: bool,
-        /// No outdated copy can exist at the address, so an instance there needs no replacement.
-        is_absent: bool,
+        occupant: Occupant,
     },
     /// Sends a heartbeat for the copy of this instance.
     Heartbeat(Instance),
     Remove(Instance),
     /// Removes a copy that is listed beside a gRPC client at its address, and keeps their override.
     RemoveDuplicate(Instance),
-    /// Creates the copy of this instance again, because it may have expired beside a gRPC client.
-    /// That cancels the deletion of their override. The new copy is then removed as a duplicate.
-    Recreate(Instance),
     /// Removes [`BRIDGE_KEYS`] from the override of this instance. A console saves all metadata of
     /// an edited copy there, and the client that registers next would look like a copy.
     Unmark(Instance),
@@ -125,7 +136,6 @@ impl CopyStep {
         | Self::Heartbeat(it)
         | Self::Remove(it)
         | Self::RemoveDuplicate(it)
-        | Self::Recreate(it)
         | Self::Unmark(it)
         | Self::Inherit(it)) = self;
         it
@@ -140,6 +150,9 @@ pub fn is_copy(instance: &Instance) -> bool {
 pub fn copy(instance: &Instance, side: &str, form: CopyForm) -> Instance {
     let mut copy = instance.clone();
     copy.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
+    for (key, saved) in SAVED_KEYS.into_iter().filter(|_| form == CopyForm::Full) {
+        copy.metadata.extend(instance.metadata.get(key).map(|it| (saved.to_owned(), it.clone())));
+    }
     let ttl = TTL_METADATA.into_iter().filter(|_| form == CopyForm::Full);
     let added = ttl.chain((form != CopyForm::Unmarked).then_some((MARK, side)));
     copy.metadata.extend(added.map(|(key, value)| (key.to_owned(), value.to_owned())));
@@ -147,9 +160,34 @@ pub fn copy(instance: &Instance, side: &str, form: CopyForm) -> Instance {
 }
 
 pub fn original(copy: &Instance) -> Instance {
-    let mut original = copy.clone();
-    original.metadata.retain(|key, _| !BRIDGE_KEYS.contains(&key.as_str()));
-    original
+    let restore = |(key, value): (&String, &String)| {
+        Some((mirror::original_key(key)?.to_owned(), value.clone()))
+    };
+    Instance { metadata: copy.metadata.iter().filter_map(restore).collect(), ..copy.clone() }
+}
+
+/// The values for the copy of `original`. A client that has adopted its mirror may have the values
+/// of an override on the server that it left. If that server hides overrides, the first copy differs
+/// slightly until it is listed, so that the override shows for [`CopyStep::Inherit`].
+pub fn to_register<'a>(
+    original: &'a Instance,
+    records: &Records,
+    hides_overrides: bool,
+) -> Cow<'a, Instance> {
+    let is_ambiguous =
+        hides_overrides && original.may_be_overridden() && original.overridden.is_empty();
+    let is_listed = |it: &CopyRecord| it.phase == Phase::Live && !it.is_new;
+    if !is_ambiguous || records.get(&original.key()).is_some_and(is_listed) {
+        return Cow::Borrowed(original);
+    }
+    // Two decimals survive any parser, and Nacos accepts weights from 0.01 to 10,000.
+    let step = if original.weight > 100.0 { -1.0 } else { 1.0 };
+    let weight = ((original.weight * 100.0).round() + step) / 100.0;
+    Cow::Owned(Instance {
+        weight,
+        enabled: original.enabled && original.weight > 0.0,
+        ..original.clone()
+    })
 }
 
 /// A disabled, unhealthy instance that replaces `duplicate` on Nacos. An HTTP registration is
@@ -173,7 +211,7 @@ fn has_same_state(one: &Instance, other: &Instance) -> bool {
 impl CopyRecord {
     /// Creates the record for a copy that an earlier bridge run registered.
     pub fn adopted(copy: &Instance, original: Option<&Instance>) -> Self {
-        let form = if copy.metadata.contains_key(TTL_METADATA[0].0) {
+        let form = if copy.metadata.contains_key(TIMEOUT_KEY) {
             CopyForm::Full
         } else {
             CopyForm::MarkOnly
@@ -293,29 +331,34 @@ pub fn plan_steps<'a>(
     side: &str,
     now_ms: u64,
 ) -> Vec<CopyStep> {
-    let others: HashSet<_> = listed.iter().filter(|it| !is_copy(it)).map(Instance::key).collect();
+    let clients = listed.iter().filter(|it| !is_copy(it));
+    let others: HashSet<_> = clients.clone().map(Instance::key).collect();
+    let live: HashSet<_> =
+        clients.filter(|it| it.healthy || !it.ephemeral).map(Instance::key).collect();
     let mut copies = copies_by_address(listed);
     // An IP and port hold one copy, whatever its cluster. A heartbeat would only renew that one.
     let taken: HashSet<_> = copies.values().map(|it| (it.ip.as_str(), it.port)).collect();
     let mut steps = Vec::new();
-    // A client that is on both sides needs no copy.
-    for original in originals.filter(|it| !others.contains(&it.key())) {
+    for original in originals {
         let address = original.key();
+        let occupant = match others.contains(&address) {
+            // A client that is on both sides needs no copy.
+            true if live.contains(&address) || !original.healthy => continue,
+            true => Occupant::UnhealthyClient,
+            false if taken.contains(&(original.ip.as_str(), original.port)) => Occupant::Copy,
+            false => Occupant::Nobody,
+        };
         steps.extend(plan_refresh(
             original,
             copies.remove(&address),
             records.get(&address),
-            taken.contains(&(original.ip.as_str(), original.port)),
+            occupant,
             side,
             now_ms,
         ));
     }
     for client in listed.iter().filter(|it| it.ephemeral && !is_copy(it)) {
-        let address = client.key();
-        steps.extend(match copies.remove(&address) {
-            Some(found) => Some(CopyStep::RemoveDuplicate(found.clone())),
-            None => records.get(&address).and_then(|it| plan_recreation(it, now_ms)),
-        });
+        steps.extend(copies.remove(&client.key()).cloned().map(CopyStep::RemoveDuplicate));
     }
     for (address, found) in copies.into_iter().filter(|(_, it)| it.cluster != TOMBSTONE_CLUSTER) {
         steps.extend(match records.get(&address) {
@@ -327,38 +370,26 @@ pub fn plan_steps<'a>(
     steps
 }
 
-/// Plans [`CopyStep::Recreate`] if a copy with an override may just have expired.
-fn plan_recreation(record: &CopyRecord, now_ms: u64) -> Option<CopyStep> {
-    let has_just_gone = record.phase == Phase::Removed && !record.is_past_list_lag(now_ms);
-    let Override { weight: Some(_), enabled: Some(_) } = record.copy.overridden else {
-        return None;
-    };
-    // A heartbeat creates only enabled instances. The override decides whether this one is served.
-    (has_just_gone && now_ms >= record.heartbeat_ms + MAY_EXPIRE_MS).then(|| {
-        let (overridden, original) = (Override::default(), original(&record.copy));
-        CopyStep::Recreate(Instance { healthy: true, enabled: true, overridden, ..original })
-    })
-}
-
 /// Plans the step that keeps the copy of one original up to date. An operator's edit of the copy is
 /// kept until an operator edits the original.
 fn plan_refresh(
     original: &Instance,
     found: Option<&Instance>,
     record: Option<&CopyRecord>,
-    is_taken: bool,
+    occupant: Occupant,
     side: &str,
     now_ms: u64,
 ) -> Option<CopyStep> {
     let has_override = !original.overridden.is_empty();
     let record = record.filter(|it| it.phase == Phase::Live);
     let is_current = |it: &CopyRecord| copy(original, side, it.form).has_same_values(&it.copy);
-    let is_absent = !is_taken && record.is_none_or(is_current);
+    let occupant = if record.is_none_or(is_current) { occupant } else { Occupant::Copy };
     let register = |with_override| {
-        Some(CopyStep::Register { original: original.clone(), with_override, is_absent })
+        Some(CopyStep::Register { original: original.clone(), with_override, occupant })
     };
     let (Some(record), Some(found)) = (record, found) else {
-        let is_pending = is_absent && record.is_some_and(|it| !it.is_past_list_lag(now_ms));
+        let is_pending =
+            occupant != Occupant::Copy && record.is_some_and(|it| !it.is_past_list_lag(now_ms));
         return register(has_override).filter(|_| !is_pending);
     };
     if original.overridden != record.copy.overridden {
@@ -408,7 +439,7 @@ pub fn record_step(
         *record = CopyRecord { accepted: previous, is_new, ..registered };
     }
     match step {
-        CopyStep::Register { .. } | CopyStep::RemoveDuplicate(_) | CopyStep::Recreate(_) => {}
+        CopyStep::Register { .. } | CopyStep::RemoveDuplicate(_) => {}
         CopyStep::Heartbeat(_) => {
             (record.heartbeat_ms, record.copy.healthy, record.is_dormant) = (now_ms, true, false);
         }

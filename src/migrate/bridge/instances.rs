@@ -7,6 +7,7 @@ use super::copies::{self, BRIDGE_KEYS, CopyRecord, CopyStep, MARK, Records, is_c
 use super::discovery::PersistentInstances;
 use super::liveness::LivenessMonitor;
 use super::options::SIDE_NAMES;
+use super::overrides::{OverrideTracker, Time};
 use super::writer::{CopyWriter, Written};
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
@@ -15,7 +16,7 @@ use crate::parallel;
 use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::{ApiVersion, Server};
-use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::{Epoch, wall_ms};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -149,6 +150,8 @@ impl ServiceNames {
 
 pub struct InstanceMirror<'a> {
     servers: [ServerState<'a>; 2],
+    /// The overrides on the old server, if it does not report them.
+    pub overrides: OverrideTracker,
     clock: Epoch,
     jobs: usize,
     is_read_only: bool,
@@ -180,6 +183,7 @@ impl<'a> InstanceMirror<'a> {
         };
         Self {
             servers: sides.map(server),
+            overrides: OverrideTracker::default(),
             clock,
             jobs,
             is_read_only,
@@ -209,7 +213,8 @@ impl<'a> InstanceMirror<'a> {
         let tracked = self
             .servers
             .iter()
-            .flat_map(|server| server.originals.keys().chain(server.records.keys()));
+            .flat_map(|server| server.originals.keys().chain(server.records.keys()))
+            .chain(self.overrides.services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
         // After the lists, which have detected a server that hangs.
@@ -221,6 +226,9 @@ impl<'a> InstanceMirror<'a> {
         }
         for at in [0, 1] {
             self.add_overrides(at, &mut lists[at]);
+        }
+        if self.servers[0].side.hides_overrides() && self.same_since_ms.is_none() && !has_one_id {
+            self.track_overrides(&mut lists[0], now_ms);
         }
         self.adopt(&lists);
         for at in [0, 1] {
@@ -241,6 +249,7 @@ impl<'a> InstanceMirror<'a> {
             self.describe_edited(&lists, now_ms),
         );
         unsynced.extend(std::mem::take(&mut self.mismatches));
+        unsynced.extend(self.overrides.describe_lost());
         RoundReport { changes, rejected, persistent, unsynced, ..self.base_report() }
     }
 
@@ -269,6 +278,29 @@ impl<'a> InstanceMirror<'a> {
                     SIDE_NAMES[at]
                 )),
             }
+        }
+    }
+
+    fn track_overrides(&mut self, lists: &mut HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
+        let (server, none) = (&self.servers[0], Records::new());
+        let (mut steps, now) = (Vec::new(), Time { elapsed_ms: now_ms, unix_ms: wall_ms() });
+        for (name, list) in lists {
+            let records = server.records.get(name).unwrap_or(&none);
+            let planned = self.overrides.plan(name, list, records, now);
+            steps.extend(planned.into_iter().map(|step| (name, step)));
+        }
+        if self.is_read_only {
+            return;
+        }
+        let results = parallel::each(&steps, self.jobs, |(name, step)| {
+            server.call(|it| step.execute(it, name))
+        });
+        for ((name, step), result) in steps.into_iter().zip(results) {
+            if let Err(error) = &result {
+                let item = Item::Instance(name.clone(), step.key());
+                self.failures.push(format!("override of {item} on the old server: {error}"));
+            }
+            self.overrides.record(name, &step, result.ok());
         }
     }
 
@@ -307,8 +339,8 @@ impl<'a> InstanceMirror<'a> {
                         lists[from].get(name).into_iter().flatten().find(|it| it.key() == key);
                     let has_client = || list.iter().any(|it| it.key() == key && !is_copy(it));
                     // A copy that has a copy itself was a client's in the earlier run.
-                    let is_claimed = !self.servers[to].side.checks_mirrors
-                        && self.servers[from].side.checks_mirrors
+                    let is_claimed = !self.servers[to].side.checks_mirrors()
+                        && self.servers[from].side.checks_mirrors()
                         && other.is_some_and(is_copy)
                         && !has_client();
                     let records = self.servers[to].records.entry(name.clone()).or_default();
@@ -485,6 +517,10 @@ impl<'a> InstanceMirror<'a> {
                     self.servers[1 - to].originals.get(name).filter(|_| !withheld.contains(name));
                 let originals = registered.into_iter().flatten().map(|(_, seen)| &seen.instance);
                 let records = self.servers[to].records.get(name).unwrap_or(&none);
+                let is_hidden = self.servers[to].side.hides_overrides();
+                let originals: Vec<_> =
+                    originals.map(|it| copies::to_register(it, records, is_hidden)).collect();
+                let originals = originals.iter().map(AsRef::as_ref);
                 let planned =
                     copies::plan_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
                 let origin = &self.servers[1 - to];
@@ -544,8 +580,8 @@ fn execute(
 ) -> Written {
     let name = writer.service;
     match step {
-        CopyStep::Register { original, with_override, is_absent } => {
-            let form = target.call(|_| writer.register(original, *is_absent))?;
+        CopyStep::Register { original, with_override, occupant } => {
+            let form = target.call(|_| writer.register(original, *occupant))?;
             if *with_override {
                 target.call(|side| side.set_override(name, original, original.overridden))?;
             }
@@ -558,7 +594,6 @@ fn execute(
         CopyStep::RemoveDuplicate(copy) => {
             target.call(|_| writer.remove_duplicate(copy)).map(|()| None)
         }
-        CopyStep::Recreate(original) => target.call(|_| writer.recreate(original)),
         // On nacre, overrides were already copied while the client was registered there.
         CopyStep::Inherit(_) if target.side.is_nacre() => Ok(None),
         CopyStep::Inherit(copy) => origin
@@ -604,9 +639,11 @@ impl ServerState<'_> {
     /// Marks an unreachable server as up if it is ready again, and its services have been listed.
     fn try_recovery(&mut self, has_stayed_up: bool, is_listed: bool, now_ms: u64) {
         let Some(down_since_ms) = self.down_since_ms else { return };
-        let responds = has_stayed_up && self.side.http.responds_within(RECOVERY_TIMEOUT);
+        let responds = has_stayed_up
+            && self.side.http.responds_within(RECOVERY_TIMEOUT)
+            && self.side.refresh_features().is_ok();
         let is_ready = responds && is_listed && self.side.is_ready();
-        self.is_write_only = responds && !is_ready && self.side.checks_mirrors;
+        self.is_write_only = responds && !is_ready && self.side.checks_mirrors();
         if is_ready {
             (self.down_since_ms, self.since_ms) = (None, now_ms);
             return;

@@ -1,6 +1,6 @@
 //! Writes the copy at one address without disturbing a client that registers there.
 
-use super::copies::{self, CopyForm, CopyRecord, FORMS};
+use super::copies::{self, CopyForm, CopyRecord, FORMS, Occupant};
 use crate::http::HttpError;
 use crate::services::{Instance, ServiceName};
 use crate::side::Server;
@@ -23,40 +23,52 @@ impl CopyWriter<'_> {
     }
 
     fn is_checked(&self, form: CopyForm) -> bool {
-        self.target.checks_mirrors && form != CopyForm::Unmarked
+        self.target.checks_mirrors() && form != CopyForm::Unmarked
     }
 
     /// Registers a copy in the first form whose metadata fits, unless a client has the address.
-    pub fn register(&self, original: &Instance, is_absent: bool) -> Written {
-        let mut result = self.register_as(original, FORMS[0], is_absent);
+    pub fn register(&self, original: &Instance, occupant: Occupant) -> Written {
+        let mut result = self.register_as(original, FORMS[0], occupant);
         for form in &FORMS[1..] {
             if result.as_ref().is_err_and(|error| error.text.contains("Param 'Metadata'")) {
-                result = self.register_as(original, *form, is_absent);
+                result = self.register_as(original, *form, occupant);
             }
         }
         result
     }
 
-    fn register_as(&self, original: &Instance, form: CopyForm, is_absent: bool) -> Written {
+    fn register_as(&self, original: &Instance, form: CopyForm, occupant: Occupant) -> Written {
         let copy = copies::copy(original, self.side_name, form);
         if !self.is_checked(form) {
-            if is_absent && self.target.create_mirror(self.service, &copy)? {
+            if self.target.checks_mirrors() {
+                // The heartbeats below would turn a marked copy into a client's registration.
+                self.target.remove_mirror(self.service, &copy.key())?;
+            }
+            if occupant == Occupant::Nobody && self.target.create_mirror(self.service, &copy)? {
                 return Ok(Some(form));
             }
-            // The list that this write is based on may predate a client's registration.
-            let interval = self.target.heartbeat_interval(self.service, &copy.key())?;
-            let expected = self.record.and_then(CopyRecord::live_copy).unwrap_or(&copy);
-            let is_copy = |ms| !is_absent && copies::matches_interval(expected, ms);
-            if !interval.is_none_or(is_copy) {
+            if !self.may_replace(&copy, occupant)? {
                 return Ok(None);
             }
         }
         self.target.register(self.service, &copy).map(|()| Some(form))
     }
 
+    /// Checks the occupant, because the list that showed it may predate a client's registration.
+    fn may_replace(&self, copy: &Instance, occupant: Occupant) -> Result<bool, HttpError> {
+        if occupant == Occupant::UnhealthyClient {
+            // A gRPC client would stay beside the copy.
+            return self.target.heartbeat(self.service, &copy.key());
+        }
+        let interval = self.target.heartbeat_interval(self.service, &copy.key())?;
+        let expected = self.record.and_then(CopyRecord::live_copy).unwrap_or(copy);
+        Ok(interval
+            .is_none_or(|ms| occupant == Occupant::Copy && copies::matches_interval(expected, ms)))
+    }
+
     /// Removes a copy that is listed beside a gRPC client. On nacre 0.1 it is left to expire.
     pub fn remove_duplicate(&self, copy: &Instance) -> Result<(), HttpError> {
-        if self.target.checks_mirrors {
+        if self.target.checks_mirrors() {
             return self.target.remove_mirror(self.service, &copy.key());
         }
         if self.target.is_nacre() {
@@ -72,21 +84,13 @@ impl CopyWriter<'_> {
         self.target.remove_mirror(self.service, &tombstone.key())
     }
 
-    /// Creates an expired copy on Nacos again, unless an HTTP client has the address.
-    pub fn recreate(&self, original: &Instance) -> Written {
-        let form = self.record.map(CopyRecord::form).filter(|_| !self.target.is_nacre());
-        let Some(form) = form else { return Ok(None) };
-        let copy = copies::copy(original, self.side_name, form);
-        Ok(self.target.create_mirror(self.service, &copy)?.then_some(form))
-    }
-
     /// Keeps the copy of a healthy original alive.
     pub fn renew(&self, original: &Instance) -> Written {
         match self.checked_form() {
             // That server takes every heartbeat for a client's.
-            Some(form) => self.register_as(original, form, false).map(|_| None),
+            Some(form) => self.register_as(original, form, Occupant::Copy).map(|_| None),
             None if self.target.heartbeat(self.service, &original.key())? => Ok(None),
-            None => self.register(original, true),
+            None => self.register(original, Occupant::Nobody),
         }
     }
 }

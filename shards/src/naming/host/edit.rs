@@ -9,9 +9,6 @@ use nacre_proto::json;
 use nacre_proto::open_api::json_object;
 use nacre_proto::text::Pairs;
 
-/// The metadata key of an instance that `nacre bridge` mirrors from another server.
-pub const MIRROR_MARK: &str = "nacre.bridge";
-
 /// An administrator's changes of an instance; `None` leaves a value as it is.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Edit {
@@ -58,12 +55,6 @@ impl Host {
     /// Parses the metadata. This module wrote the stored JSON, so it always parses.
     pub fn metadata_pairs(&self) -> Pairs<'_> {
         json_object(self.metadata()).unwrap_or_default()
-    }
-
-    /// Whether the metadata has [`MIRROR_MARK`]. Parses it only if it contains that text.
-    pub fn is_mirror(&self) -> bool {
-        self.text.contains(MIRROR_MARK)
-            && self.metadata_pairs().0.iter().any(|(key, _)| key == MIRROR_MARK)
     }
 
     pub fn heartbeat_times(&self) -> HeartbeatTimes {

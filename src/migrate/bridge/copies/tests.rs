@@ -1,4 +1,5 @@
 use super::*;
+use crate::provenance::Override;
 
 fn instance(port: u64) -> Instance {
     Instance {
@@ -19,11 +20,15 @@ fn full_copy(instance: &Instance) -> Instance {
 }
 
 fn register_step(original: &Instance, with_override: bool) -> [CopyStep; 1] {
-    [CopyStep::Register { original: original.clone(), with_override, is_absent: false }]
+    [CopyStep::Register { original: original.clone(), with_override, occupant: Occupant::Copy }]
 }
 
 fn create_step(original: &Instance) -> [CopyStep; 1] {
-    [CopyStep::Register { original: original.clone(), with_override: false, is_absent: true }]
+    [CopyStep::Register {
+        original: original.clone(),
+        with_override: false,
+        occupant: Occupant::Nobody,
+    }]
 }
 
 /// Plans a round and records its steps as done.
@@ -37,8 +42,7 @@ fn round(
     observe(listed, records, 0, now_ms);
     let planned = plan_steps(originals.iter().copied(), listed, records, "new", now_ms);
     for step in &planned {
-        let form = matches!(step, CopyStep::Register { .. } | CopyStep::Recreate(_))
-            .then_some(CopyForm::Full);
+        let form = matches!(step, CopyStep::Register { .. }).then_some(CopyForm::Full);
         record_step(records, step.clone(), form, "new", now_ms);
     }
     planned
@@ -124,17 +128,16 @@ fn a_client_on_both_sides_has_no_copy() {
 }
 
 #[test]
-fn a_copy_with_an_override_that_expires_beside_a_client_is_recreated_once() {
-    let offline = [Instance { enabled: false, ..instance(1) }];
-    let steps = |overridden, now_ms| {
-        let records = &mut Records::new();
-        round(records, &[&Instance { overridden, ..offline[0].clone() }], &[], 0);
-        [now_ms, 2 * now_ms].map(|ms| round(records, &[], &offline, ms)).concat()
-    };
-    let overridden = Override::from_instance(&offline[0]);
-    assert_eq!(steps(overridden, MAY_EXPIRE_MS), [CopyStep::Recreate(instance(1))]);
-    assert_eq!(steps(overridden, MAY_EXPIRE_MS - 1), [], "the copy was replaced or removed");
-    assert_eq!(steps(Override::default(), MAY_EXPIRE_MS), [], "the client has drained");
+fn a_copy_replaces_the_unhealthy_registration_that_its_client_left_behind() {
+    let (one, records) = (instance(1), &mut Records::new());
+    let left = [Instance { healthy: false, ..instance(1) }];
+    assert_eq!(round(records, &[&left[0]], &left, 0), [], "the client is dead");
+    let (original, occupant) = (one.clone(), Occupant::UnhealthyClient);
+    assert_eq!(
+        round(records, &[&one], &left, 0),
+        [CopyStep::Register { original, with_override: false, occupant }]
+    );
+    assert_eq!(round(records, &[&one], &left, 1), [], "the list lags");
 }
 
 #[test]
@@ -221,5 +224,5 @@ fn the_heartbeat_settings_of_a_client_do_not_apply_to_its_copy() {
     let copy = full_copy(&quick);
     assert_eq!(copy.metadata["preserved.heart.beat.timeout"], "24000");
     assert!(matches_interval(&copy, 5_003) && !matches_interval(&copy, 100));
-    assert_eq!(original(&copy).metadata, instance(1).metadata);
+    assert_eq!(original(&copy).metadata, quick.metadata);
 }

@@ -1,0 +1,51 @@
+//! The metadata of an instance that `nacre bridge` mirrors from another server.
+
+use super::{Edit, Host};
+use nacre_proto::text::Pairs;
+
+/// The metadata key that identifies a mirror.
+pub const MARK: &str = "nacre.bridge";
+
+pub const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
+pub const TIMEOUT_KEY: &str = "preserved.heart.beat.timeout";
+pub const DELETE_TIMEOUT_KEY: &str = "preserved.ip.delete.timeout";
+
+/// The heartbeat settings that a mirror replaces, each with the key that keeps the client's value.
+pub const SAVED_KEYS: [(&str, &str); 3] = [
+    (INTERVAL_KEY, "nacre.bridge.interval"),
+    (TIMEOUT_KEY, "nacre.bridge.timeout"),
+    (DELETE_TIMEOUT_KEY, "nacre.bridge.delete"),
+];
+
+/// Maps a metadata key of a mirror to the client's key; `None` if the bridge added the entry.
+pub fn original_key(key: &str) -> Option<&str> {
+    match SAVED_KEYS.iter().find(|(replaced, saved)| key == *replaced || key == *saved) {
+        Some((replaced, saved)) => (key == *saved).then_some(*replaced),
+        None => (key != MARK).then_some(key),
+    }
+}
+
+impl Host {
+    /// Whether the metadata has [`MARK`]. Parses it only if it contains that text.
+    pub fn is_mirror(&self) -> bool {
+        self.text.contains(MARK) && self.has_metadata_key(MARK)
+    }
+
+    /// Whether this mirror is from the bridge of release 0.1, which renews it with heartbeats.
+    pub fn is_legacy_mirror(&self) -> bool {
+        self.has_metadata_key(TIMEOUT_KEY) && !self.has_metadata_key(INTERVAL_KEY)
+    }
+
+    /// The instance that this mirror was copied from.
+    pub fn to_original(&self) -> Self {
+        let pairs = self.metadata_pairs();
+        let restored = pairs.0.iter().filter_map(|(key, value)| {
+            Some((original_key(key)?.to_owned().into(), value.as_str().to_owned().into()))
+        });
+        self.with_edit(&Edit { metadata: Some(Pairs(restored.collect())), ..Edit::default() })
+    }
+
+    fn has_metadata_key(&self, key: &str) -> bool {
+        self.metadata_pairs().0.iter().any(|(it, _)| it == key)
+    }
+}

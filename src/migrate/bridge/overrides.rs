@@ -1,0 +1,333 @@
+//! Tracks the operators' overrides of ephemeral instances on Nacos, which does not report them.
+//!
+//! All registrations at an address share one override. So the bridge registers a *probe* beside a
+//! gRPC client: an unhealthy instance that is listed with its own values only if no override exists.
+//!
+//! Nacos deletes an override a minute after a copy at its address has expired, even if a client is
+//! there. Registering the probe cancels that deletion. If it comes too late, the override is
+//! restored. That cannot undo an operator's edit: an operator can change an override, but not
+//! delete it.
+
+use super::copies::{self, CopyForm, CopyRecord, EXPIRED_MS, PROBE_MARK, Records, is_copy};
+use super::instances::RETENTION_MS;
+use super::options::SIDE_NAMES;
+use super::writer::CopyWriter;
+use crate::http::HttpError;
+use crate::item::Item;
+use crate::provenance::Override;
+use crate::services::{Instance, InstanceKey, ServiceName};
+use crate::side::Server;
+use crate::state::{StateDirectory, StateError};
+use nacre_shards::naming::host::mirror::INTERVAL_KEY;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap};
+use std::io::{self, Write};
+
+const FILE: &str = "overrides.json";
+
+/// Unusual values, which distinguish a probe from an override and from a copy.
+const PROBE_WEIGHT: f64 = 0.5007;
+const PROBE_INTERVAL_MS: u64 = 5_007;
+
+/// How long to wait for a probe to be listed before registering it again.
+const PROBE_TIMEOUT_MS: u64 = 10_000;
+
+/// The precision of [`Known::copied_ms`], which limits how often the file is written.
+const TIME_STEP_MS: u64 = 60_000;
+
+/// An override that is known to have existed.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+struct Known {
+    values: Override,
+    /// When a copy or probe was last at the address (Unix ms); `None` once it is safely removed.
+    copied_ms: Option<u64>,
+}
+
+type Saved = Vec<(ServiceName, InstanceKey, Known)>;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Time {
+    pub elapsed_ms: u64,
+    pub unix_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum OverrideStep {
+    /// Registers a probe beside this client, unless it uses HTTP.
+    Probe(Instance),
+    RemoveProbe {
+        probe: Instance,
+        has_client: bool,
+    },
+    Restore(Instance, Override),
+}
+
+/// The instances at one address.
+#[derive(Default)]
+struct Listed<'a> {
+    client: Option<&'a Instance>,
+    copy: Option<&'a Instance>,
+    probe: Option<&'a Instance>,
+}
+
+#[derive(Default)]
+struct Entry {
+    known: Option<Known>,
+    /// The client's listed values when it was last probed.
+    checked: Option<Override>,
+    probed_ms: Option<u64>,
+    /// The last probe has not been listed yet.
+    is_pending: bool,
+    /// The override is gone, but so old that the address may belong to another client by now.
+    is_lost: bool,
+}
+
+impl Entry {
+    fn is_probed_within(&self, duration_ms: u64, now: Time) -> bool {
+        self.probed_ms.is_some_and(|ms| now.elapsed_ms < ms + duration_ms)
+    }
+
+    /// Records an override that applies to a copy or probe.
+    fn set_copied(&mut self, copy: &Instance, now: Time) {
+        let copied_ms = Some(now.unix_ms.next_multiple_of(TIME_STEP_MS));
+        self.known = Some(Known { values: Override::from_instance(copy), copied_ms });
+        self.is_lost = false;
+    }
+
+    /// `registered` is the copy that the bridge maintains at the address.
+    fn plan(
+        &mut self,
+        listed: &Listed<'_>,
+        registered: Option<&Instance>,
+        now: Time,
+    ) -> Vec<OverrideStep> {
+        if let Some(probe) = listed.probe {
+            let restoration = listed.client.and_then(|it| self.read_probe(probe, it, now));
+            let (probe, has_client) = (probe.clone(), listed.client.is_some());
+            let removal = OverrideStep::RemoveProbe { probe, has_client };
+            return restoration.into_iter().chain([removal]).collect();
+        }
+        if let Some(copy) = listed.copy.or(registered) {
+            if registered.is_some_and(|it| it.overridden.is_complete()) {
+                self.set_copied(copy, now);
+            }
+            self.checked = None;
+            return Vec::new();
+        }
+        let Some(client) = listed.client.filter(|it| self.known.is_some() || !it.enabled) else {
+            // A client that registers later cancels the deletion itself.
+            *self = Self { probed_ms: self.probed_ms, ..Self::default() };
+            return Vec::new();
+        };
+        let values = Override::from_instance(client);
+        if self.checked == Some(values) {
+            if let Some(known) = self.known.as_mut().filter(|it| it.values == values) {
+                known.copied_ms = None;
+            }
+            return Vec::new();
+        }
+        if self.is_pending && self.is_probed_within(PROBE_TIMEOUT_MS, now) {
+            return Vec::new();
+        }
+        (self.checked, self.probed_ms, self.is_pending) = (None, Some(now.elapsed_ms), true);
+        vec![OverrideStep::Probe(client.clone())]
+    }
+
+    fn read_probe(
+        &mut self,
+        probe: &Instance,
+        client: &Instance,
+        now: Time,
+    ) -> Option<OverrideStep> {
+        self.is_pending = false;
+        let is_repeated = self.checked.replace(Override::from_instance(client)).is_some();
+        if (probe.weight, probe.enabled) != (PROBE_WEIGHT, false) {
+            self.set_copied(probe, now);
+            return None;
+        }
+        // Without a copy, the override has expired because its client was absent.
+        self.known = self.known.filter(|it| it.copied_ms.is_some());
+        let known = self.known?;
+        self.is_lost = now.unix_ms > known.copied_ms?.saturating_add(RETENTION_MS);
+        (!self.is_lost && !is_repeated).then(|| OverrideStep::Restore(client.clone(), known.values))
+    }
+}
+
+/// Has one entry for each listed address that is offline or has a known override.
+#[derive(Default)]
+pub struct OverrideTracker {
+    entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, Entry>>,
+    saved: Saved,
+}
+
+impl OverrideTracker {
+    pub fn load(state: &StateDirectory) -> Result<Self, StateError> {
+        Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
+    }
+
+    fn from_saved(saved: Saved) -> Self {
+        let mut tracker = Self { saved, ..Self::default() };
+        for (name, key, known) in &tracker.saved {
+            let entry = Entry { known: Some(*known), ..Entry::default() };
+            tracker.entries.entry(name.clone()).or_default().insert(key.clone(), entry);
+        }
+        tracker
+    }
+
+    /// Writes the known overrides if they have changed.
+    pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
+        let current = self.known(|_| true);
+        if current != self.saved {
+            state.save(FILE, &current)?;
+            self.saved = current;
+        }
+        Ok(())
+    }
+
+    fn known(&self, is_selected: fn(&Entry) -> bool) -> Saved {
+        let all = self.entries.iter().flat_map(|(name, entries)| {
+            let selected = entries.iter().filter(move |(_, it)| is_selected(it));
+            selected.filter_map(|(key, it)| Some((name.clone(), key.clone(), it.known?)))
+        });
+        all.collect()
+    }
+
+    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        self.entries.keys()
+    }
+
+    /// Returns a report line for each override that is gone and was not restored.
+    pub fn describe_lost(&self) -> Vec<String> {
+        let lost = self.known(|it| it.is_lost).into_iter().map(|(name, key, known)| {
+            let (item, values) = (Item::Instance(name, key), known.values);
+            format!("{item}: the old server has deleted its override ({values}); set it again")
+        });
+        lost.collect()
+    }
+
+    /// Plans the steps for one service. Removes the probes from its list, and adds the overrides.
+    pub fn plan(
+        &mut self,
+        name: &ServiceName,
+        list: &mut Vec<Instance>,
+        records: &Records,
+        now: Time,
+    ) -> Vec<OverrideStep> {
+        let mut entries = self.entries.remove(name).unwrap_or_default();
+        // A client has the mark, too, if an operator has edited the probe in a console.
+        let is_recent = |it: &Entry| it.is_probed_within(EXPIRED_MS, now);
+        let is_probe = |it: &mut Instance| {
+            it.metadata.contains_key(PROBE_MARK)
+                && (!it.healthy || entries.get(&it.key()).is_some_and(is_recent))
+        };
+        let probes: Vec<_> = list.extract_if(.., is_probe).collect();
+        let mut addresses: HashMap<_, Listed<'_>> = entries
+            .keys()
+            .chain(records.keys())
+            .map(|it| (it.clone(), Listed::default()))
+            .collect();
+        for instance in list.iter().filter(|it| it.ephemeral) {
+            let listed = addresses.entry(instance.key()).or_default();
+            let slot = if is_copy(instance) { &mut listed.copy } else { &mut listed.client };
+            *slot = Some(instance);
+        }
+        for probe in &probes {
+            addresses.entry(probe.key()).or_default().probe = Some(probe);
+        }
+        let mut steps = Vec::new();
+        for (key, listed) in addresses {
+            let mut entry = entries.remove(&key).unwrap_or_default();
+            steps.extend(entry.plan(
+                &listed,
+                records.get(&key).and_then(CopyRecord::live_copy),
+                now,
+            ));
+            if entry.known.is_some() || entry.checked.is_some() || is_recent(&entry) {
+                entries.insert(key, entry);
+            }
+        }
+        if !entries.is_empty() {
+            for client in list.iter_mut().filter(|it| it.ephemeral && !is_copy(it)) {
+                let values = Override::from_instance(client);
+                let entry = entries.get(&client.key()).filter(|it| it.checked == Some(values));
+                let known = entry.filter(|it| !it.is_lost).and_then(|it| it.known);
+                if known.is_some_and(|it| it.values == values) {
+                    client.overridden = values;
+                }
+            }
+            self.entries.insert(name.clone(), entries);
+        }
+        steps
+    }
+
+    /// Records a step's result from [`OverrideStep::execute`]; `None` if it failed.
+    pub fn record(&mut self, name: &ServiceName, step: &OverrideStep, was_sent: Option<bool>) {
+        let entry = self.entries.get_mut(name).and_then(|it| it.get_mut(&step.key()));
+        match (entry, step, was_sent) {
+            // An HTTP client replaces the copy, which therefore has not expired beside it.
+            (Some(entry), OverrideStep::Probe(client), Some(false)) => {
+                *entry =
+                    Entry { checked: Some(Override::from_instance(client)), ..Entry::default() };
+            }
+            (Some(entry), _, None) => entry.checked = None,
+            _ => {}
+        }
+    }
+}
+
+fn probe(client: &Instance) -> Instance {
+    let (ip, port, cluster) = client.key();
+    let bare = Instance {
+        ip,
+        port,
+        cluster,
+        weight: PROBE_WEIGHT,
+        ephemeral: true,
+        ..Instance::default()
+    };
+    let mut probe = copies::copy(&bare, SIDE_NAMES[0], CopyForm::Full);
+    probe.metadata.insert(PROBE_MARK.to_owned(), true.to_string());
+    probe.metadata.insert(INTERVAL_KEY.to_owned(), PROBE_INTERVAL_MS.to_string());
+    probe
+}
+
+impl OverrideStep {
+    pub fn key(&self) -> InstanceKey {
+        let (Self::Probe(it) | Self::RemoveProbe { probe: it, .. } | Self::Restore(it, _)) = self;
+        it.key()
+    }
+
+    /// Sends the step. Returns false if it was skipped because an HTTP client may have the address.
+    pub fn execute(&self, target: &Server, service: &ServiceName) -> Result<bool, HttpError> {
+        let key = self.key();
+        let interval = || target.heartbeat_interval(service, &key);
+        match self {
+            Self::Probe(client) => {
+                if target.heartbeat(service, &key)? && interval()? != Some(PROBE_INTERVAL_MS) {
+                    return Ok(false);
+                }
+                target.register(service, &probe(client))?;
+            }
+            Self::RemoveProbe { probe, has_client } => {
+                if !has_client && interval()?.is_none() {
+                    return Ok(false);
+                }
+                let writer = CopyWriter { target, side_name: SIDE_NAMES[0], service, record: None };
+                writer.remove_duplicate(probe)?;
+            }
+            Self::Restore(client, values) => {
+                target.set_override(service, client, *values)?;
+                let item = Item::Instance(service.clone(), key);
+                // A closed pipe must not stop the bridge.
+                let _ = writeln!(
+                    io::stderr(),
+                    "{item}: restored the override ({values}) that the old server had deleted"
+                );
+            }
+        }
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests;
