@@ -405,7 +405,8 @@ fn the_plan_lists_policies_exports_links_and_tokens() {
     admin("POST", "/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev").send_ok();
     admin("POST", "/v3/auth/role?role=ci&username=nacos").send_ok();
     admin("POST", "/v3/auth/token?name=t&role=ci&ttlSeconds=3600").send_ok();
-    let rule = |key: &str, value: Value| json!({"kind": "service", "groupName": "G", "pattern": "*", key: [value]});
+    let rule =
+        |k: &str, it: Value| json!({"kind": "service", "groupName": "G", "pattern": "*", k: [it]});
     for (path, body) in [
         ("/v3/admin/cs/policy?namespaceId=dev", json!({"name": "p"})),
         (

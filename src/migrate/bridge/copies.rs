@@ -167,8 +167,8 @@ pub fn original(copy: &Instance) -> Instance {
 }
 
 /// The values for the copy of `original`. A client that has adopted its mirror may have the values
-/// of an override on the server that it left. If that server hides overrides, the first copy differs
-/// slightly until it is listed, so that the override shows for [`CopyStep::Inherit`].
+/// of an override on the server that it left. If that server hides overrides, the first copy
+/// differs slightly until it is listed, so that the override shows for [`CopyStep::Inherit`].
 pub fn to_register<'a>(
     original: &'a Instance,
     records: &Records,

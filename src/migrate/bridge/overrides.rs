@@ -1,7 +1,7 @@
 //! Tracks the operators' overrides of ephemeral instances on Nacos, which does not report them.
 //!
 //! All registrations at an address share one override. So the bridge registers a *probe* beside a
-//! gRPC client: an unhealthy instance that is listed with its own values only if no override exists.
+//! gRPC client: an unhealthy instance that keeps its own values only if no override exists.
 //!
 //! Nacos deletes an override a minute after a copy at its address has expired, even if a client is
 //! there. Registering the probe cancels that deletion. If it comes too late, the override is
