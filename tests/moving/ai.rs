@@ -295,6 +295,9 @@ fn a_private_resource_of_release_0_1_keeps_its_record() {
         ("/v3/admin/core/namespace/list".into(), 200, json!([{"namespace": "public"}])),
         (ai("storage"), 501, Value::Null),
         (ai("storage/list"), 501, Value::Null),
+        ("/v3/admin/cs/policy/list".into(), 404, Value::Null),
+        ("/v3/admin/core/sharing".into(), 404, Value::Null),
+        ("/v3/auth/token/list".into(), 404, Value::Null),
     ];
     for (target, status, data) in ["nacre-ai-record", "nacre-ai-content"].map(list) {
         responses.push((format!("{target}&namespaceId=public&pageNo=1"), status, data));
