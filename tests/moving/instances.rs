@@ -98,6 +98,19 @@ fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
     assert_eq!(state(&new, 2), json!([false, true, 1.0]));
 }
 
+#[test]
+fn a_leftover_override_on_nacos_does_not_undo_an_operators_edit() {
+    let (old, new) = (Server::start(), Server::start());
+    for (server, enabled) in [(&old, "false"), (&new, "true")] {
+        post(server, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+        put(server, INSTANCE_PATH, &instance_params("1", &[("enabled", enabled), ("weight", "1")]));
+    }
+    delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
+    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    until("the copy is served", || state(&old, 1) == json!([true, true, 1.0]));
+    assert_eq!(state(&new, 1), json!([false, true, 1.0]));
+}
+
 /// Moves a client from the new to the old server while a request of the bridge is in flight.
 /// `trigger` causes that request.
 fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigger: fn(&Server)) {

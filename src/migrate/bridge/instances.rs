@@ -596,9 +596,14 @@ fn execute(
         }
         // On nacre, overrides were already copied while the client was registered there.
         CopyStep::Inherit(_) if target.side.is_nacre() => Ok(None),
-        CopyStep::Inherit(copy) => origin
-            .call(|it| it.set_override(name, copy, Override::from_instance(copy)))
-            .map(|()| None),
+        CopyStep::Inherit(copy) => {
+            // Lists do not reveal an override with default values, which must not be undone.
+            let (server, values) = match origin.call(|it| it.overrides(name))?.get(&copy.key()) {
+                Some(own) if !own.is_empty() => (target, *own),
+                _ => (origin, Override::from_instance(copy)),
+            };
+            server.call(|it| it.set_override(name, copy, values)).map(|()| None)
+        }
         CopyStep::Unmark(copy) => target
             .call(|it| it.remove_override_keys(name, &copy.key(), &BRIDGE_KEYS))
             .map(|()| None),
