@@ -6,6 +6,7 @@ use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
 use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
 use nacre_transport::outbound::{Endpoint, Trust};
+use rustls::{CertificateError::UnknownIssuer, InvalidMessage::InvalidContentType};
 use serde_json::Value;
 use std::fmt;
 use std::io::ErrorKind;
@@ -52,11 +53,18 @@ pub struct HttpError {
     pub code: i64,
     pub text: String,
     pub(crate) denial: Option<DenialReason>,
+    exceeded: Option<RequestLimit>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RequestLimit {
+    Timeout,
+    ResponseSize,
 }
 
 impl HttpError {
     pub fn new(status: u16, text: impl Into<String>) -> Self {
-        Self { status, code: 0, text: text.into(), denial: None }
+        Self { status, code: 0, text: text.into(), denial: None, exceeded: None }
     }
 
     pub fn no_response(text: impl Into<String>) -> Self {
@@ -89,12 +97,12 @@ impl HttpError {
     }
 
     pub fn is_timeout(&self) -> bool {
-        self.status == 0 && self.text.contains("timed out after")
+        self.exceeded == Some(RequestLimit::Timeout)
     }
 
     /// Whether the page exceeds [`RESPONSE_BYTES_MAX`] or the server's own limit.
     pub fn is_too_large(&self) -> bool {
-        self.text.contains("too large")
+        self.exceeded == Some(RequestLimit::ResponseSize)
     }
 }
 
@@ -343,22 +351,25 @@ impl HttpClient {
             RequestError::Malformed(_) => {
                 "; check that this is the HTTP port, not the gRPC port, and whether it uses TLS"
             }
-            error if error.to_string().contains("InvalidContentType") => {
-                "; the port may not use TLS"
+            RequestError::Io(error) => {
+                error.get_ref().and_then(|inner| inner.downcast_ref()).map_or("", tls_hint)
             }
-            error if error.to_string().contains("UnknownIssuer") => {
-                "; the certificate's CA is not trusted: specify it with --ca-file or SSL_CERT_FILE"
-            }
+            RequestError::Tls(error) => tls_hint(error),
             _ => "",
         };
-        HttpError::no_response(format!("{}: {error}{hint}", self.base))
+        let exceeded =
+            matches!(error, RequestError::Timeout { .. }).then_some(RequestLimit::Timeout);
+        HttpError { exceeded, ..HttpError::no_response(format!("{}: {error}{hint}", self.base)) }
     }
 
     fn read_body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
         let status = response.status().as_u16();
         let body = http::read_body(response, RESPONSE_BYTES_MAX);
         let body = body.map_err(|error| match error {
-            http::Error::BodyExceedsLimit(_) => HttpError::no_response("the response is too large"),
+            http::Error::BodyExceedsLimit(_) => HttpError {
+                exceeded: Some(RequestLimit::ResponseSize),
+                ..HttpError::no_response("the response is too large")
+            },
             error => self.transport_error(error),
         })?;
         if status == 200 {
@@ -412,6 +423,16 @@ impl HttpClient {
     }
 }
 
+fn tls_hint(error: &rustls::Error) -> &'static str {
+    match error {
+        rustls::Error::InvalidMessage(InvalidContentType) => "; the port may not use TLS",
+        rustls::Error::InvalidCertificate(UnknownIssuer) => {
+            "; the certificate's CA is not trusted: specify it with --ca-file or SSL_CERT_FILE"
+        }
+        _ => "",
+    }
+}
+
 /// Parses an error response: Nacos' `Result` envelope, Spring's error JSON, or plain text.
 fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     const MESSAGE_CHARS_MAX: usize = 300;
@@ -420,7 +441,9 @@ fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
     let text: String = message.unwrap_or(body.trim()).chars().take(MESSAGE_CHARS_MAX).collect();
     let (text, denial) = explain::response(status, &text, login);
-    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial }
+    // Servers report an oversized page with a generic error code, so only the text identifies it.
+    let exceeded = text.contains("too large").then_some(RequestLimit::ResponseSize);
+    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, exceeded }
 }
 
 /// The data in `Result` (code 0) or `RestResult` (code 200), or the value itself.
@@ -466,6 +489,18 @@ mod tests {
         ] {
             assert_eq!(base_url(input), expected);
         }
+    }
+
+    #[test]
+    fn transport_errors_are_classified_by_type() {
+        let limits = Limits { connections: 1, timeout: CONNECT_TIMEOUT };
+        let client = HttpClient::new("127.0.0.1:1", Login::None, limits, Epoch::now());
+        assert!(client.transport_error(http::Error::Timeout(ureq::Timeout::Global)).is_timeout());
+        let tls = std::io::Error::other(rustls::Error::from(UnknownIssuer));
+        assert!(client.transport_error(tls.into()).text.contains("--ca-file"));
+        let other =
+            client.transport_error(std::io::Error::other("timed out after too large").into());
+        assert!(!other.is_timeout() && !other.is_too_large());
     }
 
     #[test]
