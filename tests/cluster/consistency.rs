@@ -41,9 +41,7 @@ fn log(node: &Server) -> String {
 
 /// The output of `nacre status`, and whether it succeeded.
 fn status(node: &Server) -> (String, bool) {
-    let mut command = Command::new(binary());
-    let output = command.arg("status").arg("--data").arg(node.home().join("data")).output();
-    let output = output.expect("run nacre");
+    let output = node.run_command(&["status"]);
     (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
 }
 
@@ -262,9 +260,7 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
 }
 
 fn has_purged(node: &Server) -> bool {
-    let mut command = Command::new(binary());
-    command.args(["status", "--json", "--data"]).arg(node.home().join("data"));
-    let output = command.output().expect("run nacre").stdout;
+    let output = node.run_command(&["status", "--json"]).stdout;
     let status: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
     status["store"]["log_purged"].is_u64()
 }

@@ -3,7 +3,7 @@
 
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use nacre_testkit::nodes::Nodes;
-use nacre_testkit::random::Random;
+use nacre_testkit::random::{Random, env_number};
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use std::fs;
@@ -62,19 +62,14 @@ fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
     }
 }
 
-fn from_environment(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
-}
-
 #[test]
 fn random_faults_cause_no_lost_write_or_empty_list() {
     // With `NACRE_KILLS`, the only fault is killing the nodes in turn.
-    let kills = from_environment("NACRE_KILLS");
-    let faults = kills.or_else(|| from_environment("NACRE_FAULTS")).unwrap_or(DEFAULT_FAULTS);
+    let kills = env_number("NACRE_KILLS");
+    let faults = kills.or_else(|| env_number("NACRE_FAULTS")).unwrap_or(DEFAULT_FAULTS);
     let seed_from_clock =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
-    let seed = from_environment("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
+    let seed = env_number("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
     let number = if kills.is_some() { "NACRE_KILLS" } else { "NACRE_FAULTS" };
     println!(
         "the same faults: NACRE_SEED={seed} {number}={faults} \

@@ -3,19 +3,14 @@
 use nacre_testkit::http::get_json;
 use nacre_testkit::http::mock::MockRequest;
 use nacre_testkit::nodes::Nodes;
-use nacre_testkit::server::binary;
 use nacre_testkit::wait::until;
 use std::net::TcpListener;
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 /// Runs `nacre cluster` on a node. Returns its output and whether it succeeded.
 fn cluster_command(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, bool) {
-    let data = nodes.nodes[node].home().join("data");
-    let mut command = Command::new(binary());
-    command.arg("cluster").args(arguments).arg("--data").arg(data);
-    let output = command.output().expect("run nacre");
+    let output = nodes.nodes[node].run_command(&[&["cluster"], arguments].concat());
     let text = [output.stdout, output.stderr].concat();
     (String::from_utf8_lossy(&text).into_owned(), output.status.success())
 }

@@ -10,7 +10,7 @@ use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
-use nacre_testkit::wait::until;
+use nacre_testkit::wait::{StopOnDrop, until};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -103,15 +103,6 @@ fn port_scan_does_not_corrupt_the_log() {
 /// The delay between rewrites of the member file.
 const EDIT_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Stops the writers on drop, even if the test fails.
-struct StopGuard<'a>(&'a AtomicBool);
-
-impl Drop for StopGuard<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
 /// Reported outage: two programs wrote the member file concurrently, and members were removed.
 #[test]
 fn concurrent_edits_of_the_member_file_do_not_change_membership() {
@@ -125,7 +116,7 @@ fn concurrent_edits_of_the_member_file_do_not_change_membership() {
     };
     let is_stopped = AtomicBool::new(false);
     thread::scope(|scope| {
-        let _end = StopGuard(&is_stopped);
+        let _end = StopOnDrop(&is_stopped);
         for writer in 0..2 {
             let (files, is_stopped) = (&files, &is_stopped);
             scope.spawn(move || {

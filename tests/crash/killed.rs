@@ -6,9 +6,8 @@ use crate::crash::history::{self, Operation, OperationKind};
 use crate::crash::instances::{self, METADATA};
 use crate::crash::round::{Context, KEYS, NewKey, Observations, Round, key_name, put, timed_read};
 use nacre_client::Client;
-use nacre_testkit::random::Random;
-use nacre_testkit::server::{Server, binary};
-use std::process::Command;
+use nacre_testkit::random::{Random, env_number};
+use nacre_testkit::server::Server;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The number of kills if `NACRE_KILLS` is unset: as many as fit into a minute on a busy machine.
@@ -42,11 +41,6 @@ const SETTINGS: [&str; 6] = [
     "nacre.store.reserve-bytes=1000000",
 ];
 
-fn from_environment(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
-}
-
 /// Prints how to repeat the run when the test fails.
 struct ReplayHint {
     seed: u64,
@@ -67,10 +61,10 @@ impl Drop for ReplayHint {
 
 #[test]
 fn acknowledged_writes_survive_sigkill() {
-    let kills = from_environment("NACRE_KILLS").unwrap_or(KILLS);
+    let kills = env_number("NACRE_KILLS").unwrap_or(KILLS);
     let seed_from_clock =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
-    let seed = from_environment("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
+    let seed = env_number("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
     let _repeat = ReplayHint { seed, kills };
     let mut random = Random::new(seed);
     let mut left = kills;
@@ -210,9 +204,7 @@ impl KillTest {
             assert_eq!(read_number(&client, key), *expected, "{key}, settled long ago");
         }
         self.server.kill();
-        let data = self.server.home().join("data");
-        let verified = Command::new(binary()).arg("verify").arg("--data").arg(data).output();
-        let verified = verified.expect("run nacre verify");
+        let verified = self.server.run_command(&["verify"]);
         let text = String::from_utf8_lossy(&verified.stdout);
         assert!(verified.status.success(), "{text}");
         eprintln!("{kills} kills, {} new keys: {:?}", self.settled.len(), self.stats);

@@ -2,20 +2,11 @@
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
-use nacre_testkit::wait::POLL_INTERVAL;
+use nacre_testkit::wait::{POLL_INTERVAL, StopOnDrop};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const WRITERS: usize = 4;
-
-/// Stops the writers even if the test fails, which would otherwise wait for them forever.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
 
 pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) {
     let node = &node(engine, &[]);

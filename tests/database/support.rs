@@ -3,9 +3,8 @@
 use nacre_testkit::database::Engine;
 pub use nacre_testkit::http::metric;
 use nacre_testkit::http::{Response, send_with};
-use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server};
 pub use nacre_testkit::wait::{WAIT, until};
-use std::process::{Command, Output};
 use std::time::Duration;
 
 /// Starts a node that uses this database, with extra settings.
@@ -67,18 +66,12 @@ pub fn publish_with(node: &Server, header: &str, form: &str) -> Response {
     send_with(node, "POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
 }
 
-fn run_status(node: &Server) -> Output {
-    let mut command = Command::new(binary());
-    command.args(["status", "--data"]).arg(node.home().join("data"));
-    command.output().expect("run nacre status")
-}
-
 pub fn status(node: &Server) -> String {
-    String::from_utf8_lossy(&run_status(node).stdout).into_owned()
+    String::from_utf8_lossy(&node.run_command(&["status"]).stdout).into_owned()
 }
 
 pub fn status_code(node: &Server) -> Option<i32> {
-    run_status(node).status.code()
+    node.run_command(&["status"]).status.code()
 }
 
 /// Waits until the node has polled all tables since this call, without changing any config.

@@ -2,9 +2,8 @@
 
 use crate::kubernetes::api_server::{ApiServer, NACRE_TOKEN};
 use nacre_testkit::http::{get_json, get_text, metric, send_ok};
-use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -140,9 +139,7 @@ impl Namespace {
 
 /// Runs a `nacre` command on the node. Returns its output, as an error unless it exits with 0.
 pub fn run_command(node: &Server, arguments: &[&str]) -> Result<String, String> {
-    let mut command = Command::new(binary());
-    command.args(arguments).arg("--data").arg(node.home().join("data"));
-    let output = command.output().expect("run nacre");
+    let output = node.run_command(arguments);
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if output.status.success() { Ok(text) } else { Err(text) }
 }

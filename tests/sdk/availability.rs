@@ -10,6 +10,7 @@ use nacre_testkit::testbed::network::Link;
 use nacre_testkit::testbed::{
     DEADLINE, POLL_INTERVAL, Testbed, assert_throughout, wait_for, wait_until,
 };
+use nacre_testkit::wait::StopOnDrop;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -70,15 +71,6 @@ impl Plan {
             },
             Some(other) => panic!("NACRE_AVAILABILITY is {other:?}, expected long or saturated"),
         }
-    }
-}
-
-/// Stops the background threads, even if the test fails.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
     }
 }
 

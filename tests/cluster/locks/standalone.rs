@@ -157,9 +157,7 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
 
 /// Runs an administration command. Returns its exit code and output.
 fn administer(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(binary());
-    let output = command.args(arguments).arg("--data").arg(server.home().join("data")).output();
-    let output = output.expect("run nacre");
+    let output = server.run_command(arguments);
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 

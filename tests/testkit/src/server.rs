@@ -11,7 +11,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self as unix, UnixListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -152,6 +152,12 @@ impl Server {
     pub fn terminate(&mut self) -> ExitStatus {
         self.send_sigterm();
         self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
+    }
+
+    /// Runs a `nacre` command on the server's data directory.
+    pub fn run_command(&self, arguments: &[&str]) -> Output {
+        let data = self.home().join("data");
+        Command::new(binary()).args(arguments).arg("--data").arg(data).output().expect("run nacre")
     }
 
     pub fn pid(&self) -> u32 {

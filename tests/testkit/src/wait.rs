@@ -1,5 +1,6 @@
 //! Waiting for a condition.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Timeout for all waits. It only guards against hangs, and is generous for a busy machine.
@@ -14,4 +15,13 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) -> Duration {
         std::thread::sleep(POLL_INTERVAL);
     }
     started_at.elapsed()
+}
+
+/// Sets a stop flag on drop, so that a failing test does not wait forever for its threads.
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
 }

@@ -157,10 +157,7 @@ pub fn a_lost_permission_ends_typed_streams(node: &Node) {
 pub fn well_known_passwords_are_reported(node: &mut Node) {
     const METRIC: &str = "nacre_known_passwords";
     let status = |node: &Node| {
-        let mut command = std::process::Command::new(crate::server::binary());
-        let output =
-            command.args(["status", "--data"]).arg(node.server.home().join("data")).output();
-        let output = output.expect("run nacre status");
+        let output = node.server.run_command(&["status"]);
         assert!(output.status.success(), "a warning leaves the exit code alone");
         String::from_utf8_lossy(&output.stdout).contains("user nacos has a well-known password")
     };
