@@ -89,20 +89,13 @@ impl From<ConnKey> for ClientKey {
 /// Maximum bytes of one part of a name, regardless of the parameter check.
 pub const NAME_PART_BYTES_MAX: usize = u16::MAX as usize;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{}", Self::MESSAGE)]
 pub struct NameError;
 
 impl NameError {
     pub const MESSAGE: &str = "invalid name: a part is longer than 65535 bytes, or contains a NUL";
 }
-
-impl fmt::Display for NameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(Self::MESSAGE)
-    }
-}
-
-impl std::error::Error for NameError {}
 
 /// (namespace, group, service): the identity of a service. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]

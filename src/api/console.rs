@@ -57,7 +57,7 @@ pub fn page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -> Opti
 }
 
 /// Redirects to a relative URL, because a proxy may serve this server under a path prefix.
-fn redirect(to: &str) -> Reply {
+pub(crate) fn redirect(to: &str) -> Reply {
     let mut reply = reply::text(StatusCode::FOUND, "");
     if let Ok(to) = to.parse() {
         reply.headers_mut().insert(header::LOCATION, to);

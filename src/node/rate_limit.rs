@@ -12,7 +12,6 @@ use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 pub use files::{RuleFiles, RuleTarget, put};
 pub use points::Point;
 use std::array;
-use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use watched::MonitoredClients;
@@ -40,16 +39,11 @@ pub struct RuleStatus {
     pub denied: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The message is the same as in Nacos.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("tps over limit :{max}")]
 pub struct RateLimitError {
     max: u32,
-}
-
-/// Uses Nacos' message.
-impl fmt::Display for RateLimitError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "tps over limit :{}", self.max)
-    }
 }
 
 /// The fixed-window limiter of one point. Aligned to avoid false sharing between points.

@@ -1,7 +1,5 @@
 //! A database session, independent of the dialect: statements, values and errors.
 
-use std::fmt;
-
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Value {
     Null,
@@ -66,7 +64,8 @@ impl Row {
 }
 
 /// Why a statement failed. The messages are for operators and the log.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub enum SqlError {
     /// The connection is lost or cannot be established.
     ConnectionLost(String),
@@ -80,18 +79,6 @@ pub enum SqlError {
     Setup(String),
     /// The database rejects these values.
     Rejected(String),
-}
-
-impl fmt::Display for SqlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::ConnectionLost(reason)
-        | Self::Conflict(reason)
-        | Self::Locked(reason)
-        | Self::ReadOnly(reason)
-        | Self::Setup(reason)
-        | Self::Rejected(reason)) = self;
-        f.write_str(reason)
-    }
 }
 
 /// A statement in MySQL's dialect, with extensions that each dialect translates:

@@ -270,11 +270,8 @@ impl Checks {
 
     /// A random number below the bound; 0 for 0. (SplitMix64.)
     fn random_below(&mut self, bound: u32) -> u32 {
+        let high = crate::key::mix(self.rng) >> 32;
         self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.rng;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        let high = (mixed ^ (mixed >> 31)) >> 32;
         ((high * u64::from(bound)) >> 32) as u32
     }
 

@@ -30,56 +30,36 @@ pub(super) use subscribers::subscribers;
 /// the error names a paginated command.
 const LIST_ROWS_MAX: usize = 100_000;
 
+const fn client_query(operation: Operation) -> Operation {
+    operation.describes_node().target(Target::Path).exceeds_target().search()
+}
+
 pub(super) static OPERATIONS: &[Operation] = &[
-    naming!(|api, _| list(api).await)
-        .describes_node()
-        .target(Target::Path)
-        .exceeds_target()
-        .search()
+    client_query(naming!(|api, _| list(api).await))
         .legacy(Get, "/v2/ns/client/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(detail)
-        .describes_node()
-        .target(Target::Path)
-        .exceeds_target()
-        .search()
+    client_query(naming!(detail))
         .takes(&["clientId!"])
         .legacy(Get, "/v2/ns/client", Admin, READ)
         .route(Get, "/v3/admin/ns/client", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(list_publications)
-        .describes_node()
-        .target(Target::Path)
-        .exceeds_target()
-        .search()
+    client_query(naming!(list_publications))
         .takes(&["clientId!"])
         .legacy(Get, "/v2/ns/client/publish/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/publish/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(list_subscriptions)
-        .describes_node()
-        .target(Target::Path)
-        .exceeds_target()
-        .search()
+    client_query(naming!(list_subscriptions))
         .takes(&["clientId!"])
         .legacy(Get, "/v2/ns/client/subscribe/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/subscribe/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(service::publishers)
-        .describes_node()
-        .target(Target::Path)
-        .exceeds_target()
-        .search()
+    client_query(naming!(service::publishers))
         .takes(&[SERVICE, "ephemeral:b ip port:i"])
         .legacy(Get, "/v2/ns/client/service/publisher/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/publisher/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(service::subscriber_clients)
-        .describes_node()
-        .target(Target::Path)
-        .exceeds_target()
-        .search()
+    client_query(naming!(service::subscriber_clients))
         .takes(&[SERVICE, "ephemeral:b ip port:i"])
         .legacy(Get, "/v2/ns/client/service/subscriber/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/subscriber/list", READ_ADMIN)

@@ -257,7 +257,7 @@ fn true_response(version: Version) -> Reply {
 }
 
 /// The result of a replicated command.
-fn commit_result(reply: CallResult) -> Result<(), CallError> {
+pub(super) fn commit_result(reply: CallResult) -> Result<(), CallError> {
     match reply {
         CallResult::Proposed(Ok(durable::CommandReply::Done { .. })) => Ok(()),
         CallResult::Proposed(Ok(durable::CommandReply::Rejected(rejection))) => {

@@ -3,13 +3,13 @@
 
 pub(super) mod sharing;
 
+use super::config::commit_result;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, CallError, Outcome, response, unexpected_result};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
-use nacre_shards::durable::answer as durable;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::durable::query::{StateQuery, StateReply};
@@ -17,7 +17,6 @@ use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
 use nacre_shards::message::result::{CallResult, ErrorKind};
-use nacre_shards::validate;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use serde_json::{Value, json};
@@ -190,11 +189,7 @@ pub(super) async fn all_namespaces(api: &Api) -> Result<NamespaceList, CallError
     match api.call_shard(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
         CallResult::StateReply(reply) => match *reply {
             StateReply::Namespaces(all) => Ok(all),
-            _ => Err(CallError::new(
-                ErrorKind::Failed,
-                Code::ServerError,
-                "internal error: unexpected response type",
-            )),
+            _ => Err(crate::http_api::unexpected_reply()),
         },
         other => Err(unexpected_result(&other)),
     }
@@ -283,17 +278,6 @@ fn check(id: &str, name: &str, description: &str) -> Result<(), CallError> {
         return Err(illegal("too long namespaceName or namespaceDesc".to_owned()));
     }
     Ok(())
-}
-
-fn commit_result(reply: CallResult) -> Result<(), CallError> {
-    match reply {
-        CallResult::Proposed(Ok(durable::CommandReply::Done { .. })) => Ok(()),
-        CallResult::Proposed(Ok(durable::CommandReply::Rejected(rejection))) => {
-            Err(validate::read::to_call_error(rejection))
-        }
-        CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
-        other => Err(unexpected_result(&other)),
-    }
 }
 
 /// Responds with `true`. In v1, errors give `false`, except missing parameters and `Busy`.

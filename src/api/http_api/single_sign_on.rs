@@ -13,7 +13,6 @@ use nacre_auth::oidc::{Oidc, url_encode};
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
 use nacre_shards::message::result::ErrorKind;
-use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 
@@ -90,11 +89,7 @@ pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome
 }
 
 fn redirect(address: &str) -> Reply {
-    let mut reply = reply::text(StatusCode::FOUND, "");
-    if let Ok(address) = HeaderValue::from_str(address) {
-        reply.headers_mut().insert(header::LOCATION, address);
-    }
-    reply::with_header(reply, header::REFERRER_POLICY, "no-referrer")
+    reply::with_header(crate::console::redirect(address), header::REFERRER_POLICY, "no-referrer")
 }
 
 /// With the `__Host-` prefix, browsers accept the cookie only from this host and over TLS.

@@ -4,7 +4,8 @@ use std::fmt;
 use std::io;
 
 /// Why a storage operation failed. Each message is a sentence for an operator.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub enum StoreError {
     /// The disk is full: writes are rejected until there is space again.
     Full(String),
@@ -38,14 +39,6 @@ impl StoreError {
         }
     }
 }
-
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.message())
-    }
-}
-
-impl std::error::Error for StoreError {}
 
 impl From<StoreError> for io::Error {
     fn from(error: StoreError) -> Self {

@@ -49,11 +49,7 @@ fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str),
 async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, CallError> {
     match query_state(api, StateQuery::Capacity { scope, id: id.into() }).await? {
         StateReply::Capacity(capacity) => Ok(capacity),
-        _ => Err(CallError::new(
-            ErrorKind::Failed,
-            Code::ServerError,
-            "internal error: unexpected response type",
-        )),
+        _ => Err(crate::http_api::unexpected_reply()),
     }
 }
 

@@ -230,9 +230,5 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
 
 fn unexpected_state_reply(reply: &StateReply) -> HandlerError {
     debug_assert!(false, "unexpected reply: {reply:?}");
-    HandlerError::Rejected(CallError::new(
-        ErrorKind::Failed,
-        Code::ServerError,
-        "internal error: unexpected response type",
-    ))
+    HandlerError::Rejected(crate::http_api::unexpected_reply())
 }

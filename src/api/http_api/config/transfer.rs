@@ -409,11 +409,7 @@ fn target_namespace<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
 async fn namespace_exists(api: &Api, namespace: &str) -> Result<bool, CallError> {
     match query_state(api, StateQuery::Namespaces).await? {
         StateReply::Namespaces(all) => Ok(all.iter().any(|(id, ..)| **id == *namespace)),
-        _ => Err(CallError::new(
-            ErrorKind::Failed,
-            Code::ServerError,
-            "internal error: unexpected response type",
-        )),
+        _ => Err(crate::http_api::unexpected_reply()),
     }
 }
 

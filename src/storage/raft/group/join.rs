@@ -9,7 +9,6 @@ use crate::raft::messages::{Request, Response};
 use crate::raft::network::{CallError, PeerChannel, Routes};
 use crate::raft::types::LogId;
 use nacre_runtime::executor::{now, sleep};
-use std::fmt;
 use std::io;
 
 /// A node's membership as of its last applied entry.
@@ -23,45 +22,26 @@ pub enum JoinStatus {
     Unknown,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JoinError {
     /// This node is missing from a committed membership that is newer than its own.
+    #[error(
+        "this node was removed from its cluster; its data is unchanged. To join as a new member, \
+         start it with an empty data directory"
+    )]
     Removed,
-    /// A member with this node's id is running at this address.
+    #[error(
+        "another node with this member's id is running at {0}: one data directory is a copy of \
+         the other. To add this node, start it with an empty data directory"
+    )]
     Duplicate(String),
-    /// A retry may succeed.
+    #[error("{0}")]
     NotYet(String),
 }
 
-impl fmt::Display for JoinError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Removed => f.write_str(
-                "this node was removed from its cluster; its data is unchanged. To join as a new \
-                 member, start it with an empty data directory",
-            ),
-            Self::Duplicate(address) => write!(
-                f,
-                "another node with this member's id is running at {address}: one data directory is \
-                 a copy of the other. To add this node, start it with an empty data directory"
-            ),
-            Self::NotYet(reason) => f.write_str(reason),
-        }
-    }
-}
-
-impl std::error::Error for JoinError {}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct AdminError(String);
-
-impl fmt::Display for AdminError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for AdminError {}
 
 impl<M: Machine> Group<M> {
     /// Sends a join request to the leader, which is this node or one of `others`. Each request is

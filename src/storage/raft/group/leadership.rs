@@ -11,7 +11,6 @@ use openraft::LogIdOptionExt;
 use openraft::async_runtime::WatchReceiver;
 use std::cell::Cell;
 use std::cmp::Reverse;
-use std::fmt;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -30,30 +29,19 @@ impl Leadership {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
+    #[error("another leadership transfer is in progress")]
     InProgress,
-    /// The target is not a voter, is unreachable or is unfit to lead.
+    #[error("the target is not a reachable, healthy voter")]
     NoCandidate,
-    /// The target runs a version without leadership transfer.
+    #[error("the target's version does not support leadership transfer")]
     Unsupported,
+    #[error("the target has not caught up with the leader")]
     Lagging,
+    #[error("the target was not elected; see `nacre status`")]
     NotElected,
 }
-
-impl fmt::Display for TransferError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::InProgress => "another leadership transfer is in progress",
-            Self::NoCandidate => "the target is not a reachable, healthy voter",
-            Self::Unsupported => "the target's version does not support leadership transfer",
-            Self::Lagging => "the target has not caught up with the leader",
-            Self::NotElected => "the target was not elected; see `nacre status`",
-        })
-    }
-}
-
-impl std::error::Error for TransferError {}
 
 impl<M: Machine> Group<M> {
     /// Sets or clears a reason why this node should not be the leader. While one is set, the node
