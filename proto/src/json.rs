@@ -175,15 +175,15 @@ fn write_formatted(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
 
 /// Index of the first quote, backslash or control character at or after `at`, else `bytes.len()`.
 pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
-    const ONES: u64 = 0x0101_0101_0101_0101;
-    const HIGHS: u64 = 0x8080_8080_8080_8080;
+    const LOW_BITS: u64 = 0x0101_0101_0101_0101;
+    const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
     // Sets the high bit of each byte below `limit`. Only the lowest set bit is reliable; higher
     // ones may come from borrows.
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & HIGHS;
+    let below = |word: u64, limit: u64| word.wrapping_sub(LOW_BITS * limit) & !word & HIGH_BITS;
     while let Some(Ok(eight)) = bytes.get(at..at + 8).map(<[u8; 8]>::try_from) {
         let word = u64::from_le_bytes(eight);
-        let quote = below(word ^ (ONES * u64::from(b'"')), 1);
-        let backslash = below(word ^ (ONES * u64::from(b'\\')), 1);
+        let quote = below(word ^ (LOW_BITS * u64::from(b'"')), 1);
+        let backslash = below(word ^ (LOW_BITS * u64::from(b'\\')), 1);
         let found = quote | backslash | below(word, 0x20);
         if found != 0 {
             return at + (found.trailing_zeros() / 8) as usize;

@@ -24,8 +24,8 @@ pub struct LockInstance<'a> {
     pub key: Option<Text<'a>>,
     pub lock_type: Option<Text<'a>>,
     pub owner: Option<Text<'a>>,
-    pub lease_ms: Long,
-    pub wait_ms: Long,
+    pub lease_ms: NullableLong,
+    pub wait_ms: NullableLong,
     /// True if an earlier request has already queued the caller.
     pub is_retry: bool,
 }
@@ -45,11 +45,11 @@ impl<'a> Value<'a> for Option<LockInstance<'a>> {
     }
 }
 
-/// Java's `Long`, which can be `null`.
+/// Java's `NullableLong`, which can be `null`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Long(pub Option<i64>);
+pub struct NullableLong(pub Option<i64>);
 
-impl<'a> Value<'a> for Long {
+impl<'a> Value<'a> for NullableLong {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         let number = match scan.scalar()? {
             Scalar::Null => return Ok(Self(None)),

@@ -135,7 +135,7 @@ macro_rules! requests {
             }
 
             /// Extra JSON fields of a failed response: Java primitives, which SDKs always read.
-            pub const fn failure_members(self) -> &'static str {
+            pub const fn failure_json_fields(self) -> &'static str {
                 match self {
                     $(Kind::$variant => $kept,)*
                     _ => "",

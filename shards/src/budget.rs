@@ -30,7 +30,7 @@ const BUFFER_PERCENT: u64 = 75;
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
 /// A connection with fewer subscriptions or listeners than this may use `WATCH_PERCENT`.
-const FEW_WATCHES: usize = 1_000;
+const LIGHT_CLIENT_WATCHES_MAX: usize = 1_000;
 
 /// Above `STATE_PERCENT`, the watches of one namespace are limited to this share of the capacity.
 const NAMESPACE_WATCH_PERCENT: u64 = 5;
@@ -220,7 +220,7 @@ impl Budget {
 
     /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
     pub fn can_add_watches(&self, held: usize, more: usize) -> bool {
-        let percent = if held < FEW_WATCHES { WATCH_PERCENT } else { STATE_PERCENT };
+        let percent = if held < LIGHT_CLIENT_WATCHES_MAX { WATCH_PERCENT } else { STATE_PERCENT };
         self.heap_used() + more as u64 * WATCH_BYTES <= percent_of(self.capacity(), percent)
     }
 

@@ -78,11 +78,11 @@ pub enum PurgeScope {
     Idle {
         idle_ms: u64,
     },
-    /// Like [`PurgeScope::PromptRedo`], but skips services that would exceed the sudden-loss limit
+    /// Like [`PurgeScope::ExceptSlowRedo`], but skips services that would exceed the sudden-loss limit
     /// (`nacre.naming.sudden-loss`).
     WithinLossLimit,
     /// All instances except those with [`crate::naming::version::Flags::SLOW_REDO`].
-    PromptRedo,
+    ExceptSlowRedo,
     /// All instances in these slots, whose core link stays down.
     Slots(SlotRange),
     All,
@@ -220,16 +220,16 @@ impl Route {
     /// The client has used only this node.
     pub const DIRECT: Self = Self(1);
     /// The client has used several nodes.
-    pub const ROAMING: Self = Self(u16::MAX);
+    pub const MULTIPLE_NODES: Self = Self(u16::MAX);
 
     /// The route of a client that has used only the other node `node`.
     pub fn via(node: u64) -> Self {
         Self(2 + (mix(node) % u64::from(u16::MAX - 2)) as u16)
     }
 
-    /// Combines two routes of one client; different routes give [`Route::ROAMING`].
+    /// Combines two routes of one client; different routes give [`Route::MULTIPLE_NODES`].
     pub fn merge(self, other: Self) -> Self {
-        if self == Self::NONE || self == other { other } else { Self::ROAMING }
+        if self == Self::NONE || self == other { other } else { Self::MULTIPLE_NODES }
     }
 }
 

@@ -158,7 +158,7 @@ impl HomeState {
             if let Topic::Config(key) = topic {
                 trace.polls = self.listeners.polls().count(key);
             }
-            trace.disconnected = pushes.disconnected(|slot, id_ms| {
+            trace.disconnected = pushes.disconnected_traces(|slot, id_ms| {
                 self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
             });
         }
@@ -284,7 +284,10 @@ impl PushTraces {
         pushes[pushes.len().saturating_sub(PUSHES_SHOWN_MAX)..].to_vec()
     }
 
-    fn disconnected(&self, is_connected: impl Fn(u32, u64) -> bool) -> Vec<(u64, PushTrace)> {
+    fn disconnected_traces(
+        &self,
+        is_connected: impl Fn(u32, u64) -> bool,
+    ) -> Vec<(u64, PushTrace)> {
         let closed = self.0.iter().filter(|(slot, id_ms, ..)| !is_connected(*slot, *id_ms));
         closed.map(|(_, id_ms, _, push)| (*id_ms, *push)).collect()
     }

@@ -137,7 +137,7 @@ pub enum CoreRequest {
     /// revisions across nodes.
     Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, age_ms: Option<u32> },
     /// The home core has no subscriber of the service left. Mandatory.
-    Uninterested { service: ServiceKey },
+    NoSubscribers { service: ServiceKey },
     /// Executes a read-only call on behalf of a gRPC request. The reply is `Response`.
     Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseEncoder },
     /// To the directory core: starts a fuzzy watch.

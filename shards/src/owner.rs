@@ -205,7 +205,7 @@ impl OwnerState {
                 let view = requests::subscribe(cx, from, &service, age_ms);
                 CoreReply::Subscribed { waiter, service, filter, view }
             }
-            CoreRequest::Uninterested { service } => {
+            CoreRequest::NoSubscribers { service } => {
                 if let Some(id) = cx.services.find(&service) {
                     let record = cx.services.get(id).expect("indexed services exist");
                     record.subscribed_cores.remove(from);
@@ -460,7 +460,7 @@ impl OwnerState {
 
     /// The number of (service, subscribed home core) pairs, for consistency checks.
     #[cfg(any(test, feature = "sim"))]
-    pub fn interests(&self) -> usize {
+    pub fn subscribed_core_count(&self) -> usize {
         self.services.iter().map(|service| service.subscribed_cores.iter().count()).sum()
     }
 
@@ -495,7 +495,7 @@ impl OwnerState {
     }
 
     /// Returns true if another node checks the persistent instance at this address.
-    pub(crate) fn is_checked_elsewhere(&self, ip: &str, port: i32) -> bool {
+    pub(crate) fn is_checked_by_peer(&self, ip: &str, port: i32) -> bool {
         self.env.members.as_ref().is_some_and(|members| members.remote_owner(ip, port).is_some())
     }
 

@@ -51,16 +51,16 @@ pub struct Settings {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlantedBug {
     /// An acknowledgement drops the newer state that waited for it.
-    AckForgetsHeld,
+    AckDropsDeferredPush,
     /// A subscriber that leaves moves the cursor of a fan-out in progress.
-    LeavingMovesCursor,
+    UnsubscribeMovesCursor,
     /// The instances of a disconnected client are withdrawn only if the queue has capacity at once.
     WithdrawIsRefusable,
     /// A later request overtakes one that waits for queue capacity.
     WaitingIsOvertaken,
     /// The response to a subscription updates the client's record even if the client has
     /// unsubscribed meanwhile.
-    LateAnswerSubscribes,
+    LateReplySubscribes,
     /// A push in flight is wrongly treated as covering a later change.
     PushInFlightCovers,
     /// Changes are not sent to one peer, which gets them only through digest comparison.
@@ -107,11 +107,11 @@ impl Default for Settings {
 
 impl PlantedBug {
     pub const ALL: [Self; 13] = [
-        Self::AckForgetsHeld,
-        Self::LeavingMovesCursor,
+        Self::AckDropsDeferredPush,
+        Self::UnsubscribeMovesCursor,
         Self::WithdrawIsRefusable,
         Self::WaitingIsOvertaken,
-        Self::LateAnswerSubscribes,
+        Self::LateReplySubscribes,
         Self::PushInFlightCovers,
         Self::DeltaIsDropped,
         Self::RepairIsSkipped,

@@ -209,7 +209,7 @@ impl Shard {
         if self.links.has_work() {
             let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
             let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
-            self.links.notify_some(&mut self.home, &turn);
+            self.links.notify_batch(&mut self.home, &turn);
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
@@ -307,8 +307,8 @@ impl Shard {
 
     /// The number of (service, interested home core) pairs on the owner side.
     #[cfg(any(test, feature = "sim"))]
-    pub fn interests(&self) -> usize {
-        self.owner.interests()
+    pub fn subscribed_core_count(&self) -> usize {
+        self.owner.subscribed_core_count()
     }
 
     /// Sends the service, name and config changes that fit into the queues to other cores.

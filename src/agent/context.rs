@@ -33,7 +33,7 @@ pub struct Registration {
     /// True if the instance should be registered; `None` until a health check threshold is reached.
     pub desired: watch::Sender<Option<bool>>,
     /// The state that a server has acknowledged; `None` at startup and while a change is in flight.
-    pub actual: watch::Sender<Option<bool>>,
+    pub confirmed_state: watch::Sender<Option<bool>>,
     /// The time at which a server last acknowledged the lease.
     pub renewed_at: Cell<Option<Instant>>,
 }

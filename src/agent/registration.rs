@@ -53,7 +53,7 @@ pub fn claim(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> {
 /// Whether a server has acknowledged the instance, and its lease has not run out since.
 pub fn is_registered(context: &Context, index: usize) -> bool {
     let (state, lease) = (&context.registrations[index], context.settings.services[index].lease);
-    *state.actual.borrow() == Some(true)
+    *state.confirmed_state.borrow() == Some(true)
         && state.renewed_at.get().is_some_and(|at| at.elapsed() < lease)
 }
 
@@ -84,11 +84,11 @@ async fn maintain_on_connection(context: &Context, index: usize, connection: &Co
     let (label, interval) = (service.label(), service.lease / RENEWALS_PER_LEASE);
     let (mut has_lease, mut backoff) = (false, Backoff::short());
     loop {
-        let (desired, actual) = (*state.desired.borrow(), *state.actual.borrow());
+        let (desired, confirmed_state) = (*state.desired.borrow(), *state.confirmed_state.borrow());
         let result = match desired {
             Some(true) if has_lease => context.client.call(connection, RENEW, &request).await,
             Some(true) => set_registered(context, index, connection, &request, true).await,
-            Some(false) if actual != desired => {
+            Some(false) if confirmed_state != desired => {
                 set_registered(context, index, connection, &request, false).await
             }
             _ => Ok(()),
@@ -120,15 +120,15 @@ async fn set_registered(
     request: &RegisterInstanceRequest,
     registers: bool,
 ) -> Result<(), CallError> {
-    let actual = &context.registrations[index].actual;
+    let confirmed_state = &context.registrations[index].confirmed_state;
     let (path, event) =
         if registers { (REGISTER, Event::Registered) } else { (DEREGISTER, Event::Deregistered) };
     // Re-registering does not reset the state of a registered instance to unknown.
-    if *actual.borrow() != Some(registers) {
-        set_if_changed(actual, None);
+    if *confirmed_state.borrow() != Some(registers) {
+        set_if_changed(confirmed_state, None);
     }
     context.client.call(connection, path, request).await?;
-    set_if_changed(actual, Some(registers));
+    set_if_changed(confirmed_state, Some(registers));
     context.report.event(event, &context.settings.services[index].label());
     Ok(())
 }
@@ -141,11 +141,11 @@ pub async fn deregister_all(context: &Context) -> bool {
     let mut was_listed = false;
     for state in states() {
         let desired = state.desired.send_replace(Some(false));
-        was_listed |= desired == Some(true) || *state.actual.borrow() != desired;
+        was_listed |= desired == Some(true) || *state.confirmed_state.borrow() != desired;
     }
     let deregistered = async {
         for state in states() {
-            until(&state.actual, |actual| *actual == Some(false)).await;
+            until(&state.confirmed_state, |confirmed_state| *confirmed_state == Some(false)).await;
         }
     };
     let limit = context.settings.connection.timeout * DEREGISTER_TIMEOUTS;

@@ -132,7 +132,7 @@ async fn query(
         let variable = names.map(|name| (name, document::remove(&mut card, name))).collect();
         Ok(Entry::new(work::encode(b"", &card, b"")?, variable))
     };
-    let entry = resources.derived((&record, version), "card", encode).await?;
+    let entry = resources.cached_derivation((&record, version), "card", encode).await?;
     let mut card = entry.copy_tree()?;
     let stored = || Registration::parse(card["registrationType"].as_str().unwrap_or_default());
     if registration.map_or_else(stored, Ok)? == Registration::Service {

@@ -48,7 +48,8 @@ impl Entry {
 
     /// A copy of the tree, if there is memory to build a response from it.
     pub fn copy_tree(&self) -> Result<Value> {
-        work::reserve(self.tree_bytes.saturating_mul(work::COPIES)).map(|_| self.tree.clone())
+        work::reserve(self.tree_bytes.saturating_mul(work::TREE_COPIES_MAX))
+            .map(|_| self.tree.clone())
     }
 }
 

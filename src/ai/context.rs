@@ -90,7 +90,7 @@ impl AuthorizedRequest {
         let start = move |core: CoreHandle| -> LocalBoxFuture<'static, Result<T>> {
             Box::pin(async move {
                 // A write keeps copies of its parameters while it waits for the log.
-                let _reservation = work::reserve(parameters.bytes() * work::COPIES)?;
+                let _reservation = work::reserve(parameters.bytes() * work::TREE_COPIES_MAX)?;
                 let store = store(core);
                 let shared = RequestState { caller, has_policy_service, action, parameters, store };
                 handler(Context { namespace, shared: Rc::new(shared) }).await
@@ -186,7 +186,7 @@ impl Context {
                     bytes_max >> 20
                 )));
             }
-            let _reservation = work::reserve(bytes * (work::COPIES + 1))?;
+            let _reservation = work::reserve(bytes * (work::TREE_COPIES_MAX + 1))?;
             serde_json::from_str(&text).map_err(|error| {
                 let reason = parameters::truncated_message(&error);
                 Error::invalid(format!("parameter '{name}' is invalid: {reason}"))

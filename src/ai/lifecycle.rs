@@ -225,7 +225,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
 
     /// The result of `derive` for a version's content, cached until the content changes. `purpose`
     /// must identify `derive` and all its other inputs.
-    pub async fn derived(
+    pub async fn cached_derivation(
         &self,
         (record, version): (&Record, &Version),
         purpose: &str,

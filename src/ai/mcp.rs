@@ -166,7 +166,8 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
 /// The content of a version without its tools and resources.
 pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) -> Result<Content> {
     let derive = |content: Content| Ok(Entry::from_tree(content.server));
-    let entry = Resources::<Mcp>::new(cx).derived((record, version), "server", derive).await?;
+    let entry =
+        Resources::<Mcp>::new(cx).cached_derivation((record, version), "server", derive).await?;
     Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
 }
 
@@ -199,7 +200,8 @@ async fn detail(
         Ok(Entry::new(work::encode(b"", &members, b"")?, content.server))
     };
     let purpose = format!("detail {unset:?}");
-    let entry = Resources::<Mcp>::new(cx).derived((record, version), &purpose, encode).await?;
+    let entry =
+        Resources::<Mcp>::new(cx).cached_derivation((record, version), &purpose, encode).await?;
     let content = Content::new(entry.copy_tree()?, None, None);
     let mut info = basic_info(record, version, &content);
     if !content.is_local() {

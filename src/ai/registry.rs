@@ -78,7 +78,7 @@ async fn entry(
     let (backend, frontend) = mcp::endpoints::list(cx, record, &content).await?;
     let mut entry = server_json::entry(record, version, &content, &backend, &frontend);
     if api == Api::Official {
-        schema::restrict(&mut entry["server"]);
+        schema::apply_schema_limits(&mut entry["server"]);
     }
     work::to_raw_json(&entry).map(Some)
 }

@@ -122,7 +122,7 @@ impl Response {
         }
         let (key, body) = (format!("gzip {}", naming::sha256_hex(&self.body)), self.body.clone());
         let compress = move || -> Result<Entry> {
-            let _reservation = work::reserve(body.len() * work::COPIES)?;
+            let _reservation = work::reserve(body.len() * work::TREE_COPIES_MAX)?;
             Ok(Entry::from_bytes(gzip::compress(&body)))
         };
         let entry = cache::get_or_compute(key, async { work::job(compress).await? }).await?;

@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 pub const INLINE_BYTES_MAX: usize = 32 << 10;
 
 /// How many trees of one document may exist at a time: the parsed one and those derived from it.
-pub const COPIES: usize = 3;
+pub const TREE_COPIES_MAX: usize = 3;
 
 /// Memory of a parsed object, array, element and member, apart from the bytes of its strings.
 const OBJECT_BYTES: usize = 656;
@@ -116,9 +116,9 @@ fn string_end(json: &[u8], mut at: usize) -> usize {
     json.len()
 }
 
-/// Parses JSON if there is memory for [`COPIES`] of its tree. The inner error is the parser's.
+/// Parses JSON if there is memory for [`TREE_COPIES_MAX`] of its tree. The inner error is the parser's.
 pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
-    let _reservation = reserve(tree_bytes(json).saturating_mul(COPIES))?;
+    let _reservation = reserve(tree_bytes(json).saturating_mul(TREE_COPIES_MAX))?;
     Ok(serde_json::from_slice(json))
 }
 

@@ -67,12 +67,12 @@ impl CoreHandle {
         let (respond, response) = oneshot::channel();
         let call: CoreCall =
             Box::new(move |session| Box::pin(async move { _ = respond.send(call(session).await) }));
-        self.0.send(call).await.map_err(|_| cancelled())?;
-        response.await.map_err(|_| cancelled())
+        self.0.send(call).await.map_err(|_| cancelled_error())?;
+        response.await.map_err(|_| cancelled_error())
     }
 }
 
-fn cancelled() -> Error {
+fn cancelled_error() -> Error {
     Error::busy("the request was cancelled")
 }
 
@@ -93,12 +93,12 @@ pub async fn run<T: Send + 'static>(
         };
         executor::spawn(task).detach();
     };
-    thread().await?.send(Box::new(start)).await.map_err(|_| cancelled())?;
+    thread().await?.send(Box::new(start)).await.map_err(|_| cancelled_error())?;
     let session = Rc::new(session);
     // The stream ends with the handler's task.
     let calls = stream::poll_fn(|context| received.poll_recv(context));
     calls.for_each_concurrent(None, |call| call(Rc::clone(&session))).await;
-    response.await.map_err(|_| cancelled())?
+    response.await.map_err(|_| cancelled_error())?
 }
 
 /// Returns the queue of the `ai` thread, and starts the thread on first use.

@@ -614,7 +614,7 @@ impl Api {
 
 /// Nacos' text for unknown paths below `/v1/ns`.
 fn no_such_api(method: &Method, path: &str) -> Reply {
-    let text = format!("no such api:{method}:{}", response::echoed(path));
+    let text = format!("no such api:{method}:{}", response::truncate_path(path));
     reply::text(StatusCode::NOT_IMPLEMENTED, text)
 }
 

@@ -347,8 +347,8 @@ impl TypedApi {
 /// Decodes a request, if there is memory for the worst case: an element of a repeated field may
 /// have two bytes on the wire and 24 in memory.
 pub fn decode<M: Message + Default>(message: &[u8]) -> Outcome<M> {
-    const EXPANSION: usize = 24;
-    let bytes = if is_large(message) { message.len() * EXPANSION } else { 0 };
+    const DECODED_SIZE_FACTOR: usize = 24;
+    let bytes = if is_large(message) { message.len() * DECODED_SIZE_FACTOR } else { 0 };
     let _reservation = heap::reserve_parsed(bytes)
         .map_err(|error| RpcError::new(Status::ResourceExhausted, error.to_string()))?;
     decode_flat(message)

@@ -505,10 +505,10 @@ impl Authenticator {
         let (mut state, all) = (self.0.state.borrow_mut(), self.identities().load());
         let (count, outcome) = match result {
             // The password may have been reset during the comparison.
-            Some(JobResult::Correct) if all.fingerprint(name) == credential => {
+            Some(JobResult::PasswordCorrect) if all.fingerprint(name) == credential => {
                 (&mut state.counts.correct, Ok(name.into()))
             }
-            Some(JobResult::CorrectInLdap) => {
+            Some(JobResult::LdapAccepted) => {
                 (&mut state.counts.correct, Ok(self.ldap_user_name(name)))
             }
             Some(JobResult::Unreachable) => (&mut state.counts.busy, Err(Denial::LdapUnreachable)),
@@ -660,7 +660,8 @@ impl Authenticator {
 
     /// Results of password checks, for the metrics.
     pub fn counts(&self) -> AuthCounters {
-        let (baselines_full, shared) = (self.0.baselines_full.get(), self.0.checks.joined.get());
+        let (baselines_full, shared) =
+            (self.0.baselines_full.get(), self.0.checks.joined_count.get());
         AuthCounters { baselines_full, shared, ..self.0.state.borrow().counts }
     }
 

@@ -106,7 +106,7 @@ impl ExtAuthz {
     /// Whether the service controls a resource, or a source that it links to.
     pub fn applies_to(&self, action: Action, resource: &Resource<'_>) -> bool {
         let sharing = self.0.tables.sharing().load();
-        let sources = sources::of_read(&sharing.rules, action, resource);
+        let sources = sources::linked_resources(&sharing.rules, action, resource);
         sources.iter().chain([resource]).any(|resource| self.0.settings.applies_to(resource))
     }
 
@@ -118,12 +118,12 @@ impl ExtAuthz {
         resource: &Resource<'_>,
     ) -> Option<AuthzCheck> {
         let sharing = self.0.tables.sharing().load();
-        let sources = sources::of_read(&sharing.rules, action, resource);
+        let sources = sources::linked_resources(&sharing.rules, action, resource);
         let controlled =
             [resource].into_iter().chain(&sources).filter(|it| self.0.settings.applies_to(it));
         let mut checks = controlled.filter_map(|it| AuthzCheck::new(caller, action, it));
         let mut first = checks.next()?;
-        first.further = checks.collect();
+        first.additional_checks = checks.collect();
         Some(first)
     }
 
@@ -197,7 +197,7 @@ impl ExtAuthz {
         from: IpAddr,
         protocol: Protocol,
     ) -> Result<(), Denial> {
-        for check in [authz].into_iter().chain(&authz.further) {
+        for check in [authz].into_iter().chain(&authz.additional_checks) {
             self.decide_one(check, from, protocol).await?;
         }
         Ok(())
@@ -298,7 +298,7 @@ impl NamespaceAccess {
         match (&self.tables, resource) {
             (Some(tables), Resource::Item { kind: ResourceKind::Naming, .. }) => {
                 let sharing = tables.sharing().load();
-                sources::of_read(&sharing.rules, action, resource)
+                sources::linked_resources(&sharing.rules, action, resource)
                     .iter()
                     .chain([resource])
                     .all(allows)

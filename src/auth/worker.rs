@@ -52,10 +52,10 @@ pub enum AuthJob {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobResult {
-    Correct,
+    PasswordCorrect,
     /// The password does not match a local user, but LDAP accepted it.
-    CorrectInLdap,
-    Wrong,
+    LdapAccepted,
+    PasswordWrong,
     /// The password needs an LDAP check, and the directory is unreachable.
     Unreachable,
     /// The password was not checked, because the user has too many recent failures.
@@ -169,7 +169,7 @@ fn execute(
             results.send(ticket, JobResult::Hashed(password::hash(&password)));
         }
         AuthJob::Check(attempt) => match (check_locally(&attempt, throttle, recent), directory) {
-            (JobResult::Wrong, Some(directory)) => {
+            (JobResult::PasswordWrong, Some(directory)) => {
                 check_in_directory(attempt, directory, throttle, (ticket, results));
             }
             (result, _) => results.send(ticket, attempt.finish(result, throttle)),
@@ -213,9 +213,9 @@ fn check_locally(
     } else if !throttle.admits(&attempt.user, attempt.from, attempt.now_ms) {
         JobResult::AddressThrottled
     } else if recent.matches(attempt, compare) {
-        JobResult::Correct
+        JobResult::PasswordCorrect
     } else {
-        JobResult::Wrong
+        JobResult::PasswordWrong
     }
 }
 
@@ -230,8 +230,8 @@ fn check_in_directory(
         let (attempt, throttle, results) = (attempt.clone(), throttle.clone(), results.clone());
         let login = move || {
             let result = match permit.check(&attempt.user, &attempt.password.0) {
-                LdapOutcome::Accepted => JobResult::CorrectInLdap,
-                LdapOutcome::Rejected => JobResult::Wrong,
+                LdapOutcome::Accepted => JobResult::LdapAccepted,
+                LdapOutcome::Rejected => JobResult::PasswordWrong,
                 LdapOutcome::Unreachable => JobResult::Unreachable,
             };
             results.send(ticket, attempt.finish(result, &throttle));
@@ -247,7 +247,9 @@ impl PasswordAttempt {
     /// Records a failure. A wrong local password counts even while the directory is unreachable:
     /// otherwise an outage would allow unlimited guessing.
     fn finish(&self, result: JobResult, throttle: &Throttle) -> JobResult {
-        if result == JobResult::Wrong || result == JobResult::Unreachable && self.hash.is_some() {
+        if result == JobResult::PasswordWrong
+            || result == JobResult::Unreachable && self.hash.is_some()
+        {
             throttle.record_failure(&self.user, self.from, self.now_ms);
         }
         result
@@ -397,8 +399,12 @@ mod tests {
             received_count: taken,
             last_ticket: next,
         };
-        let expected =
-            [JobResult::Correct, JobResult::Wrong, JobResult::Wrong, JobResult::Hashed(None)];
+        let expected = [
+            JobResult::PasswordCorrect,
+            JobResult::PasswordWrong,
+            JobResult::PasswordWrong,
+            JobResult::Hashed(None),
+        ];
         for (ticket, expected) in tickets.into_iter().zip(expected) {
             assert!(!client.is_idle());
             assert_eq!(client.take(), Some((ticket.unwrap(), expected)));
@@ -432,6 +438,6 @@ mod tests {
         let early = check_locally(&attempt("right", Some(&hashed), 0), &throttle, recent);
         assert_eq!(early, JobResult::Throttled);
         let later = check_locally(&attempt("right", Some(&hashed), 60_000), &throttle, recent);
-        assert_eq!(later, JobResult::Correct);
+        assert_eq!(later, JobResult::PasswordCorrect);
     }
 }

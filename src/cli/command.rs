@@ -75,7 +75,7 @@ pub enum Tool {
         json: bool,
     },
     #[command(flatten)]
-    AboutNode(NodeCommand),
+    Node(NodeCommand),
     #[command(flatten)]
     Remote(Box<Remote>),
     #[cfg(feature = "migrate")]
@@ -156,7 +156,7 @@ pub enum NodeCommand {
     /// vote, members, sizes and ids
     Inspect {
         #[command(subcommand)]
-        what: Option<Inspect>,
+        action: Option<Inspect>,
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
@@ -164,7 +164,7 @@ pub enum NodeCommand {
     /// Show the notifications sent to each client and their acknowledgements
     Trace {
         #[command(subcommand)]
-        what: Trace,
+        action: Trace,
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
@@ -187,17 +187,17 @@ pub enum NodeCommand {
     /// Add and remove users, set passwords
     User {
         #[command(subcommand)]
-        what: User,
+        action: User,
     },
     /// Manage the members and the leader of the cluster, or recover it from quorum loss
     Cluster {
         #[command(subcommand)]
-        what: Cluster,
+        action: Cluster,
     },
     /// Manage the Kubernetes sync; run it on the leader
     Kubernetes {
         #[command(subcommand)]
-        what: Kubernetes,
+        action: Kubernetes,
     },
     /// Write a consistent backup to a new directory; the node may be running. Exit code 7: the
     /// backup was written, but may lack acknowledged writes
@@ -287,14 +287,14 @@ pub enum User {
         /// User name
         name: String,
         #[command(flatten)]
-        chosen: PasswordSource,
+        password_source: PasswordSource,
     },
     /// Set a user's password
     Password {
         /// User name
         name: String,
         #[command(flatten)]
-        chosen: PasswordSource,
+        password_source: PasswordSource,
     },
     /// Remove a user and its roles; administrators cannot be removed
     Remove {

@@ -47,7 +47,7 @@ pub fn run(
         #[cfg(feature = "agent")]
         Tool::Lock(options) => return super::agent::lock(options, command, &environment),
         Tool::Remote(tool) => return remote::run(tool, command, &environment),
-        Tool::AboutNode(NodeCommand::Status { connection, json })
+        Tool::Node(NodeCommand::Status { connection, json })
             if remote::is_selected(connection, command, &environment) =>
         {
             return remote::status(connection, *json, command, &environment);
@@ -84,7 +84,7 @@ pub fn run(
             };
             run_restore(directory, &settings.data, options)
         }
-        Tool::AboutNode(tool) => {
+        Tool::Node(tool) => {
             let path = load::data_directory(command, environment.clone())?;
             let kms = || load::settings(command, environment).map(|settings| settings.kms);
             silence_check_panics();
@@ -179,7 +179,7 @@ fn run_node_command(
     let is_about_backups = matches!(
         tool,
         NodeCommand::Verify { backup: Some(_) }
-            | NodeCommand::Inspect { what: Some(Inspect::Backups { .. }), .. }
+            | NodeCommand::Inspect { action: Some(Inspect::Backups { .. }), .. }
     );
     if !is_about_backups {
         check_directory(path)?;
@@ -190,10 +190,10 @@ fn run_node_command(
             let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
             Ok((render(*json, &status, || status::text(&status)), exit))
         }
-        NodeCommand::Inspect { what: None, json } => show_store(path, *json),
-        NodeCommand::Inspect { what: Some(what), json } => show_list(path, what, *json),
-        NodeCommand::Trace { what, json } => {
-            let (parts, head) = collect_response(path, &Request::Trace(trace_target(what)))?;
+        NodeCommand::Inspect { action: None, json } => show_store(path, *json),
+        NodeCommand::Inspect { action: Some(action), json } => show_list(path, action, *json),
+        NodeCommand::Trace { action, json } => {
+            let (parts, head) = collect_response(path, &Request::Trace(trace_target(action)))?;
             let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
             let output = trace::json(&parts, &head);
             Ok((render(*json, &output, || trace::text(&parts, &head)), exit))
@@ -202,9 +202,9 @@ fn run_node_command(
             let (namespaces, kinds) = (split_lists(namespaces), kinds.clone());
             watch_events(path, EventSelection { namespaces, kinds, resume: after.clone() }, *json)
         }
-        NodeCommand::User { what } => run_user_command(path, what),
-        NodeCommand::Cluster { what } => run_cluster_command(what, path, kms),
-        NodeCommand::Kubernetes { what: Kubernetes::ConfirmDeletions } => {
+        NodeCommand::User { action } => run_user_command(path, action),
+        NodeCommand::Cluster { action } => run_cluster_command(action, path, kms),
+        NodeCommand::Kubernetes { action: Kubernetes::ConfirmDeletions } => {
             send_change(path, &Request::ConfirmKubernetesDeletions)
         }
         NodeCommand::Backup { directory, json } => run_backup(path, directory, *json),
@@ -222,11 +222,11 @@ fn run_node_command(
 }
 
 fn run_cluster_command(
-    what: &Cluster,
+    action: &Cluster,
     path: &Path,
     kms: impl FnOnce() -> Result<Option<Kms>, CommandError>,
 ) -> ToolResult {
-    let change = match what.clone() {
+    let change = match action.clone() {
         Cluster::Status => {
             let (_, status) = collect_response(path, &Request::Status)?;
             return Ok((status::members(&status), EXIT_OK));
@@ -307,8 +307,8 @@ fn show_store(path: &Path, as_json: bool) -> ToolResult {
     Ok((render(as_json, &store, || inspect::plain(&store)), EXIT_OK))
 }
 
-fn show_list(path: &Path, what: &Inspect, as_json: bool) -> ToolResult {
-    let (name, rows, request) = match what {
+fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
+    let (name, rows, request) = match action {
         Inspect::Services(rows) => ("services", rows, Request::Services(list_request(rows))),
         Inspect::Clients(rows) => ("clients", rows, Request::Clients(list_request(rows))),
         Inspect::Configs(rows) => ("configs", rows, Request::Configs(list_request(rows))),
@@ -341,8 +341,8 @@ fn list_request(rows: &ListOptions) -> ListRequest {
     ListRequest { namespace, name, limit, from }
 }
 
-fn trace_target(what: &Trace) -> TraceTarget {
-    match what.clone() {
+fn trace_target(action: &Trace) -> TraceTarget {
+    match action.clone() {
         Trace::Service { name, group, namespace } => {
             TraceTarget::Service { namespace, group, name }
         }
@@ -352,8 +352,8 @@ fn trace_target(what: &Trace) -> TraceTarget {
     }
 }
 
-fn run_user_command(path: &Path, what: &User) -> ToolResult {
-    let (change, generated) = match what {
+fn run_user_command(path: &Path, action: &User) -> ToolResult {
+    let (change, generated) = match action {
         User::List { json } => {
             let (parts, _) = collect_response(path, &Request::Users)?;
             let all: Value = parts.iter().filter_map(Value::as_array).flatten().cloned().collect();
@@ -365,11 +365,11 @@ fn run_user_command(path: &Path, what: &User) -> ToolResult {
             let (hash, generated) = obtain_password(*source)?;
             (UserChange::Admin { hash }, generated)
         }
-        User::Add { name, chosen: source } => {
+        User::Add { name, password_source: source } => {
             let (hash, generated) = obtain_password(*source)?;
             (UserChange::Add { name: name.clone(), hash }, generated)
         }
-        User::Password { name, chosen: source } => {
+        User::Password { name, password_source: source } => {
             let (hash, generated) = obtain_password(*source)?;
             (UserChange::Password { name: name.clone(), hash }, generated)
         }

@@ -65,7 +65,7 @@ struct Names {
     entries: Slab<Entry>,
     by_key: HashMap<Box<[u8]>, u32, RandomState>,
     /// Clock hand: the index at which the next eviction scan resumes.
-    hand: u32,
+    eviction_cursor: u32,
 }
 
 pub struct NameCache {
@@ -173,7 +173,7 @@ impl NameCache {
                     }
                 }
                 Ok(Lookup::None { has_children }) => NameState::Absent { has_children },
-                Ok(Lookup::Several(keys)) => {
+                Ok(Lookup::Ambiguous(keys)) => {
                     self.log_collision(&keys);
                     NameState::Ambiguous
                 }
@@ -199,7 +199,7 @@ impl NameCache {
         match found.len() {
             0 => {}
             1 => return Ok(Lookup::One(found.remove(0))),
-            _ => return Ok(Lookup::Several(found)),
+            _ => return Ok(Lookup::Ambiguous(found)),
         }
         // In a short name, the last label may be the group or the namespace of other names.
         let parents = match label.label_count {
@@ -298,7 +298,7 @@ impl NameCache {
 enum Lookup {
     None { has_children: bool },
     One(ServiceKey),
-    Several(Vec<ServiceKey>),
+    Ambiguous(Vec<ServiceKey>),
 }
 
 impl Names {
@@ -312,8 +312,8 @@ impl Names {
     fn evict_one(&mut self) -> bool {
         let (mut fallback, end) = (None, self.entries.end());
         for _ in 0..EVICTION_PROBES_MAX {
-            self.hand = (self.hand + 1) % end;
-            let at = self.hand;
+            self.eviction_cursor = (self.eviction_cursor + 1) % end;
+            let at = self.eviction_cursor;
             match self.entries.get(at) {
                 None | Some(Entry { state: NameState::Pending, .. }) => {}
                 Some(Entry { state: NameState::Service(_), idle_refreshes: 0, .. }) => {

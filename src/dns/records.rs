@@ -13,9 +13,9 @@ const WEIGHT_SCALE: f64 = 100.0;
 pub struct Records {
     /// The service's revision, which is the time of its last change in Unix ms.
     pub changed_ms: u64,
-    pub v4: Weighted<[u8; 4]>,
-    pub v6: Weighted<[u8; 16]>,
-    pub servers: Weighted<SrvRecord>,
+    pub v4: WeightedItems<[u8; 4]>,
+    pub v6: WeightedItems<[u8; 16]>,
+    pub servers: WeightedItems<SrvRecord>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,15 +47,15 @@ impl Target {
 
 /// Items for weighted random selection, with their cumulative weights.
 #[derive(Debug, PartialEq)]
-pub struct Weighted<T>(Box<[(u64, T)]>);
+pub struct WeightedItems<T>(Box<[(u64, T)]>);
 
-impl<T> Default for Weighted<T> {
+impl<T> Default for WeightedItems<T> {
     fn default() -> Self {
         Self(Box::default())
     }
 }
 
-impl<T: Ord> Weighted<T> {
+impl<T: Ord> WeightedItems<T> {
     /// Merges equal items and adds their weights.
     fn new(mut items: Vec<(u64, T)>) -> Self {
         items.sort_unstable_by(|(_, left), (_, right)| left.cmp(right));
@@ -73,7 +73,7 @@ impl<T: Ord> Weighted<T> {
     }
 }
 
-impl<T> Weighted<T> {
+impl<T> WeightedItems<T> {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -131,8 +131,8 @@ impl Records {
                 servers.push((u64::from(weight), SrvRecord { target, port, weight }));
             }
         }
-        let (v4, v6) = (Weighted::new(v4), Weighted::new(v6));
-        Ok(Self { changed_ms, v4, v6, servers: Weighted::new(servers) })
+        let (v4, v6) = (WeightedItems::new(v4), WeightedItems::new(v6));
+        Ok(Self { changed_ms, v4, v6, servers: WeightedItems::new(servers) })
     }
 
     pub fn has_only_host_names(&self) -> bool {

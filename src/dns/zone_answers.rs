@@ -3,7 +3,7 @@
 use super::cache::NameState;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
 use super::message::{Query, Rcode};
-use super::records::{Records, SrvRecord, Target, Weighted};
+use super::records::{Records, SrvRecord, Target, WeightedItems};
 use super::response_writer::{
     AMBIGUOUS, BUSY, ExtendedError, INCOMPLETE, NOT_READY, NOT_SERVED, ResponseWriter, Section,
     TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, pointer,
@@ -206,7 +206,7 @@ impl Dns {
     fn write_ips<const N: usize>(
         &self,
         response: &mut ResponseWriter<'_>,
-        ips: &Weighted<[u8; N]>,
+        ips: &WeightedItems<[u8; N]>,
         ttl_s: u32,
     ) -> bool {
         let mut ips = ips.rotated(self.random());
@@ -217,7 +217,7 @@ impl Dns {
     fn write_servers(
         &self,
         response: &mut ResponseWriter<'_>,
-        servers: &Weighted<SrvRecord>,
+        servers: &WeightedItems<SrvRecord>,
         ttl_s: u32,
     ) -> bool {
         let (random, start) = (self.random(), response.len());

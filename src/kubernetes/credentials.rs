@@ -20,7 +20,7 @@ pub struct ClientCache {
     epoch: Epoch,
     /// The time and result of the last reload. Failures are cached too, so that concurrent requests
     /// do not each run a hanging plugin.
-    loaded: Option<(u64, Result<Client, ApiError>)>,
+    last_reload: Option<(u64, Result<Client, ApiError>)>,
     /// The client, with the settings that it was built from.
     client: Option<(Value, Client)>,
     /// The output of the `exec` plugin, with its configuration.
@@ -29,18 +29,18 @@ pub struct ClientCache {
 
 impl ClientCache {
     pub fn new(access: ApiAccess, epoch: Epoch) -> Self {
-        Self { access, epoch, loaded: None, client: None, credential: None }
+        Self { access, epoch, last_reload: None, client: None, credential: None }
     }
 
     /// The client for the next request. It is rebuilt if any setting or credential has changed.
     pub async fn get(&mut self) -> Result<Client, ApiError> {
-        if let Some((at_ms, result)) = &self.loaded
+        if let Some((at_ms, result)) = &self.last_reload
             && self.epoch.elapsed_ms() < at_ms + RELOAD_INTERVAL_MS
         {
             return result.clone();
         }
         let result = self.reload().await;
-        self.loaded = Some((self.epoch.elapsed_ms(), result.clone()));
+        self.last_reload = Some((self.epoch.elapsed_ms(), result.clone()));
         result
     }
 

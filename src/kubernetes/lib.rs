@@ -1,7 +1,7 @@
 //! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
 //!
 //! [`start()`] takes the [`SyncSettings`] and spawns one thread for all I/O with the API server and
-//! one per reconciler. They reach the shards through [`CoreSide`], and work only while this node is
+//! one per reconciler. They reach the shards through [`RaftCoreSync`], and work only while this node is
 //! the Raft leader. Each step follows from the current state of both sides.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
@@ -105,12 +105,12 @@ pub struct SyncContext {
 }
 
 /// The part of the sync that runs on the Raft core.
-pub struct CoreSide {
+pub struct RaftCoreSync {
     pub counts: Arc<SyncCounters>,
     receivers: Vec<CallReceiver>,
 }
 
-impl CoreSide {
+impl RaftCoreSync {
     /// Serves the sync threads' shard calls and tracks leadership. Call it once on the Raft core.
     ///
     /// # Errors

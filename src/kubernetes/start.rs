@@ -16,7 +16,7 @@ use super::shard_calls::{CallReceiver, ShardCalls, shard_calls};
 use super::syncer::Syncer;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
-use super::{CoreSide, ExportSettings, SyncContext, SyncSettings, runtime};
+use super::{ExportSettings, RaftCoreSync, SyncContext, SyncSettings, runtime};
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::key::DEFAULT_GROUP;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ use std::thread::Builder;
 
 /// Starts all threads, which wait until this node is the leader. Call it on the main thread before
 /// the cores start, because a thread inherits its creator's CPU affinity.
-pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreSide> {
+pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftCoreSync> {
     let leader = context.counts.problems.leader.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
@@ -70,7 +70,7 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<CoreS
     let (watches, counts) = (starter.watches, context.counts.clone());
     let run = move || runtime::run(&runtime, &watches, &counts);
     Builder::new().name("kubernetes".to_owned()).spawn(run)?;
-    Ok(CoreSide { counts: context.counts.clone(), receivers: starter.receivers })
+    Ok(RaftCoreSync { counts: context.counts.clone(), receivers: starter.receivers })
 }
 
 /// Returns a watch scope for each combination of kind and namespace.

@@ -65,7 +65,7 @@ const VALUE_CHARS_MAX: usize = 128;
 const FIELD_CHARS_MAX: usize = 1_024;
 
 thread_local! {
-    static CURRENT: RefCell<Option<Rc<Request>>> = const { RefCell::new(None) };
+    static CURRENT_REQUEST: RefCell<Option<Rc<Request>>> = const { RefCell::new(None) };
 }
 
 /// Whether the audit log is enabled. Cheap enough for hot paths.
@@ -191,7 +191,7 @@ impl Request {
             outcome = %outcome.status,
             result = outcome.result,
             operation = change.operation,
-            object = truncated(&change.object, FIELD_CHARS_MAX),
+            object = truncate_text(&change.object, FIELD_CHARS_MAX),
             api,
             peer = non_empty(peer),
             client_ip = non_empty(client_ip),
@@ -216,13 +216,13 @@ pub fn scope<F: Future>(
     request: Option<Rc<Request>>,
     handler: Pin<&mut F>,
 ) -> impl Future<Output = F::Output> {
-    with_task_local(&CURRENT, request, handler)
+    with_task_local(&CURRENT_REQUEST, request, handler)
 }
 
 /// The request of the enclosing [`scope`].
 #[inline]
 pub fn current() -> Option<Rc<Request>> {
-    CURRENT.with_borrow(Clone::clone)
+    CURRENT_REQUEST.with_borrow(Clone::clone)
 }
 
 /// Describes a change that the current request makes outside the stores, e.g. to membership.
@@ -346,10 +346,10 @@ fn object_name(resource: &Resource<'_>) -> String {
 }
 
 fn non_empty(text: &str) -> Option<&str> {
-    (!text.is_empty()).then(|| truncated(text, FIELD_CHARS_MAX))
+    (!text.is_empty()).then(|| truncate_text(text, FIELD_CHARS_MAX))
 }
 
-fn truncated(text: &str, chars_max: usize) -> &str {
+fn truncate_text(text: &str, chars_max: usize) -> &str {
     text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
 }
 
@@ -360,7 +360,7 @@ pub fn format_params<'a>(params: impl IntoIterator<Item = (&'a str, &'a str)>) -
     let fields = params.into_iter().filter_map(|(key, value)| {
         let index = LOGGED_PARAMS.iter().position(|name| *name == key && !value.is_empty())?;
         let is_first = !std::mem::replace(&mut seen[index], true);
-        is_first.then(|| format!("{key}={:?}", truncated(value, VALUE_CHARS_MAX)))
+        is_first.then(|| format!("{key}={:?}", truncate_text(value, VALUE_CHARS_MAX)))
     });
     fields.collect::<Vec<_>>().join(" ")
 }

@@ -28,7 +28,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const RUN_TIMEOUT: Duration = Duration::from_secs(10);
 
 thread_local! {
-    static TENANT: RefCell<Tenant> = const { RefCell::new(Tenant(0)) };
+    static CURRENT_TENANT: RefCell<Tenant> = const { RefCell::new(Tenant(0)) };
     /// This core's job queue. The job at the front is the running one.
     static QUEUE: RefCell<VecDeque<Rc<QueuedJob>>> = RefCell::default();
 }
@@ -47,12 +47,12 @@ impl Tenant {
 
     /// The tenant of the enclosing [`Tenant::scope`].
     pub fn current() -> Self {
-        TENANT.with_borrow(|tenant| *tenant)
+        CURRENT_TENANT.with_borrow(|tenant| *tenant)
     }
 
     /// Charges the jobs of `request` to this tenant.
     pub fn scope<F: Future>(self, request: Pin<&mut F>) -> impl Future<Output = F::Output> {
-        with_task_local(&TENANT, self, request)
+        with_task_local(&CURRENT_TENANT, self, request)
     }
 }
 

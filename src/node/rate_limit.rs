@@ -302,12 +302,12 @@ mod tests {
     fn measure_check_cost() {
         let limits = limits(u32::MAX, true);
         for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
-            const TIMES: u32 = 10_000_000;
+            const ITERATIONS: u32 = 10_000_000;
             let begun = nacre_runtime::executor::now();
-            let passed = (0..TIMES)
+            let passed = (0..ITERATIONS)
                 .filter(|at| std::hint::black_box(&limits).check(point, || u64::from(*at)).is_ok());
-            assert_eq!(passed.count(), TIMES as usize);
-            println!("{what}: {} ns", begun.elapsed().as_nanos() / u128::from(TIMES));
+            assert_eq!(passed.count(), ITERATIONS as usize);
+            println!("{what}: {} ns", begun.elapsed().as_nanos() / u128::from(ITERATIONS));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Requests to a cluster: addresses, TLS, login and failover.
 
 use crate::args::Connection;
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use crate::explain::DenialReason;
 use crate::http::{HttpClient, HttpError, Limits, Login, Method, Pair};
 use crate::output::{Output, note};
@@ -138,7 +138,7 @@ impl Client {
         }
         Err(Error::Unavailable(match failures.len() {
             1 => failures.remove(0),
-            _ => listing("no server is available", &failures),
+            _ => format_list("no server is available", &failures),
         }))
     }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 pub const SUCCESS: u8 = 0;
 
 /// Exit code of a command that ran with a negative result: not found, different or unhealthy.
-pub const NEGATIVE: u8 = 1;
+pub const EXIT_NEGATIVE: u8 = 1;
 
 /// Maximum number of items listed in one message.
 const LISTED_MAX: usize = 100;
@@ -41,7 +41,7 @@ pub enum Error {
 impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::NotFound(_) | Self::RolledBack(_) => NEGATIVE,
+            Self::NotFound(_) | Self::RolledBack(_) => EXIT_NEGATIVE,
             Self::Input(_) | Self::Request(_) | Self::Unavailable(_) | Self::OutputClosed => 2,
             // Exit code 3 is reserved for invalid server settings.
             Self::Denied(_) => 4,
@@ -64,7 +64,7 @@ impl Error {
 }
 
 /// A heading, followed by one indented line per item.
-pub fn listing(heading: &str, items: &[String]) -> String {
+pub fn format_list(heading: &str, items: &[String]) -> String {
     let mut text = format!("{heading}:");
     for item in items.iter().take(LISTED_MAX) {
         text += &format!("\n  {}", nacre_runtime::escape::line(item));

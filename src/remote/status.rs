@@ -1,7 +1,7 @@
 //! `nacre status --server`: the readiness of each address, and the members of the cluster.
 
 use crate::client::{Client, JOBS, STATE_PATH};
-use crate::error::{Error, NEGATIVE, SUCCESS};
+use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, cell, note, table};
 use crate::parallel;
@@ -44,7 +44,7 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
         }
         text
     })?;
-    Ok(if healthy { SUCCESS } else { NEGATIVE })
+    Ok(if healthy { SUCCESS } else { EXIT_NEGATIVE })
 }
 
 fn server_status(http: &HttpClient, cluster_id: &str) -> Value {

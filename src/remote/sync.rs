@@ -18,12 +18,12 @@ use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, FormatCheck, Validator};
 use crate::config::delivery::{self, ExpectedVersion, Pollers};
-use crate::error::{Error, NEGATIVE, SUCCESS, listing};
+use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
 use crate::parallel;
 use directory::Directory;
 use nacre_runtime::escape;
-use order::Outdated;
+use order::OutdatedReason;
 use plan::{Action, Owner, Versions};
 use report::Report;
 use serde_json::json;
@@ -128,7 +128,7 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
     let conflicts = workspace.items.iter().filter(|item| item.action.is_conflict());
     let conflicts: Vec<_> = conflicts.map(report::describe_conflict).collect();
     if !conflicts.is_empty() {
-        let conflicts = listing("warning: apply will fail with conflicts", &conflicts);
+        let conflicts = format_list("warning: apply will fail with conflicts", &conflicts);
         note_lines(&format!("{conflicts}\n{}", conflict_hint(session, diff, &workspace)));
     }
     let superseded = pending::superseded(session, &workspace, diff.scope.group.as_deref())?;
@@ -139,7 +139,7 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
     // Only a diff that was printed counts as reviewed.
     session.output.print(&json, || text)?;
     workspace.save()?;
-    Ok(if changes.is_empty() && superseded.is_empty() { SUCCESS } else { NEGATIVE })
+    Ok(if changes.is_empty() && superseded.is_empty() { SUCCESS } else { EXIT_NEGATIVE })
 }
 
 pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Result<(), Error> {
@@ -235,7 +235,7 @@ fn conflict_hint(session: &Session, options: &Diff, workspace: &Workspace) -> St
     let needs_force = conflicts.any(|item| !plan::pull(&item.versions, true, false).is_write());
     let outdated = match workspace.outdated {
         None => "",
-        Some(Outdated::RepeatedFiles) => {
+        Some(OutdatedReason::RepeatedFiles) => {
             "If this is a revert and not a rerun, add --revision with a new ID.\n"
         }
         Some(_) => {
@@ -315,7 +315,7 @@ fn prepare(
             unsupported.reason()
         ));
         if !unverified.is_empty() {
-            note_lines(&listing(
+            note_lines(&format_list(
                 "warning: apply may overwrite changes on the server in",
                 &unverified,
             ));

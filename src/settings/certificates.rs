@@ -30,7 +30,7 @@ impl fmt::Debug for Redacted {
 pub struct Certificates {
     /// The application protocol, for ALPN.
     pub alpn: &'static str,
-    pub own: IdentitySource,
+    pub local_identity: IdentitySource,
     pub clients: ClientAuthMode,
     pub trusted: Option<TrustSource>,
     /// Comma-separated TLS versions by their Java names; empty allows all secure ones.
@@ -64,14 +64,14 @@ pub enum ClientAuthMode {
 
 #[derive(PartialEq, Eq)]
 pub struct CertificateFiles {
-    own: Vec<u8>,
+    local_identity: Vec<u8>,
     key: Vec<u8>,
     trusted: Vec<u8>,
 }
 
 impl Certificates {
     pub fn read(&self) -> Result<CertificateFiles, String> {
-        let (own, key) = match &self.own {
+        let (local_identity, key) = match &self.local_identity {
             IdentitySource::Files { chain, key, .. } => (read(chain)?, read(key)?),
             IdentitySource::Store { path, .. } => (read(path)?, Vec::new()),
         };
@@ -79,7 +79,7 @@ impl Certificates {
             Some(TrustSource::File(path) | TrustSource::Store { path, .. }) => read(path)?,
             None => Vec::new(),
         };
-        Ok(CertificateFiles { own, key, trusted })
+        Ok(CertificateFiles { local_identity, key, trusted })
     }
 
     pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
@@ -94,13 +94,15 @@ impl Certificates {
     }
 
     fn load_identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
-        match &self.own {
+        match &self.local_identity {
             IdentitySource::Files { chain, key, password } => {
-                let certificates = tls::certificates(&files.own).map_err(with_path(chain))?;
+                let certificates =
+                    tls::certificates(&files.local_identity).map_err(with_path(chain))?;
                 Identity::from_files(certificates, &files.key, &password.0).map_err(with_path(key))
             }
             IdentitySource::Store { path, password, name } => {
-                Identity::from_store(&files.own, &password.0, name).map_err(with_path(path))
+                Identity::from_store(&files.local_identity, &password.0, name)
+                    .map_err(with_path(path))
             }
         }
     }

@@ -38,7 +38,7 @@ pub(super) fn warnings(
         ("JVM options are ignored (pass -D to nacre itself):", java_option_keys(sources)),
         (
             "a trailing backslash makes a setting part of the previous value: line",
-            layers.continued.iter().map(usize::to_string).collect(),
+            layers.continuation_lines.iter().map(usize::to_string).collect(),
         ),
     ];
     let mut warnings: Vec<String> = causes

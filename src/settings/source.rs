@@ -127,9 +127,9 @@ pub struct Layers {
     /// Lines of the file that were read as ISO-8859-1 and contain an entry.
     pub latin1_lines: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
-    pub continued: Vec<usize>,
-    /// The first line of each entry that has absorbed a line in `continued`.
-    joined: Vec<usize>,
+    pub continuation_lines: Vec<usize>,
+    /// The first line of each entry that has absorbed a line in `continuation_lines`.
+    joined_entry_lines: Vec<usize>,
 }
 
 impl Layers {
@@ -144,8 +144,8 @@ impl Layers {
                 name.is_some_and(|(name, _)| keys::lookup(name.trim()) != KeyLookup::Unknown)
             };
             for number in (line.first_line + 1..=line.last_line).filter(is_entry) {
-                self.continued.push(number);
-                self.joined.push(line.first_line);
+                self.continuation_lines.push(number);
+                self.joined_entry_lines.push(line.first_line);
             }
             if !matches!(keys::lookup(&line.key), KeyLookup::Tolerated(_)) {
                 let own = |number: &&usize| (line.first_line..=line.last_line).contains(*number);
@@ -188,7 +188,7 @@ impl Layers {
 
     /// Whether a trailing backslash has joined another setting, perhaps a secret, to this value.
     pub fn has_joined_line(&self, origin: &Origin) -> bool {
-        matches!(origin, Origin::File { line, .. } if self.joined.binary_search(line).is_ok())
+        matches!(origin, Origin::File { line, .. } if self.joined_entry_lines.binary_search(line).is_ok())
     }
 
     /// Adds one flag. `text` is the flag as typed.

@@ -44,7 +44,7 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     }
     let certificates = Certificates {
         alpn: "h2",
-        own: IdentitySource::Files {
+        local_identity: IdentitySource::Files {
             chain,
             key,
             password: read_secret(reader, &keys::TLS_PASSWORD),
@@ -63,8 +63,8 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
     if enabled == Some(false) {
         return None;
     }
-    let own = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| read_path(reader, key));
-    let (own, key) = match (own, read_path(reader, &keys::HTTPS_STORE)) {
+    let local_identity = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| read_path(reader, key));
+    let (local_identity, key) = match (local_identity, read_path(reader, &keys::HTTPS_STORE)) {
         ([Some(chain), Some(key)], _) => {
             reader.layers.deactivate(&[&keys::HTTPS_STORE]);
             (
@@ -107,7 +107,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
     }
     let certificates = Certificates {
         alpn: "http/1.1",
-        own,
+        local_identity,
         trusted: trusted.filter(|_| clients != ClientAuthMode::None),
         clients,
         versions: reader.text(&keys::HTTPS_VERSIONS).0,

@@ -12,14 +12,14 @@ use std::time::Instant;
 
 /// Records which account tables have rows, and whether an administrator exists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Occupancy {
+pub struct AccountTableUsage {
     users: bool,
     roles: bool,
     permissions: bool,
     administrator: bool,
 }
 
-impl Occupancy {
+impl AccountTableUsage {
     pub fn new<'a>(rows: impl Iterator<Item = &'a StoredRow>) -> Self {
         let mut occupancy = Self::default();
         for row in rows {
@@ -36,7 +36,7 @@ impl Occupancy {
         occupancy
     }
 
-    fn has_lost_a_table(self, before: Self) -> bool {
+    fn has_lost_table(self, before: Self) -> bool {
         (before.users && !self.users)
             || (before.roles && !self.roles)
             || (before.permissions && !self.permissions)
@@ -50,7 +50,7 @@ pub struct EmptiedTables {
     /// when they were read.
     incarnations: Option<(Vec<u64>, Instant)>,
     /// The occupancy of the tables during a suspected restore, and when it was first seen.
-    suspected_restore: Option<(Occupancy, Instant)>,
+    suspected_restore: Option<(AccountTableUsage, Instant)>,
 }
 
 impl EmptiedTables {
@@ -75,11 +75,11 @@ impl EmptiedTables {
     pub fn keeps_rows(
         &mut self,
         session: &mut dyn Session,
-        (served, current): (Occupancy, Occupancy),
+        (served, current): (AccountTableUsage, AccountTableUsage),
         probed: Option<Vec<u64>>,
         (now, may_restore): (Instant, bool),
     ) -> Result<bool, SqlError> {
-        let is_suspect = current.has_lost_a_table(served)
+        let is_suspect = current.has_lost_table(served)
             && (may_restore
                 || self.awaits_restore()
                 || (served.administrator && !current.roles)

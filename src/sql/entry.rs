@@ -6,7 +6,10 @@
 
 use super::leftover::{self, HistoryChange};
 use super::limits::CONFIGS_PER_BATCH;
-use super::rows::{self, COPIER, ConfigRow, Origin, RowMark, Tenants, baseline, describe_config};
+use super::rows::{
+    self, ConfigRow, NAMESPACE_COPY_AUTHOR, Origin, RowFingerprint, Tenants, baseline,
+    describe_config,
+};
 use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
 use nacre_shards::config::entry::{Gray, Variant};
@@ -20,10 +23,10 @@ const ROUNDING_MS: u64 = 1_000;
 /// The rows of one config, under all names of its namespace.
 pub struct Entry {
     pub key: ConfigKey,
-    pub formals: Vec<ConfigRow<Variant>>,
+    pub formal_rows: Vec<ConfigRow<Variant>>,
     pub grays: Vec<ConfigRow<Gray>>,
     /// Gray variants that cannot be served.
-    pub invalid_grays: Vec<RowMark>,
+    pub invalid_grays: Vec<RowFingerprint>,
     /// The namespace name under which a user last changed the formal config. Read only if the rows
     /// differ.
     last_tenant: Option<String>,
@@ -63,7 +66,7 @@ fn last_changes(
         let (time_ms, [tenant, kind, gray, operation, user]) =
             (row.number(), [(); 5].map(|()| row.text()));
         let gray = (kind == "gray").then(|| gray.into());
-        let (is_deletion, is_copy) = (operation.trim_end() == "D", user == COPIER);
+        let (is_deletion, is_copy) = (operation.trim_end() == "D", user == NAMESPACE_COPY_AUTHOR);
         HistoryChange { time_ms, tenant, gray, is_deletion, is_copy }
     };
     Ok(session.read(sql::LAST_CHANGES, &key_values(tenants, key))?.into_iter().map(read).collect())
@@ -71,8 +74,8 @@ fn last_changes(
 
 impl Entry {
     pub fn new(key: ConfigKey) -> Self {
-        let (formals, grays, invalid_grays, leftovers) = Default::default();
-        Self { key, formals, grays, invalid_grays, last_tenant: None, leftovers }
+        let (formal_rows, grays, invalid_grays, leftovers) = Default::default();
+        Self { key, formal_rows, grays, invalid_grays, last_tenant: None, leftovers }
     }
 
     /// Reads the rows. With `locked`, they stay locked until the transaction ends.
@@ -88,14 +91,14 @@ impl Entry {
         };
         let (values, mut entry) = (key_values(tenants, key), Self::new(key.clone()));
         session.for_each_row(configs, &values, &mut |row| {
-            entry.formals.push(rows::parse_config(row, tenants))
+            entry.formal_rows.push(rows::parse_config(row, tenants))
         })?;
         session.for_each_row(grays, &values, &mut |row| match rows::parse_gray(row, tenants) {
             Ok(gray) => entry.grays.push(gray),
             Err(mark) => entry.invalid_grays.push(mark),
         })?;
         // PostgreSQL compares with the column's collation, which may be nondeterministic.
-        entry.formals.retain(|row| row.mark.key.as_ref() == Some(key));
+        entry.formal_rows.retain(|row| row.mark.key.as_ref() == Some(key));
         entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
         if entry.needs_history() || entry.may_have_leftovers(tenants) {
             let changes = last_changes(session, tenants, key)?;
@@ -118,14 +121,15 @@ impl Entry {
     ) -> Result<Vec<Self>, SqlError> {
         let values = batch_key_values(tenants, keys);
         let mut entries: Vec<_> = keys.iter().cloned().map(Self::new).collect();
-        let index = |mark: &RowMark| keys.iter().position(|key| mark.key.as_ref() == Some(key));
+        let index =
+            |mark: &RowFingerprint| keys.iter().position(|key| mark.key.as_ref() == Some(key));
         session.for_each_row(
             &sql::batch_statement(sql::CONFIG, CONFIGS_PER_BATCH),
             &values,
             &mut |row| {
                 let config = rows::parse_config(row, tenants);
                 if let Some(at) = index(&config.mark) {
-                    entries[at].formals.push(config);
+                    entries[at].formal_rows.push(config);
                 }
             },
         )?;
@@ -148,18 +152,20 @@ impl Entry {
 
     /// Whether two original (non-copy) rows differ, so that history must decide which is served.
     pub fn needs_history(&self) -> bool {
-        let originals = || self.formals.iter().map(|row| &row.origin).filter(|row| !row.is_copy);
+        let originals =
+            || self.formal_rows.iter().map(|row| &row.origin).filter(|row| !row.is_copy);
         originals().any(|one| originals().any(|other| one.md5 != other.md5))
     }
 
     /// Each row with its content, and its rule if it is a gray variant.
     pub fn variants(&self) -> impl Iterator<Item = (RowId, &Variant, Option<&Gray>)> {
-        let formals = self.formals.iter().map(|row| (&row.mark, &row.origin, &row.value, None));
+        let formal_rows =
+            self.formal_rows.iter().map(|row| (&row.mark, &row.origin, &row.value, None));
         let grays = self
             .grays
             .iter()
             .map(|row| (&row.mark, &row.origin, &row.value.variant, Some(&row.value)));
-        formals.chain(grays).map(|(mark, origin, variant, gray)| {
+        formal_rows.chain(grays).map(|(mark, origin, variant, gray)| {
             let name = gray.map(|gray: &Gray| gray.name.clone());
             let tenant = origin.tenant.clone();
             (RowId { gray: name, tenant, id: mark.id }, variant, gray)
@@ -174,7 +180,7 @@ impl Entry {
     fn leftover_candidates(&self, tenants: Tenants) -> Vec<(RowId, &Origin)> {
         let slots = self.row_ids();
         let is_alone = |slot: &RowId| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
-        let origins = self.formals.iter().map(|row| &row.origin);
+        let origins = self.formal_rows.iter().map(|row| &row.origin);
         let rows = slots.iter().cloned().zip(origins.chain(self.grays.iter().map(|it| &it.origin)));
         let is_stored_under_both_names = tenants.is_stored_under_both_names(&self.key);
         rows.filter(|(slot, row)| {
@@ -204,7 +210,7 @@ impl Entry {
     }
 
     fn formal_row(&self) -> Option<(&ConfigRow<Variant>, bool)> {
-        choose_row(self.formals.iter(), self.last_tenant.as_deref())
+        choose_row(self.formal_rows.iter(), self.last_tenant.as_deref())
             .filter(|_| !self.is_leftover(None))
     }
 
@@ -226,7 +232,8 @@ impl Entry {
         }
         let (served, is_conflict) = self.formal_row()?;
         let (id, tenant) = (served.mark.id, &served.origin.tenant);
-        let what = if self.formals.iter().filter(|row| row.origin.tenant == *tenant).count() > 1 {
+        let what = if self.formal_rows.iter().filter(|row| row.origin.tenant == *tenant).count() > 1
+        {
             "has duplicate rows, because config_info lacks its unique key"
         } else if is_conflict {
             "has conflicting rows under tenant_id '' and 'public'; publish it to resolve this"

@@ -2,7 +2,7 @@
 
 use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
-use super::rows::{COPIER, Tenants, read_comment, read_extras};
+use super::rows::{NAMESPACE_COPY_AUTHOR, Tenants, read_comment, read_extras};
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_runtime::heap;
@@ -20,7 +20,7 @@ pub fn execute(
     Ok(match query {
         StateQuery::Page { key, number, size } => {
             let mut values = named(key);
-            values.push(COPIER.into());
+            values.push(NAMESPACE_COPY_AUTHOR.into());
             let mut count = session.read(sql::HISTORY_COUNT, &values)?;
             let total = count.first_mut().map_or(0, |row| row.number() as usize);
             let skipped = number.saturating_sub(1).saturating_mul(*size);
@@ -37,7 +37,7 @@ pub fn execute(
                 (*before).min(last + 1).into(),
                 one.into(),
                 other.into(),
-                COPIER.into(),
+                NAMESPACE_COPY_AUTHOR.into(),
                 (*size as u64).into(),
             ];
             let statement = if *deleted { sql::HISTORY_DELETED } else { sql::HISTORY_RECENT };
@@ -56,7 +56,8 @@ pub fn execute(
             row_reply(row)
         }
         StateQuery::Previous { key, id } => {
-            let values = [vec![(*id).into()], named(key), vec![COPIER.into()]].concat();
+            let values =
+                [vec![(*id).into()], named(key), vec![NAMESPACE_COPY_AUTHOR.into()]].concat();
             let mut rows = session.read(sql::HISTORY_OF_ID, &values)?;
             if rows.is_empty() {
                 rows = session.read(sql::HISTORY_BEFORE, &values)?;

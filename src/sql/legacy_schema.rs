@@ -354,15 +354,15 @@ mod tests {
             sql::CONFIG,
             sql::CONFIG_LOCKED,
             sql::CONFIGS,
-            sql::CONFIG_MARKS,
+            sql::CONFIG_FINGERPRINTS,
             sql::ADD_CONFIG,
             sql::SET_CONFIG,
             sql::DROP_CONFIG,
             sql::GRAYS,
             sql::GRAYS_LOCKED,
-            sql::GRAY_MARKS,
-            sql::MARKS_OF_CONFIG[0],
-            sql::MARKS_OF_CONFIG[1],
+            sql::GRAY_FINGERPRINTS,
+            sql::FINGERPRINTS_OF_CONFIG[0],
+            sql::FINGERPRINTS_OF_CONFIG[1],
             sql::ADD_LEGACY_BETA,
             sql::SET_LEGACY_BETA,
             sql::LAST_CHANGES,
@@ -395,7 +395,7 @@ mod tests {
 
     #[test]
     fn gray_releases_are_read_from_legacy_tables() {
-        let (text, _) = rewrite(sql::GRAY_MARKS);
+        let (text, _) = rewrite(sql::GRAY_FINGERPRINTS);
         assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
         assert!(!text.contains("config_info_gray"), "{text}");
         let (text, _) = rewrite(sql::GRAYS_LOCKED);

@@ -50,10 +50,10 @@ pub const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 pub const FIND_WRITABLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum rows compared per statement. Their contents are not fetched.
-pub const MARKS_PER_PAGE: u64 = 1_000;
+pub const FINGERPRINTS_PER_PAGE: u64 = 1_000;
 
 /// Maximum content bytes that the database checksums per statement, based on the known row sizes.
-pub const MARKED_BYTES_PER_PAGE: u64 = 4 << 20;
+pub const HASHED_BYTES_PER_PAGE: u64 = 4 << 20;
 
 /// Configs read per statement at startup, including their contents.
 pub const CONFIGS_PER_PAGE: u64 = 100;
@@ -66,7 +66,7 @@ pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
 
 /// Total history rows searched at startup for configs that were deleted under only one of two
 /// names, in pages of `REMOVALS_PER_PAGE`.
-pub const REMOVALS_SEARCHED: u64 = 1_000_000;
+pub const DELETION_SEARCH_ROWS: u64 = 1_000_000;
 pub const REMOVALS_PER_PAGE: usize = 10_000;
 
 /// Rows of history searched for the latest changes of a namespace.

@@ -39,7 +39,7 @@ const SESSION_SETUP: [&str; 4] = [
 
 pub struct MySql {
     conn: Conn,
-    translations: HashMap<String, Translated>,
+    translations: HashMap<String, TranslatedStatement>,
     /// The server's `max_allowed_packet`.
     packet_bytes: usize,
     zone: Option<Zone>,
@@ -102,7 +102,7 @@ impl MySql {
         if !self.translations.contains_key(statement) {
             self.translations.insert(statement.to_owned(), translate(statement));
         }
-        let Translated { text, order } = &self.translations[statement];
+        let TranslatedStatement { text, order } = &self.translations[statement];
         let sent: Vec<_> = order.iter().map(|at| to_mysql_value(&values[*at])).collect();
         let length = |value: &mysql::Value| match value {
             mysql::Value::Bytes(bytes) => bytes.len(),
@@ -240,7 +240,7 @@ fn is_rustls_error(error: &io::Error) -> bool {
 }
 
 /// A statement in the server's dialect.
-struct Translated {
+struct TranslatedStatement {
     text: String,
     /// For each placeholder, the index of its value.
     order: Vec<usize>,
@@ -249,7 +249,7 @@ struct Translated {
 /// Translates a statement to MySQL: an insert needs no `RETURNING`, and times are rounded up to
 /// whole seconds. Nacos polls with `gmt_modified >=` its last poll time, which has milliseconds, so
 /// it would miss a time that was rounded down.
-fn translate(statement: &str) -> Translated {
+fn translate(statement: &str) -> TranslatedStatement {
     let text = statement.split(" RETURNING ").next().unwrap_or(statement);
     let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
     let text = text.replace("CLOCK()", "UNIX_TIMESTAMP()");
@@ -259,7 +259,7 @@ fn translate(statement: &str) -> Translated {
     let text = with_tags(&text, "GROUP_CONCAT(tag_name ORDER BY nid SEPARATOR ',')");
     let text =
         with_times(&text, |column| format!("CAST(UNIX_TIMESTAMP({column}) * 1000 AS SIGNED)"));
-    let mut translated = Translated { text: String::new(), order: Vec::new() };
+    let mut translated = TranslatedStatement { text: String::new(), order: Vec::new() };
     for (at, part) in text.split_inclusive('?').enumerate() {
         let Some(head) = part.strip_suffix(" == ?") else {
             translated.text.push_str(part);
@@ -343,7 +343,8 @@ mod tests {
 
     #[test]
     fn exact_comparisons_send_their_value_twice() {
-        let Translated { text, order } = translate("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
+        let TranslatedStatement { text, order } =
+            translate("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
         let exact = "(b = ? AND CAST(CONVERT(b USING utf8mb4) AS BINARY) = CAST(? AS BINARY))";
         assert_eq!(text, format!("UPDATE t SET a = ? WHERE ({exact}) LIMIT ?"));
         assert_eq!(order, [0, 1, 1, 2]);

@@ -48,7 +48,7 @@ impl Job {
 }
 
 #[derive(Debug)]
-pub struct Pending {
+pub struct QueuedJob {
     pub job: Job,
     pub received: Instant,
     key: OrderingKey,
@@ -56,14 +56,14 @@ pub struct Pending {
 
 #[derive(Debug, Default)]
 pub struct Queue {
-    jobs: VecDeque<Pending>,
+    jobs: VecDeque<QueuedJob>,
     /// The retry time of each key whose job hit a lock.
     retry_at: HashMap<OrderingKey, Instant>,
 }
 
 impl Queue {
     pub fn push(&mut self, job: Job, now: Instant) {
-        self.jobs.push_back(Pending { key: job.ordering_key(), job, received: now });
+        self.jobs.push_back(QueuedJob { key: job.ordering_key(), job, received: now });
     }
 
     /// The earliest time at which [`Queue::pop`] yields a job; `None` if the queue is empty.
@@ -75,7 +75,7 @@ impl Queue {
     }
 
     /// Removes the first job whose key does not wait for a retry.
-    pub fn pop(&mut self, now: Instant) -> Option<Pending> {
+    pub fn pop(&mut self, now: Instant) -> Option<QueuedJob> {
         self.retry_at.retain(|_, at| *at > now);
         let at = self.jobs.iter().position(|job| !self.retry_at.contains_key(&job.key))?;
         self.jobs.remove(at)
@@ -83,7 +83,7 @@ impl Queue {
 
     /// Moves a job that hit a lock, and the other jobs with its key, to the end of the queue.
     /// Removes and returns those that would be older than `timeout` at the retry.
-    pub fn defer(&mut self, locked: Pending, retry_at: Instant, timeout: Duration) -> Vec<Job> {
+    pub fn defer(&mut self, locked: QueuedJob, retry_at: Instant, timeout: Duration) -> Vec<Job> {
         let subject = locked.key.clone();
         self.jobs.push_front(locked);
         let (same, others): (VecDeque<_>, _) =

@@ -10,7 +10,7 @@ use serde_json::{Map, Value as Json};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The author by which Nacos marks a config's copy under the default namespace's other name.
-pub const COPIER: &str = "nacos_namespace_migrate";
+pub const NAMESPACE_COPY_AUTHOR: &str = "nacos_namespace_migrate";
 
 /// Maps namespaces to `tenant_id` values. The default namespace is `''` in Nacos 2 and `public` in
 /// Nacos 3; if `both` is set, its configs are stored under both.
@@ -45,10 +45,10 @@ impl Tenants {
     }
 }
 
-/// The author to store for a client's change. Rows by [`COPIER`] are hidden from history and
+/// The author to store for a client's change. Rows by [`NAMESPACE_COPY_AUTHOR`] are hidden from history and
 /// overwritten or deleted by Nacos 3, so no client may write under that name.
 pub fn author(user: &str) -> &str {
-    if user == COPIER { "nacos_namespace_migrate (client)" } else { user }
+    if user == NAMESPACE_COPY_AUTHOR { "nacos_namespace_migrate (client)" } else { user }
 }
 
 /// The prefix of a copy's `src_ip`, which records its baseline.
@@ -62,7 +62,7 @@ pub fn baseline(md5: Md5) -> String {
 
 /// The identity and fingerprint of a row of `config_info` or `config_info_gray`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RowMark {
+pub struct RowFingerprint {
     pub id: u64,
     /// A hash of all columns that are served, with a checksum in place of the content.
     pub fingerprint: u64,
@@ -73,7 +73,7 @@ pub struct RowMark {
     pub problem: Option<String>,
 }
 
-impl RowMark {
+impl RowFingerprint {
     /// Reads the first columns of a row, and also returns its tenant.
     pub fn read(row: &mut Row, tenants: Tenants) -> (Self, String) {
         let columns = row.remaining();
@@ -110,7 +110,7 @@ pub fn describe_config(key: &ConfigKey) -> String {
 pub struct Origin {
     pub tenant: String,
     pub modified_ms: u64,
-    /// Written by [`COPIER`].
+    /// Written by [`NAMESPACE_COPY_AUTHOR`].
     pub is_copy: bool,
     pub md5: Md5,
     /// The column `md5`, which is outdated after an SQL edit of the content alone.
@@ -122,13 +122,13 @@ pub struct Origin {
 /// A row of `config_info` or `config_info_gray`.
 #[derive(Debug, Clone)]
 pub struct ConfigRow<T> {
-    pub mark: RowMark,
+    pub mark: RowFingerprint,
     pub origin: Origin,
     pub value: T,
 }
 
 struct CommonColumns {
-    mark: RowMark,
+    mark: RowFingerprint,
     origin: Origin,
     created_ms: u64,
     content: String,
@@ -141,11 +141,11 @@ struct CommonColumns {
 impl CommonColumns {
     /// Reads the common columns, and also returns the `N` columns specific to the table.
     fn read<const N: usize>(mut row: Row, tenants: Tenants) -> (Self, [String; N]) {
-        let (mark, tenant) = RowMark::read(&mut row, tenants);
+        let (mark, tenant) = RowFingerprint::read(&mut row, tenants);
         let (stored_md5, created_ms, modified_ms) = (row.text(), row.number(), row.number());
         let [app_name, user, mut ip, data_key] = [(); 4].map(|()| row.text());
         let (own, content) = ([(); N].map(|()| row.text()), row.text());
-        let is_copy = user == COPIER;
+        let is_copy = user == NAMESPACE_COPY_AUTHOR;
         let has_baseline = is_copy && ip.starts_with(BASELINE_PREFIX);
         let origin = Origin {
             tenant,
@@ -200,7 +200,7 @@ pub fn parse_config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
 ///
 /// # Errors
 /// The rule is invalid or unsupported; returns the row's mark with the problem set.
-pub fn parse_gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark> {
+pub fn parse_gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowFingerprint> {
     let (common, [name, rule]) = CommonColumns::read(row, tenants);
     let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
     let Some((kind, expression, priority)) = rule else {
@@ -208,7 +208,7 @@ pub fn parse_gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowMark
         let problem = format!(
             "gray release {name:?} of {config} is not served: gray_rule is invalid or unsupported"
         );
-        return Err(RowMark { problem: Some(problem), ..common.mark });
+        return Err(RowFingerprint { problem: Some(problem), ..common.mark });
     };
     let rule = Rule { kind, expression: &expression, priority };
     let details = Details { config_type: details::DEFAULT_TYPE, ..Details::default() };

@@ -1,9 +1,10 @@
 //! Diffs a config table page by page, to find changes without history: SQL edits and restores.
 
 use super::limits::{
-    CONFIGS_PER_PAGE, MARKED_BYTES_PER_PAGE, MARKS_PER_PAGE, MASS_DELETION_ROWS, RESTORE_GRACE,
+    CONFIGS_PER_PAGE, FINGERPRINTS_PER_PAGE, HASHED_BYTES_PER_PAGE, MASS_DELETION_ROWS,
+    RESTORE_GRACE,
 };
-use super::rows::{RowMark, Tenants};
+use super::rows::{RowFingerprint, Tenants};
 use super::session::{Session, SqlError, Statement};
 use nacre_shards::key::ConfigKey;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -48,7 +49,7 @@ impl Scan {
         self.is_urgent = true;
     }
 
-    pub fn is_unchanged(&self, mark: &RowMark) -> bool {
+    pub fn is_unchanged(&self, mark: &RowFingerprint) -> bool {
         self.recorded.get(&mark.id).is_some_and(|known| known.fingerprint == mark.fingerprint)
     }
 
@@ -66,8 +67,8 @@ impl Scan {
     }
 
     /// Records a row. If its id belonged to another config before, returns that config.
-    pub fn record(&mut self, mark: &RowMark) -> Option<ConfigKey> {
-        let RowMark { id, fingerprint, content_bytes, key, problem } = mark;
+    pub fn record(&mut self, mark: &RowFingerprint) -> Option<ConfigKey> {
+        let RowFingerprint { id, fingerprint, content_bytes, key, problem } = mark;
         self.missing.remove(id);
         match problem {
             Some(problem) => {
@@ -100,7 +101,7 @@ impl Scan {
         let (mut rows, mut bytes) = (0, 0);
         for (_, row) in self.recorded.range((Excluded(self.cursor), Included(u64::MAX))) {
             (rows, bytes) = (rows + 1, bytes + row.content_bytes);
-            if rows >= MARKS_PER_PAGE || bytes >= MARKED_BYTES_PER_PAGE {
+            if rows >= FINGERPRINTS_PER_PAGE || bytes >= HASHED_BYTES_PER_PAGE {
                 return rows;
             }
         }
@@ -122,7 +123,7 @@ impl Scan {
         let is_last = (rows.len() as u64) < limit;
         let (mut present, mut end) = (HashSet::new(), self.cursor);
         for mut row in rows {
-            let (mark, _) = RowMark::read(&mut row, tenants);
+            let (mark, _) = RowFingerprint::read(&mut row, tenants);
             present.insert(mark.id);
             end = mark.id;
             self.missing.remove(&mark.id);

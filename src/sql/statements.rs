@@ -69,7 +69,8 @@ pub const CONFIG_LOCKED: Statement =
 pub const CONFIGS: Statement = config!("content FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
 /// Like [`CONFIGS`], without the contents.
-pub const CONFIG_MARKS: Statement = config!("'' FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
+pub const CONFIG_FINGERPRINTS: Statement =
+    config!("'' FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
 pub const CONFIG_COUNTS: Statement = "SELECT COUNT(*), \
     SUM(CASE WHEN tenant_id == ? THEN 1 ELSE 0 END), \
@@ -101,11 +102,11 @@ pub const GRAYS_LOCKED: Statement =
     gray!("content FROM config_info_gray WHERE ", named!(), " FOR UPDATE");
 
 /// The next gray variants by id, without contents.
-pub const GRAY_MARKS: Statement =
+pub const GRAY_FINGERPRINTS: Statement =
     gray!("'' FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?");
 
 /// The rows of one config in `config_info` and in `config_info_gray`, without contents.
-pub const MARKS_OF_CONFIG: [Statement; 2] = [
+pub const FINGERPRINTS_OF_CONFIG: [Statement; 2] = [
     config!("'' FROM config_info WHERE ", named!()),
     gray!("'' FROM config_info_gray WHERE ", named!()),
 ];

@@ -10,7 +10,7 @@ use super::limits::{
     POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, RECONNECT_INTERVAL,
     REPORTS_MAX, SWEEPS_MAX,
 };
-use super::queue::{Job, Pending, Queue};
+use super::queue::{Job, Queue, QueuedJob};
 use super::rows::Tenants;
 use super::session::{Row, SqlError};
 use super::statements as sql;
@@ -136,7 +136,7 @@ struct Worker {
     connection: Option<Connection>,
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
-    warned: (Option<String>, i32),
+    logged_warnings: (Option<String>, i32),
     queue: Queue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
     lock_timeout: Duration,
@@ -175,7 +175,7 @@ impl Worker {
             tenants,
             connection: None,
             is_loaded: false,
-            warned: (None, 0),
+            logged_warnings: (None, 0),
             queue: Queue::default(),
             problems: Problems::default(),
             clock_problem: None,
@@ -273,8 +273,10 @@ impl Worker {
 
     /// Logs once that a server has an older schema or another time zone.
     fn warn_about_server(&mut self, connection: &Connection) {
-        if let Some(features) =
-            connection.unsupported.as_ref().filter(|_| connection.unsupported != self.warned.0)
+        if let Some(features) = connection
+            .unsupported
+            .as_ref()
+            .filter(|_| connection.unsupported != self.logged_warnings.0)
         {
             tracing::warn!(
                 target: "nacre::external_store::thread",
@@ -284,7 +286,7 @@ impl Worker {
                  other writes that need them are rejected"
             );
         }
-        if connection.zone_lead_s > 0 && connection.zone_lead_s != self.warned.1 {
+        if connection.zone_lead_s > 0 && connection.zone_lead_s != self.logged_warnings.1 {
             tracing::warn!(
                 target: "nacre::external_store::thread",
                 database = connection.target,
@@ -294,7 +296,7 @@ impl Worker {
                  database's time_zone to the same zone"
             );
         }
-        self.warned = (connection.unsupported.clone(), connection.zone_lead_s);
+        self.logged_warnings = (connection.unsupported.clone(), connection.zone_lead_s);
     }
 
     /// Drops the connection and reports the error.
@@ -416,7 +418,7 @@ impl Worker {
         }
     }
 
-    fn execute(&mut self, pending: Pending) {
+    fn execute(&mut self, pending: QueuedJob) {
         let started_at = now();
         if started_at - pending.received > QUEUE_TIMEOUT {
             return self.time_out(&pending.job, "timed out in the request queue");

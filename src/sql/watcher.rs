@@ -9,11 +9,11 @@
 mod verify;
 
 use super::change;
-use super::emptied::{EmptiedTables, Occupancy};
+use super::emptied::{AccountTableUsage, EmptiedTables};
 use super::entry::{Entry, RowId};
 use super::limits::{
-    CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, MARKS_PER_PAGE,
-    READ_TIME_PER_POLL, REMOVALS_PER_PAGE, REMOVALS_SEARCHED, RESTORE_GRACE,
+    CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, DELETION_SEARCH_ROWS, FINGERPRINTS_PER_PAGE,
+    HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, READ_TIME_PER_POLL, REMOVALS_PER_PAGE, RESTORE_GRACE,
 };
 use super::rows::{self, Tenants, describe_config};
 use super::scan::Scan;
@@ -52,7 +52,7 @@ pub struct TableWatcher {
     changed: HashSet<ConfigKey>,
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
-    small_rows: SmallTableRows,
+    small_table_rows: SmallTableRows,
     emptied: EmptiedTables,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
@@ -68,13 +68,13 @@ impl TableWatcher {
         Self {
             tenants,
             reads_configs,
-            configs: Scan::new("config_info", sql::CONFIG_MARKS),
-            grays: Scan::new("config_info_gray", sql::GRAY_MARKS),
+            configs: Scan::new("config_info", sql::CONFIG_FINGERPRINTS),
+            grays: Scan::new("config_info_gray", sql::GRAY_FINGERPRINTS),
             tail: HistoryTail::default(),
             slots: HashMap::new(),
             changed: HashSet::new(),
             retries: HashSet::new(),
-            small_rows: BTreeMap::new(),
+            small_table_rows: BTreeMap::new(),
             emptied: EmptiedTables::default(),
             config_problems: BTreeMap::new(),
             account_problems: Vec::new(),
@@ -132,10 +132,11 @@ impl TableWatcher {
                     return;
                 };
                 let mut entry = unpaired.remove(&key).unwrap_or_else(|| Entry::new(key.clone()));
-                entry.formals.push(config);
+                entry.formal_rows.push(config);
                 if entry.needs_history() || self.slots.contains_key(&key) {
                     separate.insert(key);
-                } else if entry.formals.len() == 1 && self.tenants.is_stored_under_both_names(&key)
+                } else if entry.formal_rows.len() == 1
+                    && self.tenants.is_stored_under_both_names(&key)
                 {
                     unpaired.insert(key, entry);
                 } else {
@@ -148,7 +149,7 @@ impl TableWatcher {
         if unpaired.values().any(|entry| entry.may_have_leftovers(tenants)) {
             let deleted = self.deleted_by_nacos_2(session)?;
             let needs_history = |key: &ConfigKey, entry: &mut Entry| {
-                let is_copy = entry.formals.iter().any(|row| row.origin.is_copy);
+                let is_copy = entry.formal_rows.iter().any(|row| row.origin.is_copy);
                 entry.may_have_leftovers(tenants) && (is_copy || deleted.contains(key))
             };
             separate.extend(unpaired.extract_if(needs_history).map(|(key, _)| key));
@@ -157,13 +158,13 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// The configs with a deletion under `''` in the last [`REMOVALS_SEARCHED`] rows of history.
+    /// The configs with a deletion under `''` in the last [`DELETION_SEARCH_ROWS`] rows of history.
     fn deleted_by_nacos_2(
         &self,
         session: &mut dyn Session,
     ) -> Result<HashSet<ConfigKey>, SqlError> {
         let (last, mut deleted) = (self.tail.last, HashSet::new());
-        for after in (last.saturating_sub(REMOVALS_SEARCHED)..last).step_by(REMOVALS_PER_PAGE) {
+        for after in (last.saturating_sub(DELETION_SEARCH_ROWS)..last).step_by(REMOVALS_PER_PAGE) {
             let range = [after.into(), (after + REMOVALS_PER_PAGE as u64).into()];
             for mut row in session.read(sql::DELETIONS, &range)? {
                 deleted.extend(self.tenants.key(&row.text(), &row.text(), ""));
@@ -327,7 +328,7 @@ impl TableWatcher {
             let table = if slot.gray.is_some() { &mut self.grays } else { &mut self.configs };
             table.forget(slot.id, key);
         }
-        for row in &entry.formals {
+        for row in &entry.formal_rows {
             self.changed.extend(self.configs.record(&row.mark));
         }
         for mark in entry.grays.iter().map(|row| &row.mark).chain(&entry.invalid_grays) {
@@ -354,8 +355,8 @@ impl TableWatcher {
         self.tail.seen.extend(history);
         for row in &rows {
             match small_row_key(row) {
-                Some(key) if *row == row.deleted() => _ = self.small_rows.remove(&key),
-                Some(key) => _ = self.small_rows.insert(key, row.clone()),
+                Some(key) if *row == row.deleted() => _ = self.small_table_rows.remove(&key),
+                Some(key) => _ = self.small_table_rows.insert(key, row.clone()),
                 None => {}
             }
         }
@@ -373,8 +374,9 @@ impl TableWatcher {
         }
         let mut after = self.tail.last.saturating_sub(HISTORY_OVERLAP);
         loop {
-            let page = session.read(sql::HISTORY_SINCE, &[after.into(), MARKS_PER_PAGE.into()])?;
-            let is_last = (page.len() as u64) < MARKS_PER_PAGE;
+            let page =
+                session.read(sql::HISTORY_SINCE, &[after.into(), FINGERPRINTS_PER_PAGE.into()])?;
+            let is_last = (page.len() as u64) < FINGERPRINTS_PER_PAGE;
             for mut row in page {
                 after = row.number();
                 if self.tail.seen.insert(after) {
@@ -405,18 +407,21 @@ impl TableWatcher {
         self.account_problems = accounts.problems;
         let current: SmallTableRows =
             rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
-        let occupancy =
-            (Occupancy::new(self.small_rows.values()), Occupancy::new(current.values()));
+        let occupancy = (
+            AccountTableUsage::new(self.small_table_rows.values()),
+            AccountTableUsage::new(current.values()),
+        );
         if self.emptied.keeps_rows(session, occupancy, probed, (poll_start, may_restore))? {
             return Ok(());
         }
-        let is_new =
-            |(key, row): &(&(u8, Box<str>), &StoredRow)| self.small_rows.get(*key) != Some(*row);
+        let is_new = |(key, row): &(&(u8, Box<str>), &StoredRow)| {
+            self.small_table_rows.get(*key) != Some(*row)
+        };
         let mut changed: Vec<_> =
             current.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
-        let removed = self.small_rows.iter().filter(|(key, _)| !current.contains_key(*key));
+        let removed = self.small_table_rows.iter().filter(|(key, _)| !current.contains_key(*key));
         changed.extend(removed.map(|(_, row)| row.deleted()));
-        self.small_rows = current;
+        self.small_table_rows = current;
         sink(changed);
         Ok(())
     }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 /// Length of the file's text, padded with spaces. It fits into one sector and is overwritten in
 /// place, so it needs no new space on a full disk.
-const WIDTH: usize = 255;
+const FILE_BYTES: usize = 255;
 
 /// Interval of checking the system clock, and so the delay before a correction takes effect.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -91,7 +91,7 @@ impl Uptime {
 fn read(path: &Path) -> Result<Option<ClockRecord>, String> {
     let read = || {
         let mut text = String::new();
-        File::open(path)?.take(WIDTH as u64 + 1).read_to_string(&mut text)?;
+        File::open(path)?.take(FILE_BYTES as u64 + 1).read_to_string(&mut text)?;
         Ok(text)
     };
     match read() {
@@ -242,7 +242,7 @@ fn write_record(path: &Path, record: &ClockRecord) -> io::Result<()> {
     let is_new = !path.try_exists()?;
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
-    let text = format!("{:<WIDTH$}\n", serde_json::to_string(record)?);
+    let text = format!("{:<FILE_BYTES$}\n", serde_json::to_string(record)?);
     file.write_all_at(text.as_bytes(), 0)?;
     file.sync_data()?;
     match path.parent().filter(|_| is_new) {

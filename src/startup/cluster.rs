@@ -57,7 +57,7 @@ pub struct ClusterContext {
 pub struct Node {
     pub settings: ClusterSettings,
     pub shared: ClusterContext,
-    pub me: Rc<LocalNode>,
+    pub local_node: Rc<LocalNode>,
     pub links: Rc<Links>,
     pub port: Rc<PeerPort>,
     pub prober: Rc<Prober>,
@@ -126,7 +126,7 @@ impl Node {
         listeners: Vec<TcpListener>,
         console: ConsoleHandler,
     ) -> io::Result<Rc<Self>> {
-        let me = Rc::new(LocalNode {
+        let local_node = Rc::new(LocalNode {
             address: settings.address.clone(),
             incarnation: u64::from_le_bytes(random()?),
             list_checksum: list_checksum(&settings.members),
@@ -138,7 +138,7 @@ impl Node {
             grace_ends_at: now() + REDO_WINDOW,
         });
         let secret = CurrentSecret::new(settings.secret.clone());
-        let links = Links::new(me.clone(), secret.clone());
+        let links = Links::new(local_node.clone(), secret.clone());
         let map = CoreMap { cores: shared.cores };
         let retention_ms = settings.unreachable_retention_ms;
         let (shard_client, core_links) = (shared.shard_client.clone(), shared.core_links.clone());
@@ -155,9 +155,9 @@ impl Node {
         Ok(Rc::new(Self {
             settings: settings.clone(),
             shared,
-            port: PeerPort::new(me.clone(), secret, dispatcher.clone()),
-            prober: Prober::new(me.clone(), links.clone()),
-            me,
+            port: PeerPort::new(local_node.clone(), secret, dispatcher.clone()),
+            prober: Prober::new(local_node.clone(), links.clone()),
+            local_node,
             links,
             distro,
             is_member: Cell::new(false),
@@ -172,7 +172,7 @@ impl Node {
     /// Starts to accept connections and to probe the listed nodes. `has_data` keeps empty nodes
     /// from bootstrapping while this one loads its store.
     pub fn listen(&self, has_data: bool) {
-        self.me.view.borrow_mut().is_loading = has_data;
+        self.local_node.view.borrow_mut().is_loading = has_data;
         for listener in self.listeners.take() {
             let port = self.port.clone();
             spawn(async move {
@@ -203,6 +203,10 @@ impl Node {
 
     pub fn peer_addresses(&self, status: &Status) -> Vec<String> {
         let addresses: BTreeSet<&String> = status.members.iter().map(|(_, at, _)| at).collect();
-        addresses.into_iter().filter(|address| **address != self.me.address).cloned().collect()
+        addresses
+            .into_iter()
+            .filter(|address| **address != self.local_node.address)
+            .cloned()
+            .collect()
     }
 }

@@ -33,7 +33,7 @@ const SECRET_FILES: [&str; 2] =
 
 #[derive(Debug)]
 pub struct KeyCheckMetrics {
-    same: SharedCounter,
+    unchanged: SharedCounter,
     renewed: SharedCounter,
     failed: SharedCounter,
 }
@@ -43,13 +43,13 @@ impl KeyCheckMetrics {
         const HELP: &str = "Checks of the data key with the key service, by outcome";
         let counter =
             |outcome| SharedCounter::new("nacre_data_key_checks", HELP, [("outcome", outcome)]);
-        Self { same: counter("same"), renewed: counter("renewed"), failed: counter("failed") }
+        Self { unchanged: counter("same"), renewed: counter("renewed"), failed: counter("failed") }
     }
 }
 
 impl MetricSource for KeyCheckMetrics {
     fn counters(&self) -> Vec<&SharedCounter> {
-        vec![&self.same, &self.renewed, &self.failed]
+        vec![&self.unchanged, &self.renewed, &self.failed]
     }
 }
 
@@ -200,7 +200,7 @@ impl KeyWatcher {
                 if self.last_error.take().is_some() {
                     tracing::warn!(target: "nacre::start", "the key service is available again");
                 }
-                if is_new { self.checks.renewed.inc() } else { self.checks.same.inc() }
+                if is_new { self.checks.renewed.inc() } else { self.checks.unchanged.inc() }
             }
             Err(error) => {
                 self.checks.failed.inc();

@@ -26,14 +26,14 @@ pub const NOFILE_RECOMMENDED: u64 = 4_096;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostProblem {
-    pub what: String,
+    pub description: String,
     /// A command or a change that fixes it.
     pub remedy: String,
 }
 
 impl fmt::Display for HostProblem {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}\n  remedy: {}", self.what, self.remedy)
+        write!(out, "{}\n  remedy: {}", self.description, self.remedy)
     }
 }
 
@@ -91,7 +91,11 @@ fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
 
 fn epoll_fallback_reason(host: &Host, cores: usize) -> Option<String> {
     let problems = io_uring_problems(host, cores);
-    problems.into_iter().next().map(|problem| problem.what).or_else(|| socket_leak_warning(host))
+    problems
+        .into_iter()
+        .next()
+        .map(|problem| problem.description)
+        .or_else(|| socket_leak_warning(host))
 }
 
 fn socket_leak_warning(host: &Host) -> Option<String> {
@@ -105,8 +109,8 @@ fn socket_leak_warning(host: &Host) -> Option<String> {
     })
 }
 
-fn problem(what: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
-    HostProblem { what: what.into(), remedy: remedy.into() }
+fn problem(description: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
+    HostProblem { description: description.into(), remedy: remedy.into() }
 }
 
 /// Reports a kernel that is too old. An unparsable version passes, so that the ring probe decides.
@@ -290,12 +294,12 @@ mod tests {
             host.ring = Err(libc::EINVAL);
         });
         assert_eq!(problems.len(), 1);
-        assert!(problems[0].what.contains("5.10.0 is too old"));
+        assert!(problems[0].description.contains("5.10.0 is too old"));
     }
 
     #[test]
     fn explains_each_ring_error() {
-        for (errno, disabled, seccomp, what, remedy) in [
+        for (errno, disabled, seccomp, description, remedy) in [
             (libc::EPERM, Some(2), false, "io_uring_disabled = 2", "sysctl -w"),
             (libc::EPERM, Some(1), true, "io_uring_disabled = 1", "sysctl -w"),
             (libc::EPERM, Some(0), true, "seccomp", "--security-opt seccomp="),
@@ -313,7 +317,7 @@ mod tests {
                 host.seccomp = seccomp;
             });
             assert_eq!(problems.len(), 1, "{errno}");
-            assert!(problems[0].what.contains(what), "{errno}: {}", problems[0]);
+            assert!(problems[0].description.contains(description), "{errno}: {}", problems[0]);
             assert!(problems[0].remedy.contains(remedy), "{errno}: {}", problems[0]);
         }
     }
@@ -338,7 +342,7 @@ mod tests {
     #[test]
     fn checks_open_files_limit() {
         let problems = problems_with(|host| host.nofile = NOFILE_MIN - 1);
-        assert!(problems[0].what.contains("limit is 255"), "{}", problems[0]);
+        assert!(problems[0].description.contains("limit is 255"), "{}", problems[0]);
         assert!(problems_with(|host| host.nofile = NOFILE_MIN).is_empty());
         let mut host = supported_host();
         host.nofile = NOFILE_RECOMMENDED - 1;

@@ -95,9 +95,9 @@ pub async fn discover(node: &Node, dir: &Path) -> io::Result<InitMode> {
     loop {
         let observations = node.prober.observations();
         let hellos: Vec<&Hello> = observations.values().filter_map(|seen| seen.hello()).collect();
-        let (address, policy) = (node.me.address.as_str(), node.settings.bootstrap);
+        let (address, policy) = (node.local_node.address.as_str(), node.settings.bootstrap);
         let candidate = Candidate { address, listed, policy, is_joining, hellos: &hellos };
-        node.me.view.borrow_mut().nominee = candidate.nominee().map(str::to_owned);
+        node.local_node.view.borrow_mut().nominee = candidate.nominee().map(str::to_owned);
         if candidate.has_found_cluster() && !is_joining {
             Marker::Joining.set(dir)?;
             is_joining = true;
@@ -133,7 +133,7 @@ pub async fn join(
     has_last_run: bool,
 ) -> Result<InstanceSync, StoreError> {
     node.awaits_clients.set(has_last_run);
-    node.me.identity.set(Some(group.identity()));
+    node.local_node.identity.set(Some(group.identity()));
     node.links.reconnect_all();
     check_history(node, group).await?;
     node.serve_raft(group);
@@ -148,7 +148,7 @@ pub async fn join(
     let (status, observations) = (group.status(), node.prober.observations());
     let cluster = node.survey(&status, &observations);
     let is_non_member = |address: &&String| {
-        **address != node.me.address
+        **address != node.local_node.address
             && !others.contains(address)
             && cluster.peers().all(|hello| hello.address != **address)
     };
@@ -200,7 +200,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         let others = cluster.same_cluster().filter_map(|hello| {
             Some((hello.identity?.node, hello.address.clone())).filter(|peer| peer.0 != status.node)
         });
-        let error = match cluster.original_address(&node.me) {
+        let error = match cluster.original_address(&node.local_node) {
             Some(address) => Some(JoinError::Duplicate(address.to_owned())),
             None => group.join(&others.collect::<Vec<_>>()).await.err(),
         };
@@ -311,7 +311,7 @@ async fn await_instances(node: &Node) -> InstanceSync {
         let mut hellos = observations.values().filter_map(|seen| seen.hello());
         let is_early = !node.awaits_clients.get()
             && now() < started_at + REDO_WINDOW * 2
-            && hellos.any(|hello| hello.view.awaits_clients && !node.me.is_foreign(hello));
+            && hellos.any(|hello| hello.view.awaits_clients && !node.local_node.is_foreign(hello));
         if let Some(instances) =
             node.distro.initial_sync_result(now() - started_at).filter(|_| !is_early)
         {
@@ -325,7 +325,7 @@ async fn await_instances(node: &Node) -> InstanceSync {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
     node.distro.set_serving(instances);
-    node.me.is_serving.set(true);
+    node.local_node.is_serving.set(true);
     // The next assessment decides whether this node is ready.
     let previous = node.assessment();
     while Rc::ptr_eq(&previous, &node.assessment()) {

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 #[derive(Default)]
-pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::CoreSide>);
+pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::RaftCoreSync>);
 
 #[cfg(feature = "kubernetes")]
 impl Kubernetes {

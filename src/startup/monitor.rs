@@ -94,7 +94,7 @@ impl Monitor {
         let leaders = cluster.same_cluster().filter_map(|hello| hello.view.leader.clone());
         let listed = node.settings.members.iter().cloned();
         node.prober.watch(recorded.chain(moved.map(|(at, _)| at)).chain(leaders).chain(listed));
-        let own = (self.group.identity(), node.me.address.as_str());
+        let own = (self.group.identity(), node.local_node.address.as_str());
         self.group.set_routes(routes::resolve(own, members(), &observations));
         let assessment = self.assess(&cluster);
         self.update_readiness(&cluster, &assessment);
@@ -120,7 +120,7 @@ impl Monitor {
         let (readiness, previous) = (&node.shared.readiness, node.assessment());
         let inputs = AssessmentInputs {
             node: cluster.status.node,
-            is_serving: node.me.is_serving.get(),
+            is_serving: node.local_node.is_serving.get(),
             is_running: readiness.get() != State::Stopping,
             has_stale_store: readiness.has_stale_store(),
             leader: cluster.leader(),
@@ -246,7 +246,7 @@ impl Monitor {
     /// Raises or clears an alert, and logs a change.
     fn set_alert(&self, name: &'static str, alert: Option<String>) {
         // Do not log the quorum alert during startup, which logs its own progress.
-        let is_logged = self.node.me.is_serving.get() || name != "quorum";
+        let is_logged = self.node.local_node.is_serving.get() || name != "quorum";
         match (self.node.shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
             (true, Some(message)) => {
                 tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
@@ -262,7 +262,7 @@ impl Monitor {
     fn publish_view(&self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let (node, status) = (&self.node, cluster.status);
         let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);
-        node.me.view.replace(ClusterView {
+        node.local_node.view.replace(ClusterView {
             leader: leader.map(|(_, address, _)| address.clone()),
             is_quorum_lost: status.role == Role::Leader && leader.is_none(),
             is_ready: node.shared.readiness.get() == State::Up,
@@ -276,7 +276,7 @@ impl Monitor {
             ..ClusterView::default()
         });
         let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
-        node.me.clients.set(clients.sum());
+        node.local_node.clients.set(clients.sum());
     }
 
     fn publish_members(&mut self, cluster: &ClusterSurvey<'_>) {
@@ -286,7 +286,9 @@ impl Monitor {
         for (id, address, is_voter) in &status.members {
             let differ = differences.iter().find(|(at, _)| at == address).and_then(|entry| entry.1);
             let (member_status, clients) = match cluster.peer(*id) {
-                _ if *id == status.node => (MemberStatus::Local, Some(node.me.clients.get())),
+                _ if *id == status.node => {
+                    (MemberStatus::Local, Some(node.local_node.clients.get()))
+                }
                 // Instances are exchanged only once this node is a member.
                 Some(hello) if differ.is_some() || !node.is_member.get() => {
                     (MemberStatus::Up, Some(hello.clients))
@@ -323,7 +325,7 @@ impl Monitor {
         for Member { address, node, status, .. } in members {
             let was_up =
                 before.iter().any(|old| old.node == *node && old.status == MemberStatus::Up);
-            if *status == MemberStatus::Down && was_up && self.node.me.is_serving.get() {
+            if *status == MemberStatus::Down && was_up && self.node.local_node.is_serving.get() {
                 self.lost.insert(*node);
                 tracing::warn!(
                     target: "nacre::boot::keeper",

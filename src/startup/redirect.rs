@@ -29,7 +29,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
             |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
         let has_alternative =
             cluster.peers().chain(cluster.foreign_nodes()).any(|it| is_eligible(&it));
-        let (own, readiness) = (node.me.clients.get(), &node.shared.readiness);
+        let (own, readiness) = (node.local_node.clients.get(), &node.shared.readiness);
         let replacement = readiness.replacement();
         match readiness.get() {
             State::Starting | State::Stopping => {}
@@ -62,7 +62,9 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
 async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let targets = peers.filter(|hello| hello.is_balancing_target());
     let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();
-    let Some((count, to)) = surplus(node.me.clients.get(), &others, ROUND_SECONDS) else { return };
+    let Some((count, to)) = surplus(node.local_node.clients.get(), &others, ROUND_SECONDS) else {
+        return;
+    };
     let cores = u64::from(node.shared.cores);
     let share =
         |core: u16| ResetScope::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);

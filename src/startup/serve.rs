@@ -346,8 +346,8 @@ async fn open_store(
     let console: ConsoleHandler = Rc::new(move |request| api.handle_node_query(request));
     let cluster = it.map(|it| cluster::Node::new(it, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;
-    if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
-        replica.on_cluster_version(move |version| me.cluster_version.set(version));
+    if let Some(local_node) = cluster.as_ref().map(|node| node.local_node.clone()) {
+        replica.on_cluster_version(move |version| local_node.cluster_version.set(version));
     }
     let others = (cluster, saved_instances, &shared.stop);
     let (stop, it) = (shared.stop.clone(), replica.clone());

@@ -20,8 +20,8 @@ impl fmt::Display for Formats {
 
 /// Returns the text that `--version` prints after the command's name. `-V` prints only the version.
 pub fn long() -> &'static str {
-    static LONG: LazyLock<String> = LazyLock::new(|| {
+    static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
         format!("{}\nbuild: {BUILD}\nstore: {Formats}", env!("CARGO_PKG_VERSION"))
     });
-    &LONG
+    &LONG_VERSION
 }

@@ -28,7 +28,7 @@ pub fn is_new(dir: &std::path::Path) -> bool {
     store::FILES.iter().all(|name| !dir.join(name).exists())
 }
 
-pub use counters::{Counted, Counters};
+pub use counters::{CounterSnapshot, Counters};
 pub use decode_error::DecodeError;
 pub use error::StoreError;
 pub use files::{Directory, Files};

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 /// A shell command that blocks until the test removes the file `hold` or its directory.
-const HANG: &str = "touch began; while [ -e hold ]; do sleep 0.1; done";
+const BLOCKING_COMMAND: &str = "touch began; while [ -e hold ]; do sleep 0.1; done";
 
 fn file_names(home: &nacre_testkit::agent::AgentEnv) -> Vec<String> {
     let entries = fs::read_dir(home.path("")).unwrap().map(Result::unwrap);
@@ -44,7 +44,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
     // Kill the agent while it is validating a complete candidate file.
     home.write("hold", "");
     publish(&server, "a", &content(9));
-    let mut agent = home.start(&format!("{line} --validate '{HANG}'"));
+    let mut agent = home.start(&format!("{line} --validate '{BLOCKING_COMMAND}'"));
     until("the validation begins", || home.path("began").exists());
     agent.kill();
     assert_ne!(home.read("a"), content(9));
@@ -61,7 +61,7 @@ fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
     home.write("a.yaml", "old");
     home.write("hold", "included");
     let copy = "echo $NACRE_FILE >path; cat $NACRE_FILE $(dirname $NACRE_FILE)/hold >seen";
-    let mut agent = home.start(&format!("--file a=a.yaml --validate '{copy}; {HANG}'"));
+    let mut agent = home.start(&format!("--file a=a.yaml --validate '{copy}; {BLOCKING_COMMAND}'"));
     until("the validation begins", || home.path("began").exists());
     assert_eq!(file_names(&home), ["a.yaml", "began", "hold", "path", "seen"]);
     assert_eq!(home.read("seen"), "newincluded");
@@ -160,10 +160,10 @@ fn a_hanging_command_delays_neither_checks_nor_other_files() {
     let (server, home) = start();
     home.write("hold", "");
     let settings = format!(
-        "command-timeout: 1h\nfiles:\n- {{path: a, config: a, reload: '{HANG}'}}\n\
-         - {{path: b, config: a, validate: '{HANG}'}}\n\
+        "command-timeout: 1h\nfiles:\n- {{path: a, config: a, reload: '{BLOCKING_COMMAND}'}}\n\
+         - {{path: b, config: a, validate: '{BLOCKING_COMMAND}'}}\n\
          - {{path: c, config: a, reload: 'cp c seen'}}\nservices:\n\
-         - {{name: orders, port: 1, check-command: '{HANG}', check-timeout: 1h}}\n\
+         - {{name: orders, port: 1, check-command: '{BLOCKING_COMMAND}', check-timeout: 1h}}\n\
          - {{name: orders, port: 2, check-command: test -e up, check-interval: 100ms}}\n"
     );
     home.write("agent.yaml", settings);
@@ -185,7 +185,7 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
     let (server, home) = start();
     publish(&server, "a", "1");
     home.write("hold", "");
-    let line = format!("--file a=a --reload '{HANG}; cp a seen'");
+    let line = format!("--file a=a --reload '{BLOCKING_COMMAND}; cp a seen'");
     let agent = home.start(&format!("{line} --command-timeout 500ms"));
     agent.wait_problem("killed after 500ms");
     assert!(agent.limit_hits("command_timeout") > 0);

@@ -23,7 +23,7 @@ pub struct Fixture {
     ports: Vec<[u16; 2]>,
     token: String,
     /// A self-reference, set only for the shared fixture so that its clients can keep it alive.
-    this: Weak<Fixture>,
+    weak_self: Weak<Fixture>,
     _home: Directory,
 }
 
@@ -35,7 +35,8 @@ pub fn shared() -> Arc<Fixture> {
         let registry =
             ["nacos.ai.mcp.registry.enabled=true", "nacos.ai.skill.registry.enabled=true"];
         let fixture = Fixture::node(&registry);
-        let fixture = Arc::new_cyclic(|this| Fixture { this: this.clone(), ..fixture });
+        let fixture =
+            Arc::new_cyclic(|weak_self| Fixture { weak_self: weak_self.clone(), ..fixture });
         *shared = Arc::downgrade(&fixture);
         fixture
     })
@@ -75,7 +76,7 @@ impl Fixture {
         let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(spawn).collect();
         servers.iter_mut().for_each(Server::wait);
         let mut fixture =
-            Self { servers, ports, token: String::new(), this: Weak::new(), _home: home };
+            Self { servers, ports, token: String::new(), weak_self: Weak::new(), _home: home };
         let first = fixture.anonymous(0);
         until("the first administrator is created", || {
             first.post("/v3/auth/user/admin", &[("password", PASSWORD)]).status != 503
@@ -96,7 +97,7 @@ impl Fixture {
             grpc_address: self.servers[node].grpc_address(),
             context_path: "/nacos",
             headers: Vec::new(),
-            fixture: self.this.upgrade(),
+            fixture: self.weak_self.upgrade(),
         }
     }
 

@@ -4,7 +4,7 @@ use nacre_client::{ServiceName, addresses, instance};
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::wait::until;
 
-fn orders() -> ServiceName {
+fn orders_service() -> ServiceName {
     ServiceName::public("orders")
 }
 
@@ -14,7 +14,7 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
     let provider = nodes.client(0);
     let watchers = [nodes.client(1), nodes.client(2)];
     watchers.iter().for_each(|watcher| {
-        watcher.subscribe(&orders(), "").expect("subscribe");
+        watcher.subscribe(&orders_service(), "").expect("subscribe");
     });
     let sees = |expected: &[&str]| {
         for watcher in &watchers {
@@ -22,9 +22,11 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
             assert!(pushed.is_ok(), "wants {expected:?}: {pushed:?}");
         }
     };
-    provider.register(&orders(), &instance("10.0.0.1", 80, &[])).expect("register");
+    provider.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register");
     sees(&["10.0.0.1:80"]);
-    provider.register(&orders(), &instance("10.0.0.2", 80, &[("v", "2")])).expect("register");
+    provider
+        .register(&orders_service(), &instance("10.0.0.2", 80, &[("v", "2")]))
+        .expect("register");
     sees(&["10.0.0.2:80"]);
     provider.kill();
     sees(&[]);
@@ -36,18 +38,18 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
     let mut nodes = Nodes::start(3);
     let provider = nodes.client(0);
     let watcher = nodes.client(1);
-    provider.register(&orders(), &instance("10.0.0.1", 80, &[])).expect("register");
-    watcher.subscribe(&orders(), "").expect("subscribe");
+    provider.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register");
+    watcher.subscribe(&orders_service(), "").expect("subscribe");
     let pushed = watcher.wait_service(WAIT, |info| !info.hosts.is_empty());
     pushed.expect("the instance is known on the other node");
 
     nodes.nodes[0].kill();
     let again = nodes.client(2);
-    again.register(&orders(), &instance("10.0.0.1", 80, &[])).expect("register elsewhere");
+    again.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register elsewhere");
     nodes.nodes[0].start_again();
     // A node serves only after it has synchronized with the others.
     let newcomer = nodes.client(0);
-    let first = newcomer.subscribe(&orders(), "").expect("subscribe");
+    let first = newcomer.subscribe(&orders_service(), "").expect("subscribe");
     assert_eq!(addresses(&first), ["10.0.0.1:80"]);
     for push in watcher.drain_pushes() {
         let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
@@ -58,7 +60,7 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
     until("what is gone is gone everywhere", || {
         [0, 1].into_iter().all(|node| {
             let client = nodes.client(node);
-            client.query(&orders(), "", false).is_ok_and(|info| info.hosts.is_empty())
+            client.query(&orders_service(), "", false).is_ok_and(|info| info.hosts.is_empty())
         })
     });
 }

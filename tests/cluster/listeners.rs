@@ -59,10 +59,12 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
 
     nodes.nodes[1].respawn();
     for data_id in [r#""app""#, r#""new""#] {
-        let is_wanted = |kind: &str, body: &[u8]| {
+        let wants_registration = |kind: &str, body: &[u8]| {
             kind == NOTIFICATION && String::from_utf8_lossy(body).contains(data_id)
         };
-        client.wait_push(WAIT, data_id, |push| is_wanted(&push.kind, &push.body)).expect("a push");
+        client
+            .wait_push(WAIT, data_id, |push| wants_registration(&push.kind, &push.body))
+            .expect("a push");
     }
     assert!(poll(&nodes.nodes[0], UNSEEN_MD5, true).starts_with("app"));
 }

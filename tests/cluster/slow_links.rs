@@ -83,13 +83,13 @@ fn log_index(bed: &Testbed, node: usize, field: &str) -> u64 {
 #[test]
 fn a_lagging_follower_catches_up_from_the_log_on_a_slow_link() {
     const CONFIGS: usize = 24;
-    const BYTES: usize = 256 << 10;
+    const CONTENT_BYTES: usize = 256 << 10;
     let (mut bed, [leader, lagging, _]) = Testbed::running(&[]);
     let applied = log_index(&bed, lagging, "applied");
     bed[lagging].kill();
     let last_before = log_index(&bed, leader, "log_last");
     for config in 0..CONFIGS {
-        bed.publish(leader, &format!("config-{config}"), &content(config as u64, BYTES));
+        bed.publish(leader, &format!("config-{config}"), &content(config as u64, CONTENT_BYTES));
     }
     assert!(log_index(&bed, leader, "log_purged") <= applied, "the log is still complete");
     // Count the entries: a write with an unknown outcome is retried, and may be logged twice.
@@ -100,21 +100,21 @@ fn a_lagging_follower_catches_up_from_the_log_on_a_slow_link() {
     bed[lagging].start();
     bed.publish(leader, "last", "v1");
     bed.wait_content(&[lagging], "last", "v1");
-    bed.wait_content(&[lagging], "config-0", &content(0, BYTES));
-    assert_sent_once(&bed, lagging, before, entries * BYTES);
+    bed.wait_content(&[lagging], "config-0", &content(0, CONTENT_BYTES));
+    assert_sent_once(&bed, lagging, before, entries * CONTENT_BYTES);
     bed.wait_healthy(&ALL);
 }
 
 #[test]
 fn a_lagging_follower_catches_up_from_a_snapshot_on_a_slow_link() {
-    const BYTES: usize = 2 << 20;
+    const CONTENT_BYTES: usize = 2 << 20;
     // A short history keeps the snapshot much smaller than the log.
     let (mut bed, [leader, lagging, other]) =
         Testbed::running(&["nacre.config.history.max-bytes=1048576"]);
     bed[lagging].kill();
     bed.publish(leader, "first", "v1");
     let missed = log_index(&bed, leader, "log_last");
-    let large = content(1, BYTES);
+    let large = content(1, CONTENT_BYTES);
     let mut writes = 0;
     wait_for("the log to be purged", || {
         // Write 40 MiB, which is more than the log retains for followers.

@@ -88,9 +88,9 @@ struct KillTest {
     server: Server,
     context: &'static Context,
     /// The value of each long-lived key at the end of the last round.
-    bases: Vec<u64>,
+    last_values: Vec<u64>,
     /// The new keys of all rounds and their final values.
-    settled: Vec<(String, Option<u64>)>,
+    final_values: Vec<(String, Option<u64>)>,
     stats: Stats,
 }
 
@@ -112,7 +112,7 @@ impl KillTest {
         // Leak the context, because the client threads need a `'static` reference.
         let context: &'static Context = Box::leak(Box::new(Context::new(server.grpc_address())));
         let client = connect(context.address).expect("connect");
-        let bases = (0..KEYS).map(|key| {
+        let last_values = (0..KEYS).map(|key| {
             let number = context.next_number();
             let name = key_name(key);
             if name.starts_with(METADATA) {
@@ -121,9 +121,9 @@ impl KillTest {
             assert_eq!(put(context, &client, &name, number), Outcome::Done);
             number
         });
-        let bases = bases.collect();
+        let last_values = last_values.collect();
         let stats = Stats::default();
-        Self { random, server, context, bases, settled: Vec::new(), stats }
+        Self { random, server, context, last_values, final_values: Vec::new(), stats }
     }
 
     fn round(&mut self, number: u64) {
@@ -168,9 +168,9 @@ impl KillTest {
         for key in 0..KEYS {
             let key_operations = operations.iter().filter(|operation| operation.key == key);
             let key_operations: Vec<_> = key_operations.cloned().collect();
-            let last = history::check(self.bases[key], &key_operations);
+            let last = history::check(self.last_values[key], &key_operations);
             let name = key_name(key);
-            self.bases[key] =
+            self.last_values[key] =
                 last.unwrap_or_else(|reason| panic!("round {round}, {name}: {reason}"));
             self.stats.record(&key_operations);
         }
@@ -178,11 +178,11 @@ impl KillTest {
             let found = read_number(client, &new_key.key);
             assert!(new_key.allows(found), "round {round}: {new_key:?} is found as {found:?}");
             self.stats.record_new_key(&new_key, found);
-            self.settled.push((new_key.key, found));
+            self.final_values.push((new_key.key, found));
         }
-        if self.settled.len() > SETTLED_MAX {
+        if self.final_values.len() > SETTLED_MAX {
             let mut keep = false;
-            self.settled.retain(|_| {
+            self.final_values.retain(|_| {
                 keep = !keep;
                 keep
             });
@@ -191,23 +191,23 @@ impl KillTest {
 
     /// Checks some of the keys that are no longer written.
     fn spot_check(&mut self, client: &Client, keys: u64) {
-        for _ in 0..keys.min(self.settled.len() as u64) {
-            let at = self.random.below(self.settled.len() as u64) as usize;
-            let (key, expected) = &self.settled[at];
+        for _ in 0..keys.min(self.final_values.len() as u64) {
+            let at = self.random.below(self.final_values.len() as u64) as usize;
+            let (key, expected) = &self.final_values[at];
             assert_eq!(read_number(client, key), *expected, "{key}, settled long ago");
         }
     }
 
     fn finish(&mut self, kills: u64) {
         let client = connect(self.context.address).expect("connect");
-        for (key, expected) in &self.settled {
+        for (key, expected) in &self.final_values {
             assert_eq!(read_number(&client, key), *expected, "{key}, settled long ago");
         }
         self.server.kill();
         let verified = self.server.run_command(&["verify"]);
         let text = String::from_utf8_lossy(&verified.stdout);
         assert!(verified.status.success(), "{text}");
-        eprintln!("{kills} kills, {} new keys: {:?}", self.settled.len(), self.stats);
+        eprintln!("{kills} kills, {} new keys: {:?}", self.final_values.len(), self.stats);
         assert!(self.stats.acknowledged as u64 > kills, "the clients had work to lose");
     }
 }

@@ -255,12 +255,12 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
              'public', {content}, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
         ));
     };
-    const LONG: usize = 9_000_000;
+    const LONG_CONTENT_BYTES: usize = 9_000_000;
     add("bare", "'\u{1F41A} caf\u{e9}'");
-    add("long", &format!("REPEAT('x', {LONG})"));
+    add("long", &format!("REPEAT('x', {LONG_CONTENT_BYTES})"));
     let node = node(engine, &[]);
     assert_eq!(read_config(&node, "bare").as_deref(), Some("\u{1F41A} caf\u{e9}"));
-    assert_eq!(read_config(&node, "long").map(|text| text.len()), Some(LONG));
+    assert_eq!(read_config(&node, "long").map(|text| text.len()), Some(LONG_CONTENT_BYTES));
     let details = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
     assert_eq!(call(&node, "GET", details, "").json()["type"], "text");
     // Delete and recreate the config between two polls, so that its row has a new ID.
@@ -269,9 +269,9 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
         add("bare", &format!("'again {round}'"));
     }
     wait_for_content(&node, "bare", Some("again 19"));
-    add("later", &format!("REPEAT('y', {LONG})"));
+    add("later", &format!("REPEAT('y', {LONG_CONTENT_BYTES})"));
     until("a long one arrives", || {
-        read_config(&node, "later").is_some_and(|text| text.len() == LONG)
+        read_config(&node, "later").is_some_and(|text| text.len() == LONG_CONTENT_BYTES)
     });
 }
 

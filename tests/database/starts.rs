@@ -18,17 +18,17 @@ pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
 /// Checks the peak memory at startup when a single statement reads all rows.
 pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
     const ROWS: u64 = 60;
-    const BYTES: u64 = 2_000_000;
+    const CONTENT_BYTES: u64 = 2_000_000;
     let insert = |number| {
         format!(
             "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
-             VALUES ('c{number}', 'g', 'public', REPEAT('x', {BYTES}), 'x');"
+             VALUES ('c{number}', 'g', 'public', REPEAT('x', {CONTENT_BYTES}), 'x');"
         )
     };
     engine.sql(&(0..ROWS).map(insert).collect::<String>());
     let node = node(engine, &[]);
-    assert_eq!(read_config(&node, "c7").map(|text| text.len() as u64), Some(BYTES));
-    let (peak, contents) = (node.peak_bytes(), ROWS * BYTES);
+    assert_eq!(read_config(&node, "c7").map(|text| text.len() as u64), Some(CONTENT_BYTES));
+    let (peak, contents) = (node.peak_bytes(), ROWS * CONTENT_BYTES);
     eprintln!("{contents} bytes of contents, at most {peak} resident");
     assert!(peak < contents * 2, "{contents} bytes of contents took {peak}");
 }

@@ -37,8 +37,8 @@ pub struct Namespace {
 impl Namespace {
     /// Returns `None` if the test must be skipped; see [`ApiServer::shared`].
     pub fn create() -> Option<Self> {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let (api, number) = (ApiServer::shared()?, NEXT.fetch_add(1, Ordering::Relaxed));
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
+        let (api, number) = (ApiServer::shared()?, NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let name = format!("test-{number}");
         api.create("/api/v1/namespaces", &json!({"metadata": {"name": name}}));
         let namespace = Self { api, name, directory: Directory::new("kubeconfig") };

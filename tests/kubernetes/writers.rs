@@ -164,8 +164,8 @@ impl Scenario {
                 assert!(contents.any(|content| has_line(content, line)), "{id} lost {line}");
             }
         }
-        for (id, (_, store, is_wanted)) in &self.private {
-            assert_eq!(self.read(*store, id).as_ref(), is_wanted.then_some(id), "{id}");
+        for (id, (_, store, wants_registration)) in &self.private {
+            assert_eq!(self.read(*store, id).as_ref(), wants_registration.then_some(id), "{id}");
         }
         for version in &self.prompt_versions {
             let prompt = self.prompt_api("GET", "version", &[("version", version)]);

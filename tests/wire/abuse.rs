@@ -369,7 +369,7 @@ fn oversized_metadata_fails_only_its_call() {
 fn one_connection_that_pipelines_does_not_starve_others() {
     const CALLS: u32 = 20_000;
     const PIPELINED: u32 = 120;
-    const HONEST_CALLS: usize = 100;
+    const NORMAL_CLIENT_CALLS: usize = 100;
     let server = Server::start_with(&["--cores", "0"]);
     let honest = client(&server);
     honest.health_check().unwrap();
@@ -406,7 +406,7 @@ fn one_connection_that_pipelines_does_not_starve_others() {
         }
     });
     started_rx.recv_timeout(WAIT).expect("the greedy client is served");
-    let served = (0..HONEST_CALLS).try_for_each(|_| honest.health_check().map(drop));
+    let served = (0..NORMAL_CLIENT_CALLS).try_for_each(|_| honest.health_check().map(drop));
     is_served.store(true, Ordering::Relaxed);
     greedy.join().expect("the greedy one is answered as well");
     served.expect("the honest client is served meanwhile");

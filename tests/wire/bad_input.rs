@@ -25,8 +25,8 @@ pub enum BadInput {
     /// All parameters are present, but blank.
     Blank,
     /// Words in place of numbers, flags and structures; names are valid.
-    Words,
-    /// Like `Words`, followed by the valid values: the first value counts.
+    WrongTypes,
+    /// Like `WrongTypes`, followed by the valid values: the first value counts.
     Repeated,
     /// Numbers that overflow every integer type.
     Overflow,
@@ -142,7 +142,7 @@ fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
         (BadInput::NoParams, String::new()),
         (BadInput::Blank, query_with(&all_names, "%20")),
         (BadInput::Repeated, format!("{words}&{VALID_PARAMS}")),
-        (BadInput::Words, words),
+        (BadInput::WrongTypes, words),
         (BadInput::Overflow, numbers("99999999999999999999")),
         (BadInput::Negative, numbers("-1")),
         (
@@ -207,7 +207,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     // Any address maps to a responsible node, any load factor is valid, and there are no other
     // nodes to move clients to.
     if ends(&["/distro/client", "/client/distro", "/smartReloadCluster"]) {
-        return !matches!(input, BadInput::Words | BadInput::Repeated);
+        return !matches!(input, BadInput::WrongTypes | BadInput::Repeated);
     }
     match input {
         // Before v3 any page number is accepted; two lists have no pages.
@@ -224,7 +224,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
         {
             row.version() != Version::V1
         }
-        BadInput::Words | BadInput::Repeated | BadInput::Overflow | BadInput::Negative => {
+        BadInput::WrongTypes | BadInput::Repeated | BadInput::Overflow | BadInput::Negative => {
             let reads_numbers = row.path.contains("/history") || ends(&["/instance"]);
             method == "GET" && !reads_numbers && !is_paged(row.path)
         }
@@ -287,7 +287,7 @@ fn is_rejection(row: &Route, response: &Response) -> bool {
 
 /// Whether the response gives a reason in a format of `http-api.md` 1.3: a line of text, an
 /// envelope, or the framework's own error.
-fn has_a_reason(response: &Response) -> bool {
+fn has_reason(response: &Response) -> bool {
     let kind = response.header("content-type").unwrap_or_default();
     if kind.starts_with("text/plain") {
         return !response.body.is_empty() && !response.text_lossy().contains("panicked");
@@ -407,7 +407,7 @@ fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response)
     let is_rejected = (400..500).contains(&response.status) || is_off;
     let is_ok = match is_rejected {
         true if row.label == Label::Inner => response.status == 410,
-        true => has_a_reason(response),
+        true => has_reason(response),
         false => {
             response.status == 200 && is_valid_for(row, method, input)
                 || is_rejection(row, response)
@@ -460,7 +460,7 @@ fn unsupported_methods_are_rejected_with_an_allow_header() {
             let response = http.request_with(method, &path, "", b"");
             let status = if row.path.starts_with("/v1/ns/") { 501 } else { 405 };
             assert_eq!(response.status, status, "{method} {path}: {response:?}");
-            assert!(has_a_reason(&response), "{method} {path}: {response:?}");
+            assert!(has_reason(&response), "{method} {path}: {response:?}");
             assert!(response.header("allow").is_some_and(|allow| allow.ends_with("OPTIONS")));
         }
         let options = http.request("OPTIONS", &path);

@@ -36,7 +36,7 @@ const NUMBERS: [&str; 12] = [
 /// Values to try in one field: the most dangerous ones, and a few others chosen by the seed.
 struct Values {
     random: Random,
-    texts: Vec<String>,
+    strings: Vec<String>,
 }
 
 impl Values {
@@ -44,7 +44,7 @@ impl Values {
         let seed = std::env::var("NACRE_BOUNDARY_SEED").map_or(1, |seed| seed.parse().unwrap());
         println!("NACRE_BOUNDARY_SEED={seed}");
         let long = "x".repeat(65_536);
-        let mut texts = vec![
+        let mut strings = vec![
             long.clone(),
             "a\0b".to_owned(),
             // Truncating this string at a power of two splits a UTF-8 character.
@@ -62,16 +62,16 @@ impl Values {
         ];
         for field in ["ip", "serviceName", "cluster", "clusterName", "type", "path", "expression"] {
             let object = format!(r#"{{"ip":"{IP}","port":1,"type":"HTTP","{field}":"{long}"}}"#);
-            texts.extend([format!("[{object}]"), object]);
+            strings.extend([format!("[{object}]"), object]);
         }
         let short =
             ["", " ", "\r\n", "@@", "*", "%", "../..", "{}", "[]", "[{}]", "null", "\u{feff}"];
-        texts.extend(short.into_iter().chain(NUMBERS).map(str::to_owned));
-        Self { random: Random::new(seed), texts }
+        strings.extend(short.into_iter().chain(NUMBERS).map(str::to_owned));
+        Self { random: Random::new(seed), strings }
     }
 
     fn boundary_strings(&mut self) -> Vec<String> {
-        pick(&mut self.random, &self.texts, 3)
+        pick(&mut self.random, &self.strings, 3)
     }
 
     fn numbers(&mut self) -> Vec<String> {

@@ -122,7 +122,7 @@ fn bulk_update_changes_only_the_selected_instances() {
 }
 
 /// Percent-encodes the JSON in a query.
-fn encoded(query: &str) -> String {
+fn encode_query(query: &str) -> String {
     query.replace('"', "%22").replace('{', "%7B").replace('}', "%7D")
 }
 
@@ -134,7 +134,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
     let zone = |port| [("Zone", if port % 100 == 0 { "East" } else { "west" })];
     let all: Vec<_> = (1..=300).rev().map(|port| instance("10.0.0.1", port, &zone(port))).collect();
     provider.batch_register(&service("large"), &all).expect("register");
-    let first = encoded(r#"instances=[{"ip":"10.0.0.1","port":1}]"#);
+    let first = encode_query(r#"instances=[{"ip":"10.0.0.1","port":1}]"#);
     let change = format!("/v3/console/nacre/instances?serviceName=large&{first}");
     send_ok(&server, "PUT", &format!("{change}&enabled=false"));
     let page = |query: &str| {
@@ -163,7 +163,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
 
     // Metadata changes key by key, and leaves the instance disabled.
     let edit = |query: &str| {
-        send_ok(&server, "PUT", &format!("{change}&{}", encoded(query)));
+        send_ok(&server, "PUT", &format!("{change}&{}", encode_query(query)));
         let row = page("")["rows"][0].take();
         assert_eq!(row["enabled"], false);
         row["metadata"].clone()
@@ -189,7 +189,7 @@ fn fully_disabled_service_is_flagged_and_found_ignoring_case() {
     assert_eq!(list("serviceNameParam=query"), json!([]), "as in Nacos");
     assert_eq!(list("hasUnhealthy=true"), json!([]));
 
-    let place = encoded(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
+    let place = encode_query(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
     let path = format!("/v3/console/nacre/instances?serviceName=OrderQuery&{place}&enabled=false");
     send_ok(&server, "PUT", &path);
     for more in ["", "&hasUnhealthy=true"] {
@@ -210,7 +210,7 @@ fn service_whose_weights_are_all_zero_is_unavailable() {
     let server = Server::start();
     let provider = client(&server);
     provider.register(&service("drained"), &instance("10.0.0.1", 80, &[])).expect("register");
-    let address = encoded(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
+    let address = encode_query(r#"instances=[{"ip":"10.0.0.1","port":80}]"#);
     let path = format!("/v3/console/nacre/instances?serviceName=drained&{address}&weight=0");
     send_ok(&server, "PUT", &path);
 

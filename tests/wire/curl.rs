@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::process::Command;
 
 #[derive(Debug)]
-enum Expected {
+enum ExpectedResponse {
     Text(&'static str),
     /// JSON with at least these fields.
     Json(Value),
@@ -16,10 +16,10 @@ enum Expected {
     Rejection(u16, &'static str),
 }
 
-use Expected::{Json, Rejection, Text};
+use ExpectedResponse::{Json, Rejection, Text};
 
 /// An example and its expected response. The examples of one list are run in order.
-type Example = (&'static str, Expected);
+type Example = (&'static str, ExpectedResponse);
 
 type Reply = (u16, String);
 
@@ -58,7 +58,7 @@ fn contains_json(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-fn assert_reply(example: &str, (status, body): &Reply, expected: &Expected) {
+fn assert_reply(example: &str, (status, body): &Reply, expected: &ExpectedResponse) {
     let is_ok = match expected {
         Text(text) => *status == 200 && body == text,
         Json(pattern) => {

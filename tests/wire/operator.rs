@@ -307,7 +307,7 @@ fn trace_shows_config_listeners_and_their_md5() {
 /// The exit code and message for each directory: missing, empty, damaged, and a stopped node's.
 type Outcomes = [(i32, &'static str); 4];
 
-const NEEDS_A_NODE: Outcomes =
+const NODE_REQUIRED_MESSAGE: Outcomes =
     [(2, "not found"), (2, "start it"), (2, "start it"), (2, "start it")];
 
 const fn offline_outcomes(damaged: (i32, &'static str), stopped: (i32, &'static str)) -> Outcomes {
@@ -318,11 +318,11 @@ const CORRUPTION_REPORTED: (i32, &str) = (1, "WRONG");
 
 /// Each command with its input and the expected results.
 const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
-    (&["status"], "", NEEDS_A_NODE),
-    (&["inspect", "services"], "", NEEDS_A_NODE),
-    (&["inspect", "clients"], "", NEEDS_A_NODE),
-    (&["trace", "service", "s"], "", NEEDS_A_NODE),
-    (&["trace", "config", "c"], "", NEEDS_A_NODE),
+    (&["status"], "", NODE_REQUIRED_MESSAGE),
+    (&["inspect", "services"], "", NODE_REQUIRED_MESSAGE),
+    (&["inspect", "clients"], "", NODE_REQUIRED_MESSAGE),
+    (&["trace", "service", "s"], "", NODE_REQUIRED_MESSAGE),
+    (&["trace", "config", "c"], "", NODE_REQUIRED_MESSAGE),
     (&["inspect", "configs"], "", offline_outcomes(CORRUPTION_REPORTED, (0, "kept"))),
     (&["user", "list"], "", offline_outcomes(CORRUPTION_REPORTED, (0, "no users"))),
     (&["user", "add", "u"], "p\n", offline_outcomes(CORRUPTION_REPORTED, (0, "u: added"))),

@@ -88,7 +88,7 @@ pub struct AssessmentInputs<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Presence {
+enum VoterPresence {
     Synced,
     Syncing,
     /// The voter is starting or has shut down, so it has no clients.
@@ -201,19 +201,21 @@ impl Voter<'_> {
             || !matches!(self.inbound, Inbound::Disconnected | Inbound::ShutDown)
     }
 
-    fn presence(&self, voters: &[Voter<'_>]) -> Presence {
+    fn presence(&self, voters: &[Voter<'_>]) -> VoterPresence {
         let mut reports = voters.iter().filter_map(Voter::report);
         match self.inbound {
-            Inbound::Synced => Presence::Synced,
-            _ if self.is_starting() => Presence::Idle,
-            Inbound::Syncing => Presence::Syncing,
-            Inbound::Failing => Presence::Missing,
-            _ if reports.any(|report| report.sources.contains(&self.node)) => Presence::Missing,
-            Inbound::ShutDown => Presence::Idle,
+            Inbound::Synced => VoterPresence::Synced,
+            _ if self.is_starting() => VoterPresence::Idle,
+            Inbound::Syncing => VoterPresence::Syncing,
+            Inbound::Failing => VoterPresence::Missing,
+            _ if reports.any(|report| report.sources.contains(&self.node)) => {
+                VoterPresence::Missing
+            }
+            Inbound::ShutDown => VoterPresence::Idle,
             // An isolated member redirects its clients, so treat it as unresponsive.
-            Inbound::Disconnected if self.reports(ListState::Isolated) => Presence::Lost,
-            Inbound::Disconnected if self.response.is_some() => Presence::Missing,
-            Inbound::Disconnected => Presence::Lost,
+            Inbound::Disconnected if self.reports(ListState::Isolated) => VoterPresence::Lost,
+            Inbound::Disconnected if self.response.is_some() => VoterPresence::Missing,
+            Inbound::Disconnected => VoterPresence::Lost,
         }
     }
 }
@@ -223,7 +225,7 @@ impl AssessmentInputs<'_> {
         self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.node).collect()
     }
 
-    fn any_has_presence(&self, presence: Presence) -> bool {
+    fn any_has_presence(&self, presence: VoterPresence) -> bool {
         self.voters.iter().any(|voter| voter.presence(self.voters) == presence)
     }
 
@@ -253,7 +255,7 @@ impl AssessmentInputs<'_> {
 
     /// Whether this node exchanges instances with a quorum, or with every voter that may have some.
     fn is_connected(&self) -> bool {
-        let is_idle = |voter: &Voter<'_>| voter.presence(self.voters) == Presence::Idle;
+        let is_idle = |voter: &Voter<'_>| voter.presence(self.voters) == VoterPresence::Idle;
         self.is_majority(|voter| voter.is_connected())
             || self.voters.iter().all(|voter| voter.is_connected() || is_idle(voter))
     }
@@ -287,7 +289,9 @@ impl AssessmentInputs<'_> {
             () if !self.is_connected() => ListState::Isolated,
             () if is_incomplete => ListState::Incomplete,
             () if self.is_serving && self.has_stale_store => ListState::Stale,
-            () if is_active && !self.any_has_presence(Presence::Missing) => ListState::Complete,
+            () if is_active && !self.any_has_presence(VoterPresence::Missing) => {
+                ListState::Complete
+            }
             () => ListState::Unknown,
         }
     }
@@ -310,8 +314,8 @@ impl AssessmentInputs<'_> {
             _ if self.is_fragmented() || now_ms < timers.fragmentation.grace_end_ms => {
                 Visibility::Fragmented
             }
-            _ if self.any_has_presence(Presence::Missing)
-                || self.any_has_presence(Presence::Syncing) =>
+            _ if self.any_has_presence(VoterPresence::Missing)
+                || self.any_has_presence(VoterPresence::Syncing) =>
             {
                 Visibility::Incomplete
             }
@@ -345,7 +349,7 @@ impl Assessment {
     pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let has_quorum = inputs.has_quorum();
-        let missing = inputs.nodes(|voter| presence(voter) == Presence::Missing);
+        let missing = inputs.nodes(|voter| presence(voter) == VoterPresence::Missing);
         let complete = inputs.nodes(|voter| voter.reports(ListState::Complete));
         let (links, is_leader) = (inputs.links(), inputs.leader == Some(inputs.node));
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
@@ -369,7 +373,7 @@ impl Assessment {
             |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
         let may_have_quorum = |voter: &Voter<'_>| match voter.response {
             Some(_) => voter.reports(ListState::Complete),
-            None => presence(voter) != Presence::Idle,
+            None => presence(voter) != VoterPresence::Idle,
         };
         let is_unready = inputs.is_serving && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
         let sources = inputs.nodes(is_source);
@@ -410,13 +414,15 @@ impl Timers {
         let since = |last: Option<u64>, holds: bool| holds.then(|| last.unwrap_or(now_ms));
         let absent_since = |voter: &Voter<'_>| {
             let presence = voter.presence(inputs.voters);
-            let is_absent = matches!(presence, Presence::Missing | Presence::Lost);
+            let is_absent = matches!(presence, VoterPresence::Missing | VoterPresence::Lost);
             Some((voter.node, since(self.absent_since_ms.get(&voter.node).copied(), is_absent)?))
         };
-        let is_missing = inputs.any_has_presence(Presence::Missing);
+        let is_missing = inputs.any_has_presence(VoterPresence::Missing);
         // A link that keeps reconnecting must not restart the timer.
-        let is_repairing = self.missing.is_some() && inputs.any_has_presence(Presence::Syncing);
-        let is_resolved = !is_missing && !is_repairing && !inputs.any_has_presence(Presence::Lost);
+        let is_repairing =
+            self.missing.is_some() && inputs.any_has_presence(VoterPresence::Syncing);
+        let is_resolved =
+            !is_missing && !is_repairing && !inputs.any_has_presence(VoterPresence::Lost);
         let absent_since_ms: BTreeMap<_, _> =
             inputs.voters.iter().filter_map(absent_since).collect();
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;

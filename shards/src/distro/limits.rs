@@ -25,10 +25,10 @@ pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 
 /// Extra retention in milliseconds per publication whose client has yet to reconnect. Assumes that
 /// a cluster accepts at least 1,000 reconnecting clients per second.
-pub const RETURN_MS_PER_CLIENT: u64 = 1;
+pub const RECONNECT_MS_PER_CLIENT: u64 = 1;
 
 /// Retention is extended for reconnecting clients only if this many publications are retained.
-pub const RETURNING_MIN: u32 = 100;
+pub const RECONNECTING_PUBLICATIONS_MIN: u32 = 100;
 
 /// Milliseconds after which reconnecting clients no longer extend the retention.
 pub const RETURN_WAIT_MS_MAX: u64 = 900_000;

@@ -553,7 +553,7 @@ impl Peers {
                 self.actions.push_back(PeerAction::Respond { number: *number, response });
             }
             (
-                JobKind::SendRetained { introduction, source, left_ms },
+                JobKind::SendRetained { retained_transfer, source, left_ms },
                 Reply::Slots { items, next },
             ) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
@@ -561,7 +561,8 @@ impl Peers {
                 };
                 let items: Items = items.into_iter().map(wrap).collect();
                 let rest = next.map(|from| (core, Request::Retained { peer: source.0, from }));
-                waits = self.send_page(introduction.feed, &items, rest, &mut job.steps, number);
+                waits =
+                    self.send_page(retained_transfer.feed, &items, rest, &mut job.steps, number);
             }
             (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
                 let slots = self.slots_of(core, slots);
@@ -662,7 +663,9 @@ impl Peers {
                 let response = Differences { has_compared: digests.is_some(), slots: mismatched };
                 self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
-            JobKind::SendRetained { introduction, .. } => self.send_retained(introduction),
+            JobKind::SendRetained { retained_transfer, .. } => {
+                self.send_retained(retained_transfer)
+            }
             JobKind::Repair { feed, slots } => {
                 if self.feed_mut(feed).is_some_and(|feed| !feed.end_repair(now_ms)) {
                     return;

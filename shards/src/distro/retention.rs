@@ -4,7 +4,7 @@
 use super::PurgeScope;
 use super::control::{Expiry, RetentionStage};
 use super::limits::{HANDOVER_MS, IDLE_SWEEP_MS};
-use super::returns::ReturnProgress;
+use super::returns::ReconnectProgress;
 use crate::key::ClientKey;
 use crate::limits::{DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
 use crate::naming::version::Flags;
@@ -48,7 +48,7 @@ pub struct Retained {
     /// The client's SDK re-registers only long after it has reconnected.
     pub is_slow_sdk: bool,
     /// The `elapsed_ms` until which a large number of clients may still be registering again.
-    pub returning_ms: u64,
+    pub reconnect_until_ms: u64,
     /// Time since the client was last in contact.
     pub elapsed_ms: u64,
 }
@@ -72,11 +72,11 @@ pub enum Decision {
 
 /// Decides whether a publication stays listed or expires.
 pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
-    let Retained { cause, is_slow_sdk, returning_ms, elapsed_ms } = retained;
+    let Retained { cause, is_slow_sdk, reconnect_until_ms, elapsed_ms } = retained;
     let for_cause_ms = match cause {
-        Cause::Redirect { grace_ms } => grace_ms.max(returning_ms),
-        Cause::Departure => DISTRO_EXPIRY_MS.max(returning_ms),
-        Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(returning_ms) + DISTRO_EXPIRY_MS,
+        Cause::Redirect { grace_ms } => grace_ms.max(reconnect_until_ms),
+        Cause::Departure => DISTRO_EXPIRY_MS.max(reconnect_until_ms),
+        Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(reconnect_until_ms) + DISTRO_EXPIRY_MS,
         Cause::HeartbeatTimeout { timeout_ms } => timeout_ms,
         Cause::Handover { .. } => HANDOVER_MS,
     };
@@ -98,9 +98,9 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
 }
 
 impl Retained {
-    /// Creates the inputs for an SDK that re-registers promptly, with `returning_ms` of zero.
+    /// Creates the inputs for an SDK that re-registers promptly, with `reconnect_until_ms` of zero.
     pub fn new(cause: Cause, elapsed_ms: u64) -> Self {
-        Self { cause, is_slow_sdk: false, returning_ms: 0, elapsed_ms }
+        Self { cause, is_slow_sdk: false, reconnect_until_ms: 0, elapsed_ms }
     }
 
     pub fn has_expired(self, conditions: Conditions) -> bool {
@@ -117,8 +117,8 @@ pub struct Departure {
     /// True if the [`Cause::SuddenLoss`] rule applies.
     guards_loss: bool,
     /// Progress of the clients that register again; `None` until the publications were counted.
-    returns: Option<ReturnProgress>,
-    returning_ms: u64,
+    returns: Option<ReconnectProgress>,
+    reconnect_until_ms: u64,
     next_count_ms: u64,
     /// The next sweep for HTTP clients; `None` if none is left.
     idle_sweep_ms: Option<u64>,
@@ -130,7 +130,7 @@ impl Departure {
         stage: RetentionStage::All,
         guards_loss: true,
         returns: None,
-        returning_ms: 0,
+        reconnect_until_ms: 0,
         next_count_ms: 0,
         idle_sweep_ms: Some(0),
     };
@@ -142,16 +142,16 @@ impl Departure {
     pub fn relayed(expiry: Expiry) -> Self {
         let (left_ms, elapsed_ms) = (u64::from(expiry.left_ms), u64::from(expiry.elapsed_ms));
         let is_extended = expiry.stage != RetentionStage::SlowRedo && left_ms > DISTRO_EXPIRY_MS;
-        let returning_ms = if is_extended { elapsed_ms + left_ms } else { 0 };
+        let reconnect_until_ms = if is_extended { elapsed_ms + left_ms } else { 0 };
         Self {
             stage: expiry.stage,
             returns: Some(if is_extended {
-                ReturnProgress::UNCOUNTED
+                ReconnectProgress::UNCOUNTED
             } else {
-                ReturnProgress::default()
+                ReconnectProgress::default()
             }),
-            returning_ms,
-            next_count_ms: returning_ms,
+            reconnect_until_ms,
+            next_count_ms: reconnect_until_ms,
             ..Self::NODE
         }
     }
@@ -159,7 +159,7 @@ impl Departure {
     /// Exports the schedule for a starting peer. Older releases read only the remaining times; a
     /// time above one interval signals that clients are still returning.
     pub fn expiry(&self, elapsed_ms: u64) -> Expiry {
-        let is_returning = self.returns.is_some_and(ReturnProgress::may_continue);
+        let is_returning = self.returns.is_some_and(ReconnectProgress::may_continue);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
         let left_ms = |stage| match decide(self.retained(stage, elapsed_ms), Conditions::default())
         {
@@ -176,7 +176,7 @@ impl Departure {
 
     /// Whether many clients have yet to register again.
     pub fn awaits_clients(&self) -> bool {
-        self.returns.is_some_and(ReturnProgress::awaits_many)
+        self.returns.is_some_and(ReconnectProgress::has_many_outstanding)
     }
 
     /// Returns the inputs of [`decide`] that determine when `stage` ends.
@@ -185,7 +185,7 @@ impl Departure {
         Retained {
             cause: if is_guarded { Cause::SuddenLoss } else { Cause::Departure },
             is_slow_sdk: stage == RetentionStage::SlowRedo,
-            returning_ms: self.returning_ms,
+            reconnect_until_ms: self.reconnect_until_ms,
             elapsed_ms,
         }
     }
@@ -207,7 +207,7 @@ impl Departure {
                 .has_expired(conditions);
         match () {
             () if ends(RetentionStage::SlowRedo) => Some(PurgeScope::All),
-            () if ends(RetentionStage::LossGuarded) => Some(PurgeScope::PromptRedo),
+            () if ends(RetentionStage::LossGuarded) => Some(PurgeScope::ExceptSlowRedo),
             () if ends(RetentionStage::All) => Some(PurgeScope::WithinLossLimit),
             () => is_idle_due.then_some(PurgeScope::Idle { idle_ms }),
         }
@@ -226,22 +226,23 @@ impl Departure {
         match (scope, &mut self.returns) {
             (PurgeScope::Moved, None) => {
                 (self.returns, self.next_count_ms) =
-                    (Some(ReturnProgress::new(kept)), DISTRO_EXPIRY_MS);
+                    (Some(ReconnectProgress::new(kept)), DISTRO_EXPIRY_MS);
             }
             (PurgeScope::Moved, Some(returns)) => {
                 let is_extended = returns.record_count(kept, elapsed_ms);
                 if is_extended {
-                    (self.returning_ms, self.next_count_ms) = (next_ms, next_ms);
+                    (self.reconnect_until_ms, self.next_count_ms) = (next_ms, next_ms);
                 }
                 return is_extended;
             }
             (PurgeScope::WithinLossLimit, returns) if guarded > 0 => {
                 // Clients may begin to reconnect only now, so resume tracking their progress.
-                returns.iter_mut().for_each(ReturnProgress::resume);
+                returns.iter_mut().for_each(ReconnectProgress::resume);
                 self.stage = RetentionStage::LossGuarded;
-                self.next_count_ms = DISTRO_EXPIRY_MS.max(self.returning_ms) + DISTRO_EXPIRY_MS;
+                self.next_count_ms =
+                    DISTRO_EXPIRY_MS.max(self.reconnect_until_ms) + DISTRO_EXPIRY_MS;
             }
-            (PurgeScope::WithinLossLimit | PurgeScope::PromptRedo | PurgeScope::All, _) => {
+            (PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo | PurgeScope::All, _) => {
                 self.stage = RetentionStage::SlowRedo
             }
             (PurgeScope::Idle { .. }, _) => {

@@ -3,23 +3,23 @@
 //! A few clients register again within seconds, but hundreds of thousands take minutes, because the
 //! remaining nodes accept only thousands per second.
 
-use super::limits::{RETURN_MS_PER_CLIENT, RETURN_WAIT_MS_MAX, RETURNING_MIN};
+use super::limits::{RECONNECT_MS_PER_CLIENT, RECONNECTING_PUBLICATIONS_MIN, RETURN_WAIT_MS_MAX};
 
 /// Re-registration progress of a departed node's clients, or of this node's before it restarted.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct ReturnProgress {
+pub struct ReconnectProgress {
     /// Number of publications not yet superseded, as of the last count.
     outstanding: u32,
     is_waiting: bool,
 }
 
-impl ReturnProgress {
+impl ReconnectProgress {
     /// Initial state for a wait relayed by another node. Any first count is treated as progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
-    /// Starts from a first count. Waits only if at least [`RETURNING_MIN`] publications remain.
+    /// Starts from a first count. Waits only if at least [`RECONNECTING_PUBLICATIONS_MIN`] publications remain.
     pub fn new(outstanding: u32) -> Self {
-        Self { outstanding, is_waiting: outstanding >= RETURNING_MIN }
+        Self { outstanding, is_waiting: outstanding >= RECONNECTING_PUBLICATIONS_MIN }
     }
 
     /// Restarts the wait from the last count.
@@ -32,16 +32,16 @@ impl ReturnProgress {
         self.is_waiting
     }
 
-    /// Whether the wait continues with at least [`RETURNING_MIN`] publications outstanding.
-    pub fn awaits_many(self) -> bool {
-        self.is_waiting && self.outstanding >= RETURNING_MIN
+    /// Whether the wait continues with at least [`RECONNECTING_PUBLICATIONS_MIN`] publications outstanding.
+    pub fn has_many_outstanding(self) -> bool {
+        self.is_waiting && self.outstanding >= RECONNECTING_PUBLICATIONS_MIN
     }
 
     /// Records the count at the end of an interval. Returns true to wait another interval: a client
     /// returned during this one, or `waited_ms` is too short for the rest to have reconnected.
     pub fn record_count(&mut self, outstanding: u32, waited_ms: u64) -> bool {
         let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
-        let is_early = waited_ms < u64::from(outstanding) * RETURN_MS_PER_CLIENT;
+        let is_early = waited_ms < u64::from(outstanding) * RECONNECT_MS_PER_CLIENT;
         self.is_waiting &=
             outstanding > 0 && waited_ms < RETURN_WAIT_MS_MAX && (has_progress || is_early);
         self.is_waiting
@@ -54,7 +54,7 @@ mod tests {
     use crate::limits::DISTRO_EXPIRY_MS;
 
     /// Returns the expiry time. `outstanding` maps a time to the number of retained publications.
-    fn expiry_s(mut returns: ReturnProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
+    fn expiry_s(mut returns: ReconnectProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
         let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
         let end_ms = times.find(|ms| !returns.record_count(outstanding(*ms as u32 / 1000), *ms));
         assert!(!returns.may_continue());
@@ -63,28 +63,28 @@ mod tests {
 
     #[test]
     fn wait_ends_after_one_interval_unless_many_clients_are_returning() {
-        assert_eq!(expiry_s(ReturnProgress::new(99), |_| 1), 15);
-        assert_eq!(expiry_s(ReturnProgress::new(10_000), |_| 10_000), 15);
-        assert_eq!(expiry_s(ReturnProgress::new(300_000), |_| 0), 15);
+        assert_eq!(expiry_s(ReconnectProgress::new(99), |_| 1), 15);
+        assert_eq!(expiry_s(ReconnectProgress::new(10_000), |_| 10_000), 15);
+        assert_eq!(expiry_s(ReconnectProgress::new(300_000), |_| 0), 15);
     }
 
     #[test]
     fn wait_ends_one_interval_after_the_last_client_returns() {
         let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
-        assert_eq!(expiry_s(ReturnProgress::new(6_003), three_are_dead), 75);
-        assert_eq!(expiry_s(ReturnProgress::UNCOUNTED, three_are_dead), 75);
+        assert_eq!(expiry_s(ReconnectProgress::new(6_003), three_are_dead), 75);
+        assert_eq!(expiry_s(ReconnectProgress::UNCOUNTED, three_are_dead), 75);
         let slowly = |seconds: u32| 120u32.saturating_sub(seconds) + 1;
-        assert_eq!(expiry_s(ReturnProgress::new(121), slowly), 135);
+        assert_eq!(expiry_s(ReconnectProgress::new(121), slowly), 135);
     }
 
     #[test]
     fn wait_without_progress_scales_with_the_client_count() {
-        assert_eq!(expiry_s(ReturnProgress::new(300_000), |_| 300_000), 300);
+        assert_eq!(expiry_s(ReconnectProgress::new(300_000), |_| 300_000), 300);
     }
 
     #[test]
     fn wait_for_returning_clients_is_capped() {
-        let seconds = expiry_s(ReturnProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
+        let seconds = expiry_s(ReconnectProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
         assert_eq!(u64::from(seconds) * 1000, RETURN_WAIT_MS_MAX);
     }
 }

@@ -80,7 +80,7 @@ impl ResourceKind for IdentityState {
                 Ok(())
             }
             IdentityChange::OfferKey { key } => {
-                self.offer_key(key, records);
+                self.store_key_if_absent(key, records);
                 Ok(())
             }
         };
@@ -384,7 +384,7 @@ impl IdentityState {
     }
 
     /// Stores the signing key if there is none yet; concurrent offers of other nodes are ignored.
-    fn offer_key(&mut self, offered: &[u8], records: &mut Vec<Record>) {
+    fn store_key_if_absent(&mut self, offered: &[u8], records: &mut Vec<Record>) {
         if self.working.signing_key.is_some() {
             return;
         }

@@ -23,7 +23,7 @@ use table::{ClaimSelector, LockTable};
 
 /// How long a free lock is reserved for a Nacos waiter. Java's `LockService` polls every 2 s. Part
 /// of the replicated behaviour: changing it needs a new cluster version.
-pub const OFFER_MS: u32 = 5_000;
+pub const WAITER_RESERVATION_MS: u32 = 5_000;
 
 /// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
@@ -224,7 +224,10 @@ impl Transaction<'_> {
             Api::Typed => LockEvent::Granted { session, outcome: self.grant(key, first) },
             Api::Nacos => {
                 let owner = first.owner.clone();
-                self.put(key, Claim { is_offered: true, timeout_ms: OFFER_MS, ..first });
+                self.put(
+                    key,
+                    Claim { is_offered: true, timeout_ms: WAITER_RESERVATION_MS, ..first },
+                );
                 let version = self.locks.header.counter;
                 LockEvent::Offered { session, key: key.clone(), owner, version }
             }

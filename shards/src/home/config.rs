@@ -19,7 +19,7 @@ pub mod watch;
 use crate::budget::usage::Ledger;
 use crate::durable::state::ConfigChange;
 use crate::home::config::poll::Polls;
-use crate::home::config::verify::{Unverified, Verifier};
+use crate::home::config::verify::{UnverifiedRecord, Verifier};
 use crate::home::context::Context;
 use crate::home::fuzzy::Configs;
 use crate::home::push::Subscriptions;
@@ -81,7 +81,7 @@ impl ConfigListeners {
         let (index, is_verified) =
             self.listeners.register(conn, connection, key, client, is_verified);
         if !is_verified {
-            self.verify_later(cx, Unverified::Listener(index), [key.clone()]);
+            self.verify_later(cx, UnverifiedRecord::Listener(index), [key.clone()]);
         }
         is_verified
     }

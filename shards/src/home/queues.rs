@@ -2,7 +2,7 @@
 //!
 //! Every request reserves capacity for its response, so requests are limited per pair of cores.
 //!
-//! * Mandatory requests (disconnects, `Uninterested`) are queued without a limit. There is at most
+//! * Mandatory requests (disconnects, `NoSubscribers`) are queued without a limit. There is at most
 //!   one per publication, subscription or other client resource.
 //! * Optional requests wait behind them, and are rejected beyond their share. So when many clients
 //!   disconnect at once, the calls of others are delayed, not rejected.
@@ -31,7 +31,7 @@ pub struct CoreQueues {
     /// For each queue, how many of the waiting requests are optional.
     optional: Vec<u32>,
     /// Enables [`crate::settings::PlantedBug::WaitingIsOvertaken`].
-    overtakes: bool,
+    has_reordering_bug: bool,
 }
 
 #[derive(Debug)]
@@ -50,13 +50,13 @@ impl CoreQueues {
             waiting: (0..cores).map(|_| VecDeque::new()).collect(),
             queued: 0,
             optional: vec![0; cores],
-            overtakes: false,
+            has_reordering_bug: false,
         }
     }
 
     /// Plants [`crate::settings::PlantedBug::WaitingIsOvertaken`].
-    pub fn with_overtaking(self, overtakes: bool) -> Self {
-        Self { overtakes, ..self }
+    pub fn with_overtaking(self, has_reordering_bug: bool) -> Self {
+        Self { has_reordering_bug, ..self }
     }
 
     /// Returns true if an optional request to `to` can be sent or queued now. The queue holds at
@@ -78,7 +78,10 @@ impl CoreQueues {
     pub fn send(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         let is_ready = |queues: &Self| queues.waiting[at].is_empty() && queues.can_send(at, true);
-        if to.0 == self.core || is_ready(self) || (self.overtakes && self.can_send(at, false)) {
+        if to.0 == self.core
+            || is_ready(self)
+            || (self.has_reordering_bug && self.can_send(at, false))
+        {
             return self.send_now(to, core_request, turn);
         }
         self.optional[at] += 1;

@@ -36,7 +36,7 @@ impl Connections {
     ) -> InspectionReply {
         // Comparing the id's `id_ms` prefix first avoids formatting every connection's id.
         let id_ms = |id: &str| id.split('_').next().and_then(|ms| ms.parse::<u64>().ok());
-        let (id_ms, visits) = match id {
+        let (id_ms, visit_count) = match id {
             Some(id) => match id_ms(id) {
                 Some(id_ms) => (Some(id_ms), CLIENT_SEARCH_MAX),
                 None => return InspectionReply::Connections { rows: Vec::new(), next: None },
@@ -44,7 +44,7 @@ impl Connections {
             None => (None, INSPECTION_VISITS_MAX),
         };
         let end = self.table().slots();
-        let last = from.saturating_add(visits as u32).min(end);
+        let last = from.saturating_add(visit_count as u32).min(end);
         let (mut rows, mut slot) = (Vec::new(), from);
         while slot < last && rows.len() < INSPECTION_ROWS_MAX {
             let connection = self.at(slot).filter(|connection| {
@@ -249,10 +249,11 @@ impl OwnerState {
         mut at: Cursor,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let mut visits = if address.is_some() { CLIENT_SEARCH_MAX } else { INSPECTION_VISITS_MAX };
+        let mut visit_count =
+            if address.is_some() { CLIENT_SEARCH_MAX } else { INSPECTION_VISITS_MAX };
         let heartbeats = self.heartbeats();
         while at.part == 0 {
-            if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
+            if rows.len() >= INSPECTION_ROWS_MAX || visit_count == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
             if at.slot >= heartbeats.end() {
@@ -260,15 +261,15 @@ impl OwnerState {
                 break;
             }
             rows.extend(self.heartbeat_address_row(clock, heartbeats, address, at.slot));
-            (at.slot, visits) = (at.slot + 1, visits - 1);
+            (at.slot, visit_count) = (at.slot + 1, visit_count - 1);
         }
         let pollers = self.pollers();
         while at.slot < pollers.end() {
-            if rows.len() >= INSPECTION_ROWS_MAX || visits == 0 {
+            if rows.len() >= INSPECTION_ROWS_MAX || visit_count == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
             rows.extend(self.poller_address_row(clock, address, at.slot));
-            (at.slot, visits) = (at.slot + 1, visits - 1);
+            (at.slot, visit_count) = (at.slot + 1, visit_count - 1);
         }
         InspectionReply::Addresses { rows, next: None }
     }
@@ -386,7 +387,7 @@ pub(crate) fn subscribers(
     rows_max: usize,
 ) -> InspectionReply {
     let mut page =
-        RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visits: 0 };
+        RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visit_count: 0 };
     if at.part == 0 {
         let range = home.subscriptions.subscribed_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
@@ -406,7 +407,7 @@ pub(crate) fn subscribers(
 struct RowPage {
     rows: Vec<SubscriberRow>,
     rows_max: usize,
-    visits: usize,
+    visit_count: usize,
 }
 
 impl RowPage {
@@ -420,10 +421,10 @@ impl RowPage {
     ) -> bool {
         at.slot = at.slot.max(first);
         while at.slot < end {
-            if self.visits >= INSPECTION_VISITS_MAX || self.rows.len() >= self.rows_max {
+            if self.visit_count >= INSPECTION_VISITS_MAX || self.rows.len() >= self.rows_max {
                 return false;
             }
-            self.visits += 1;
+            self.visit_count += 1;
             let list = list_of(at.slot).unwrap_or_default();
             let skipped = at.skip.min((list.len() as u32).saturating_sub(at.offset));
             (at.skip, at.offset) = (at.skip - skipped, at.offset + skipped);
@@ -447,34 +448,34 @@ pub(crate) fn count(
     filter: &ServiceFilter,
     mut at: Cursor,
 ) -> InspectionReply {
-    let (mut count, mut visits) = (0, INSPECTION_VISITS_MAX);
+    let (mut count, mut visit_count) = (0, INSPECTION_VISITS_MAX);
     if at.part == 0 {
         let range = home.subscriptions.subscribed_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
-        if !sum_lengths(&mut count, &mut visits, &mut at, range, lists) {
+        if !sum_lengths(&mut count, &mut visit_count, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }
         at.next_part();
     }
     let range = owner.polled_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
-    let done = sum_lengths(&mut count, &mut visits, &mut at, range, lists);
+    let done = sum_lengths(&mut count, &mut visit_count, &mut at, range, lists);
     InspectionReply::Count { count, next: (!done).then_some(at) }
 }
 
 fn sum_lengths<'a>(
     count: &mut u64,
-    visits: &mut usize,
+    visit_count: &mut usize,
     at: &mut Cursor,
     (first, end): (u32, u32),
     list_of: impl Fn(u32) -> Option<&'a [u32]>,
 ) -> bool {
     at.slot = at.slot.max(first);
     while at.slot < end {
-        if *visits == 0 {
+        if *visit_count == 0 {
             return false;
         }
-        *visits -= 1;
+        *visit_count -= 1;
         *count += list_of(at.slot).map_or(0, |list| list.len() as u64);
         at.slot += 1;
     }

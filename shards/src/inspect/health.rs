@@ -76,7 +76,7 @@ impl OwnerState {
         key: &ServiceKey,
         address: &InstanceAddr,
     ) -> HealthSource {
-        if self.is_checked_elsewhere(&address.ip, address.port) {
+        if self.is_checked_by_peer(&address.ip, address.port) {
             return HealthSource::Remote;
         }
         match self.checks().state(key, &address.ip, address.port) {

@@ -395,7 +395,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
         let query = Inspection::CountSubscribers { filter: filter.clone(), at: Cursor::default() };
         let reply = inspect(&mut shard, now, query);
         assert_eq!(reply, InspectionReply::Count { count: expected.into(), next: None });
-        let at = Cursor::skipping(300);
+        let at = Cursor::after_rows(300);
         let InspectionReply::SubscriberRows { rows, .. } =
             inspect(&mut shard, now, Inspection::SubscriberRows { filter, at, rows: 5 })
         else {

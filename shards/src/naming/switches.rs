@@ -213,7 +213,7 @@ impl Switches {
             "distroServerExpiredMillis" => {
                 self.distro_server_expired_ms = parse_integer(value, i64::MIN, "")?;
             }
-            _ => return Err(SwitchError::UnknownEntry(truncated(entry))),
+            _ => return Err(SwitchError::UnknownEntry(truncate_text(entry))),
         }
         Ok(())
     }
@@ -257,7 +257,7 @@ impl Switches {
     }
 }
 
-fn truncated(text: &str) -> String {
+fn truncate_text(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
@@ -266,7 +266,7 @@ fn invalid_value(reason: impl Into<String>) -> SwitchError {
 }
 
 fn not_a_number(value: &str) -> SwitchError {
-    SwitchError::NotANumber(truncated(value))
+    SwitchError::NotANumber(truncate_text(value))
 }
 
 fn parse_integer(value: &str, min: i64, too_small: &str) -> Result<i64, SwitchError> {
@@ -286,7 +286,9 @@ fn parse_limited_urls(value: &str) -> Result<LimitedUrls, SwitchError> {
         match code.trim().parse::<u16>() {
             Ok(200) => return Err(invalid_value("illegal normal status code: 200")),
             Ok(code @ 100..1_000) => urls.push((url.into(), code)),
-            _ => return Err(invalid_value(format!("illegal status code: {}", truncated(code)))),
+            _ => {
+                return Err(invalid_value(format!("illegal status code: {}", truncate_text(code))));
+            }
         }
     }
     Ok(urls.into())

@@ -345,14 +345,14 @@ fn frame_bytes(
     cache_ms: u64,
     revision: u64,
 ) -> usize {
-    const FIXED: usize = concat!(
+    const FIXED_JSON_BYTES: usize = concat!(
         r#"{"name":"","groupName":"","cacheMillis":,"hosts":[],"lastRefTime":,"checksum":"","#,
         r#""allIps":false,"reachProtectionThreshold":false,"valid":true}"#
     )
     .len();
     let digits = |number| Digits::new(number).as_str().len();
     let clusters = clusters.map_or(0, |clusters| r#","clusters":"""#.len() + clusters.len());
-    FIXED
+    FIXED_JSON_BYTES
         + service.service().len()
         + service.group().len()
         + clusters

@@ -53,7 +53,7 @@ pub struct Directory {
 #[derive(Debug)]
 struct PendingChange {
     change: NameChange,
-    homes: CoreSet,
+    home_cores: CoreSet,
 }
 
 /// A pattern, its watchers, and the names that were reported to them.
@@ -67,7 +67,7 @@ struct PatternState {
     linked: BTreeSet<ServiceKey>,
     watchers: HashSet<ConnKey, RandomState>,
     /// Number of watchers per home core.
-    homes: Vec<usize>,
+    home_cores: Vec<usize>,
     /// Tick time at which the last watcher left.
     idle_since_ms: u64,
 }
@@ -174,7 +174,7 @@ impl Directory {
             }
         }
         if has_changed {
-            self.announce(service, change, &matching);
+            self.notify_watchers(service, change, &matching);
         }
     }
 
@@ -289,14 +289,15 @@ impl Directory {
     }
 
     /// Queues the change for every home core that has a watcher of any of these patterns.
-    fn announce(&mut self, service: ServiceKey, change: NameChange, patterns: &[usize]) {
+    fn notify_watchers(&mut self, service: ServiceKey, change: NameChange, patterns: &[usize]) {
         for home in 0..self.queues.len() {
-            if !patterns.iter().any(|at| self.patterns[*at].homes[home] > 0) {
+            if !patterns.iter().any(|at| self.patterns[*at].home_cores[home] > 0) {
                 continue;
             }
             let pending = self.changes.entry(service.clone());
-            let pending = pending.or_insert(PendingChange { change, homes: CoreSet::default() });
-            if pending.homes.insert(Core(home as u16)) {
+            let pending =
+                pending.or_insert(PendingChange { change, home_cores: CoreSet::default() });
+            if pending.home_cores.insert(Core(home as u16)) {
                 self.queues[home].push_back(service.clone());
             }
         }
@@ -314,7 +315,7 @@ impl Directory {
         };
         let watched = &mut self.patterns[at];
         if watched.watchers.insert(waiter.conn) {
-            watched.homes[usize::from(from.0)] += 1;
+            watched.home_cores[usize::from(from.0)] += 1;
         }
         let full = watched.matched.len().max(watched.linked.len()) >= self.matches_max;
         let body = if full {
@@ -350,7 +351,7 @@ impl Directory {
             pattern,
             matched,
             watchers: HashSet::with_hasher(self.changes.hasher().clone()),
-            homes: vec![0; self.queues.len()],
+            home_cores: vec![0; self.queues.len()],
             idle_since_ms: now.tick_ms,
         });
         Some(self.patterns.len() - 1)
@@ -361,7 +362,7 @@ impl Directory {
         let watched = self.patterns.iter_mut().find(|watched| *watched.text == *pattern);
         let Some(watched) = watched else { return };
         if watched.watchers.remove(&conn) {
-            watched.homes[usize::from(conn.home.0.0)] -= 1;
+            watched.home_cores[usize::from(conn.home.0.0)] -= 1;
             watched.idle_since_ms = now.tick_ms;
         }
     }
@@ -383,8 +384,8 @@ impl Directory {
                 let Some(service) = queue.pop_front() else { break };
                 let Some(pending) = self.changes.get_mut(&service) else { continue };
                 let change = pending.change;
-                pending.homes.remove(core);
-                if pending.homes.is_empty() {
+                pending.home_cores.remove(core);
+                if pending.home_cores.is_empty() {
                     self.changes.remove(&service);
                 }
                 credit[home] -= 1;

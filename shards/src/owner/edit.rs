@@ -9,7 +9,7 @@ use crate::message::checked_call::InstanceAddr;
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::host::{Edit, Host};
 use crate::naming::replicated::{Checker, pairs_json};
-use crate::owner::settings::approved;
+use crate::owner::settings::approved_result;
 use crate::owner::table::ServiceTable;
 use nacre_proto::code::Code;
 use std::collections::HashSet;
@@ -115,7 +115,7 @@ pub(super) fn api_set_health(
         revision: instance.revision,
     };
     let list = HealthChange::encode_list(std::iter::once(change));
-    Ok(approved(NamingChange::SetHealth { changes: HealthChanges::new(&list) }))
+    Ok(approved_result(NamingChange::SetHealth { changes: HealthChanges::new(&list) }))
 }
 
 fn edit_command(
@@ -138,7 +138,7 @@ fn edit_command(
         revision: 0,
     }));
     let addresses = InstanceRefs::new(&addresses);
-    approved(NamingChange::Edit {
+    approved_result(NamingChange::Edit {
         service: ServiceRef::from_key(key),
         edit: draft,
         instances: addresses,

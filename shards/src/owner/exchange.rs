@@ -32,7 +32,7 @@ pub struct Exchange {
     is_comparison_due: bool,
 
     /// The largest observed offset between any node's Unix time and this node's monotonic time.
-    lead_ms: u64,
+    clock_offset_ms: u64,
 }
 
 impl Exchange {
@@ -49,7 +49,7 @@ impl Exchange {
             compare_at_ms: 0,
             is_comparison_due: true,
 
-            lead_ms: 0,
+            clock_offset_ms: 0,
         }
     }
 
@@ -108,11 +108,11 @@ impl Exchange {
     /// Sends the peers a tombstone for all registrations of an address up to `end`.
     pub fn send_tombstone(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
         // If the tombstone is dropped, peers retain the instance as if its client might have moved.
-        self.send_first(service, item::ended(service, ip, port, end));
+        self.send_with_priority(service, item::ended(service, ip, port, end));
     }
 
     /// Sends an item ahead of the queued changes, unless too many are queued.
-    pub fn send_first(&mut self, service: &ServiceKey, item: Vec<u8>) {
+    pub fn send_with_priority(&mut self, service: &ServiceKey, item: Vec<u8>) {
         if self.encoded.len() < DISTRO_CHANGES_MAX {
             self.encoded.push_back((service.slot() as u16, item.into()));
         }
@@ -131,12 +131,12 @@ impl Exchange {
 
     /// The time of the most advanced clock that this node has seen.
     pub fn clock_ms(&self, now: Now) -> u64 {
-        now.unix_ms.max(now.tick_ms + self.lead_ms)
+        now.unix_ms.max(now.tick_ms + self.clock_offset_ms)
     }
 
     /// Records a timestamp that another node has used.
     pub fn observe_clock(&mut self, now: Now, unix_ms: u64) {
-        self.lead_ms = self.lead_ms.max(unix_ms.saturating_sub(now.tick_ms));
+        self.clock_offset_ms = self.clock_offset_ms.max(unix_ms.saturating_sub(now.tick_ms));
     }
 
     /// Includes the digests in the next reply.

@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 const CORES: u16 = 3;
-const MAP: CoreMap = CoreMap { cores: CORES };
+const CORE_MAP: CoreMap = CoreMap { cores: CORES };
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -23,7 +23,7 @@ enum Step {
     Publish(u16, u32, usize, Vec<i64>),
     Withdraw(u16, u32, usize),
     Subscribe(u16, usize),
-    Uninterested(u16, usize),
+    NoSubscribers(u16, usize),
     Query(usize),
     Wait(u64),
     /// Drains the owner's output, with this many messages of send credit per core.
@@ -42,7 +42,7 @@ fn arb_steps() -> impl Strategy<Value = Vec<Step>> {
         3 => (home.clone(), service.clone())
             .prop_map(|(home, service)| Step::Subscribe(home, service)),
         2 => (home, service.clone())
-            .prop_map(|(home, service)| Step::Uninterested(home, service)),
+            .prop_map(|(home, service)| Step::NoSubscribers(home, service)),
         1 => service.prop_map(Step::Query),
         1 => prop_oneof![Just(0), Just(5), Just(61_000), Just(400_000)].prop_map(Step::Wait),
         4 => (0usize..3, 0usize..3, 0usize..3).prop_map(|(a, b, c)| Step::Drain([a, b, c])),
@@ -76,10 +76,10 @@ fn view_ports(view: &View) -> Vec<i64> {
 
 impl Harness {
     fn new() -> Self {
-        let owned = |key: &ServiceKey| MAP.owner(key).0 == Core(0);
+        let owned = |key: &ServiceKey| CORE_MAP.owner(key).0 == Core(0);
         let names = (0..).map(|name| ServiceKey::from_valid("public", "G", &format!("s{name}")));
         Self {
-            state: OwnerState::new(Core(0), MAP, 3, NamingSettings::default()),
+            state: OwnerState::new(Core(0), CORE_MAP, 3, NamingSettings::default()),
             now: Now { tick_ms: 0, unix_ms: 1_000_000 },
             keys: names.filter(owned).take(4).collect(),
             published: vec![vec![]; 4],
@@ -141,9 +141,9 @@ impl Harness {
                 self.published[service].retain(|(other, _)| *other != conn);
             }
             Step::Subscribe(home, service) => self.subscribe(home, service),
-            Step::Uninterested(home, service) => {
+            Step::NoSubscribers(home, service) => {
                 let key = self.keys[service].clone();
-                self.request(home, CoreRequest::Uninterested { service: key });
+                self.request(home, CoreRequest::NoSubscribers { service: key });
                 self.sent.remove(&(home, service));
             }
             Step::Query(service) => self.query(service),
@@ -260,7 +260,7 @@ impl Harness {
                 self.step(Step::Withdraw(conn.home.0.0, conn.slot, service));
             }
             for home in 0..CORES {
-                self.step(Step::Uninterested(home, service));
+                self.step(Step::NoSubscribers(home, service));
             }
         }
         self.step(Step::Wait(100_000));

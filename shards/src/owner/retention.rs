@@ -6,7 +6,7 @@
 //! list: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
-use crate::distro::limits::{HANDOVER_MS, RETURN_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
+use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
 use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
@@ -221,9 +221,9 @@ impl Retention {
         let run_time_ms = cx.run_time_ms();
         self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
         let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
-        let returning_ms = match cx.env.reachability.awaits_clients {
+        let reconnect_until_ms = match cx.env.reachability.awaits_clients {
             true => RETURN_WAIT_MS_MAX,
-            false => (moving * RETURN_MS_PER_CLIENT).min(RETURN_WAIT_MS_MAX),
+            false => (moving * RECONNECT_MS_PER_CLIENT).min(RETURN_WAIT_MS_MAX),
         };
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
@@ -241,7 +241,7 @@ impl Retention {
             let retained = Retained {
                 cause,
                 is_slow_sdk: is_slow_sdk(client, version),
-                returning_ms,
+                reconnect_until_ms,
                 elapsed_ms: run_time_ms.saturating_sub(since_ms),
             };
             match decide(retained, cx.env.reachability.conditions) {
@@ -273,7 +273,10 @@ impl Retention {
         if let Some((origin, (version, publication))) =
             origin.zip(service.publishers.get_with_version(client))
         {
-            distro.send_first(&service.key, item::put(&service.key, origin, version, publication));
+            distro.send_with_priority(
+                &service.key,
+                item::put(&service.key, origin, version, publication),
+            );
         }
     }
 
@@ -308,7 +311,7 @@ impl Retention {
         if self.release(cx, key, ip, port)
             && let Some(distro) = cx.services.exchange_mut()
         {
-            distro.send_first(key, item::released(key, ip, port));
+            distro.send_with_priority(key, item::released(key, ip, port));
         }
     }
 
@@ -399,7 +402,7 @@ impl Retention {
                     PurgeScope::Idle { idle_ms } => {
                         self.has_timed_out(cx.env, client, publication, idle_ms)
                     }
-                    PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
+                    PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo => {
                         !is_slow_sdk(client, version)
                     }
                     PurgeScope::Slots(slots) => slots.contains(service.key.slot() as u16),

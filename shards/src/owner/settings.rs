@@ -20,7 +20,7 @@ use nacre_proto::code::Code;
 type Outcome = Result<CallResult, CallError>;
 
 /// The result for a change that must be committed to the Raft log.
-pub(super) fn approved(change: NamingChange<'_>) -> CallResult {
+pub(super) fn approved_result(change: NamingChange<'_>) -> CallResult {
     let command = Command::Naming(change).encode();
     CallResult::Approved(Approved { purpose: Purpose::Http, command })
 }
@@ -55,7 +55,7 @@ pub(super) fn api_create(
         return Err(CallError::new(ErrorKind::Invalid, Code::ServiceAlreadyExist, text));
     }
     let explicit = explicit_revision(services, key);
-    Ok(approved(NamingChange::Create {
+    Ok(approved_result(NamingChange::Create {
         service: ServiceRef::from_key(key),
         seen: explicit.unwrap_or(0),
         ephemeral: !persistent,
@@ -82,9 +82,12 @@ pub(super) fn api_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey
         return Err(CallError::new(ErrorKind::Invalid, Code::ServiceDeleteFailure, text));
     }
     if let Some(seen) = explicit_revision(services, key) {
-        return Ok(approved(NamingChange::Remove { service: ServiceRef::from_key(key), seen }));
+        return Ok(approved_result(NamingChange::Remove {
+            service: ServiceRef::from_key(key),
+            seen,
+        }));
     }
-    services.unlist(now, id);
+    services.remove_from_lists(now, id);
     Ok(CallResult::Done)
 }
 

@@ -32,7 +32,7 @@ use crate::owner::events::EventRecorder;
 use crate::owner::exchange::Exchange;
 use crate::owner::list_readers::ListReaders;
 use crate::owner::listing::Listing;
-use crate::owner::unsaved::Unsaved;
+use crate::owner::unsaved::UnsavedPublications;
 use crate::time::Now;
 use std::collections::VecDeque;
 use std::ops::{Deref, Range};
@@ -54,7 +54,7 @@ pub struct ServiceTable {
     ledger: Ledger,
     /// The changes to replicate to other nodes. `None` on a standalone node.
     distro: Option<Exchange>,
-    unsaved: Unsaved,
+    unsaved: UnsavedPublications,
     events: EventRecorder,
     /// The identity epoch of the current pass of [`Self::announce_scopes`], and the slots left.
     scope_pass: (u64, Range<u32>),
@@ -77,7 +77,7 @@ struct ChangeQueues {
     /// The number of entries in `dirty`.
     dirty_count: usize,
     /// Services whose polling clients have not been sent the latest state. No duplicates.
-    polled: VecDeque<ServiceId>,
+    polled_services: VecDeque<ServiceId>,
     /// The highest revision given to a change.
     revision: u64,
     /// Exclusive lower bound for new revisions.
@@ -96,11 +96,11 @@ impl ChangeQueues {
         if service.has_copy || exports::needs_copy(&self.sharing, service) {
             self.exports.queue(&service.key);
         }
-        self.revise(now, id, service);
+        self.bump_revision(now, id, service);
     }
 
     /// Bumps a service's revision and queues it for interested home cores and polling clients.
-    fn revise(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+    fn bump_revision(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.advance(service.key.namespace());
@@ -111,7 +111,7 @@ impl ChangeQueues {
             }
         }
         if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
-            self.polled.push_back(id);
+            self.polled_services.push_back(id);
         }
     }
 }
@@ -123,7 +123,7 @@ impl ServiceTable {
             changes: ChangeQueues {
                 dirty: vec![VecDeque::new(); usize::from(env.map.cores)],
                 dirty_count: 0,
-                polled: VecDeque::new(),
+                polled_services: VecDeque::new(),
                 revision: 0,
                 floor: 0,
                 namespaces: Arc::default(),
@@ -137,7 +137,7 @@ impl ServiceTable {
             persistent_instances: 0,
             ledger: Ledger::default(),
             distro: None,
-            unsaved: Unsaved::default(),
+            unsaved: UnsavedPublications::default(),
             events: EventRecorder::new(env.core, env.hasher.clone()),
             scope_pass: (0, 0..0),
         }
@@ -242,7 +242,7 @@ impl ServiceTable {
         let left_ms = now.unix_ms.max(self.changes.floor).saturating_sub(age_ms.into());
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
             // The publishers are the same, so the cleanup of an empty service is not postponed.
-            self.changes.revise(now, id, service);
+            self.changes.bump_revision(now, id, service);
         }
     }
 
@@ -258,7 +258,7 @@ impl ServiceTable {
             if let Some(id) = found.and_then(|it| self.services.find(&it.key))
                 && let Some(service) = self.services.get(id)
             {
-                self.changes.revise(now, id, service);
+                self.changes.bump_revision(now, id, service);
             }
         }
     }
@@ -484,7 +484,7 @@ impl ServiceTable {
     }
 
     /// Removes an empty service from the lists.
-    pub fn unlist(&mut self, now: Now, id: ServiceId) {
+    pub fn remove_from_lists(&mut self, now: Now, id: ServiceId) {
         let service = self.services.get(id).expect("indexed services exist");
         service.listed = false;
         service.persistent = false;
@@ -494,11 +494,11 @@ impl ServiceTable {
 
     /// The next service whose polling clients must be notified.
     pub fn next_polled(&mut self) -> Option<ServiceId> {
-        self.changes.polled.pop_front()
+        self.changes.polled_services.pop_front()
     }
 
     pub fn has_polled(&self) -> bool {
-        !self.changes.polled.is_empty()
+        !self.changes.polled_services.is_empty()
     }
 
     /// Encodes the changes for other nodes. `None` on a standalone node.

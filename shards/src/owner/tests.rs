@@ -11,10 +11,10 @@ use nacre_proto::naming::Instance;
 use serde_json::Value;
 
 pub const CORES: u16 = 3;
-const MAP: CoreMap = CoreMap { cores: CORES };
+const CORE_MAP: CoreMap = CoreMap { cores: CORES };
 
 fn state() -> OwnerState {
-    OwnerState::new(Core(0), MAP, 7, NamingSettings::default())
+    OwnerState::new(Core(0), CORE_MAP, 7, NamingSettings::default())
 }
 
 fn at(tick_ms: u64) -> Now {
@@ -24,7 +24,7 @@ fn at(tick_ms: u64) -> Now {
 fn core0_service(number: usize) -> ServiceKey {
     let names =
         (0..).map(|salt| ServiceKey::from_valid("public", "G", &format!("s{number:05}-{salt}")));
-    names.into_iter().find(|key| MAP.owner(key).0 == Core(0)).unwrap()
+    names.into_iter().find(|key| CORE_MAP.owner(key).0 == Core(0)).unwrap()
 }
 
 fn conn(home: u16, slot: u32) -> ConnKey {
@@ -118,7 +118,7 @@ fn drain(
                 changes.push((to.0.0, service.service().to_owned(), view));
             }
             Effect::CoreRequest { to, core_request } => {
-                assert_eq!(to, MAP.directory("public"));
+                assert_eq!(to, CORE_MAP.directory("public"));
                 requests.push(core_request);
             }
             other => panic!("{other:?}"),
@@ -197,7 +197,7 @@ fn response_type_matches_request() {
     assert_eq!(state.handle(at(2), Core(1), withdraw(no_reply, &key)), CoreReply::Confirmed);
     let core_request = publish(no_reply, &key, single_instance(&key, "1"));
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
-    let core_request = CoreRequest::Uninterested { service: key };
+    let core_request = CoreRequest::NoSubscribers { service: key };
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
 }
 
@@ -268,7 +268,7 @@ fn a_change_goes_once_to_each_interested_core() {
     state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "2")));
     assert!(!state.pending(), "no change, no bytes");
 
-    state.handle(at(4), Core(1), CoreRequest::Uninterested { service: key.clone() });
+    state.handle(at(4), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
     state.handle(at(4), Core(1), withdraw(waiter(1, 2), &key));
     let (changes, _) = drain(&mut state, at(4), &mut full_credit());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [2]);
@@ -363,7 +363,7 @@ fn resubscribed_core_gets_changes() {
     let key = core0_service(1);
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
     state.handle(at(2), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "a")));
-    state.handle(at(2), Core(1), CoreRequest::Uninterested { service: key.clone() });
+    state.handle(at(2), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
     state.handle(at(2), Core(1), subscribe(waiter(1, 1), &key));
     state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "b")));
     let (changes, _) = drain(&mut state, at(3), &mut full_credit());
@@ -477,7 +477,7 @@ fn unused_services_leave_no_state() {
         let key = core0_service(number);
         query(&mut state, at(1), &key);
         state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
-        state.handle(at(1), Core(1), CoreRequest::Uninterested { service: key.clone() });
+        state.handle(at(1), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
         state.handle(at(1), Core(1), withdraw(waiter(1, 1), &key));
     }
     assert_eq!(state.counts(), ServiceCounts::default());

@@ -17,13 +17,13 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Publications that changed since they were last saved, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Unsaved {
+pub(super) struct UnsavedPublications {
     /// `None` before the first snapshot and after an overflow: the next save must be a snapshot.
     changes: Option<VecDeque<(ServiceKey, ClientKey)>>,
     limit: usize,
 }
 
-impl Unsaved {
+impl UnsavedPublications {
     /// Restarts recording at the beginning of a snapshot of this many publications.
     pub(super) fn restart(&mut self, publications: usize) {
         self.changes = Some(VecDeque::new());

@@ -346,7 +346,7 @@ pub fn rejection_body(error: &GrpcRejection, kind: Kind) -> Body {
 }
 
 fn typed_failure(kind: Kind, result_code: i32, error_code: i32, message: &str) -> Body {
-    failure(kind.response_kind(), kind.failure_members(), result_code, error_code, message)
+    failure(kind.response_kind(), kind.failure_json_fields(), result_code, error_code, message)
 }
 
 fn failure(

@@ -16,7 +16,7 @@ impl World {
             return;
         }
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
-        self.clock.at(self.clock.now_ms + pause_ms, Event::Act(client));
+        self.clock.at(self.clock.now_ms + pause_ms, Event::ClientStep(client));
         match &self.clients[client] {
             None => self.connect(client),
             Some(online) if online.frozen => {}
@@ -43,22 +43,22 @@ impl World {
         let (conn, core) = (online.conn, online.core);
         match action {
             Action::Call(_) => {}
-            Action::Reading(reads) => {
+            Action::SetReading(reads) => {
                 online.is_reading = reads;
                 if reads {
-                    self.clock.at(self.clock.now_ms, Event::Thaw(client, conn));
+                    self.clock.at(self.clock.now_ms, Event::ResumeClient(client, conn));
                 }
             }
             Action::Freeze(ms) => {
                 online.frozen = true;
-                self.clock.at(self.clock.now_ms + ms, Event::Thaw(client, conn));
+                self.clock.at(self.clock.now_ms + ms, Event::ResumeClient(client, conn));
             }
             Action::Leave { is_graceful: politely } => {
                 let input = Input::Disconnected { conn };
                 if politely {
                     self.send_to_server(client, input);
                 } else {
-                    self.clock.at(self.clock.now_ms, Event::Arrive(core, input));
+                    self.clock.at(self.clock.now_ms, Event::MessageArrival(core, input));
                 }
                 self.clients[client] = None;
             }
@@ -72,7 +72,8 @@ impl World {
         let conn = self.servers[usize::from(core.0)].accept(client);
         self.log(|_| format!("client {client} connects as {conn:?}"));
         self.clients[client] = Some(Session::new(conn, core, self.clock.now_ms));
-        self.clock.at(self.clock.now_ms, Event::Arrive(core, Input::Connected { conn, id_ms }));
+        self.clock
+            .at(self.clock.now_ms, Event::MessageArrival(core, Input::Connected { conn, id_ms }));
     }
 
     pub(super) fn set_up(&mut self, client: usize) {
@@ -121,7 +122,7 @@ impl World {
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
         let Some(online) = &mut self.clients[client] else { return };
         online.to_server_ms = online.to_server_ms.max(arrives_ms);
-        self.clock.at(online.to_server_ms, Event::Arrive(online.core, input));
+        self.clock.at(online.to_server_ms, Event::MessageArrival(online.core, input));
     }
 
     pub(super) fn send_to_client(&mut self, conn: ConnKey, wire: ServerMessage) {
@@ -161,7 +162,7 @@ impl World {
         let Some(online) = &self.clients[client] else { return };
         let (conn, core) = (online.conn, online.core);
         let input = Input::Congested { conn, congested };
-        self.clock.at(self.clock.now_ms, Event::Arrive(core, input));
+        self.clock.at(self.clock.now_ms, Event::MessageArrival(core, input));
     }
 
     pub(super) fn read_backlog(&mut self, client: usize) -> Result<(), String> {
@@ -227,7 +228,7 @@ impl World {
     fn send_later(&mut self, client: usize, conn: ConnKey, more: Vec<Op>) {
         for op in more {
             let at_ms = self.clock.now_ms + self.random.between(1, 20);
-            self.clock.at(at_ms, Event::Perform(client, conn, Action::Call(op)));
+            self.clock.at(at_ms, Event::ClientAction(client, conn, Action::Call(op)));
         }
     }
 
@@ -240,6 +241,6 @@ impl World {
         let Some(online) = &self.clients[client] else { return };
         let at_ms = self.clock.now_ms + delay_ms;
         let input = Input::Ack { conn, request_id, accepted };
-        self.clock.at(at_ms, Event::Arrive(online.core, input));
+        self.clock.at(at_ms, Event::MessageArrival(online.core, input));
     }
 }

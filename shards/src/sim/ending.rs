@@ -19,7 +19,7 @@ impl World {
                 online.is_reading = true;
                 online.frozen = false;
                 let conn = online.conn;
-                self.clock.at(self.clock.now_ms, Event::Thaw(client, conn));
+                self.clock.at(self.clock.now_ms, Event::ResumeClient(client, conn));
                 if !online.set_up {
                     self.set_up(client);
                 }
@@ -56,7 +56,7 @@ impl World {
                 _ => continue,
             };
             let at_ms = start_ms + self.random.below(20);
-            self.clock.at(at_ms, Event::Perform(client, conn, action));
+            self.clock.at(at_ms, Event::ClientAction(client, conn, action));
         }
     }
 
@@ -66,11 +66,11 @@ impl World {
         self.stopped = Some(oracle::publications(self));
         let now_ms = self.clock.now_ms;
         for core in 0..self.faults.cores {
-            self.clock.at(now_ms, Event::Arrive(Core(core), Input::Stopping));
+            self.clock.at(now_ms, Event::MessageArrival(Core(core), Input::Stopping));
         }
         let leaver = self.clients.iter().flatten().next().map(|online| (online.core, online.conn));
         if let Some((core, conn)) = leaver {
-            self.clock.at(now_ms + 1, Event::Arrive(core, Input::Disconnected { conn }));
+            self.clock.at(now_ms + 1, Event::MessageArrival(core, Input::Disconnected { conn }));
         }
     }
 

@@ -108,11 +108,11 @@ impl Faults {
         self.turn_pushes = random.pick(&[1, 2]);
     }
 
-    /// Injects a bug. `LeavingMovesCursor` needs many clients to unsubscribe from one service
+    /// Injects a bug. `UnsubscribeMovesCursor` needs many clients to unsubscribe from one service
     /// during a fan-out, so its parameters are fixed; random ones would take thousands of tries.
     pub fn plant_bug(&mut self, bug: Option<PlantedBug>) {
         self.settings.planted = bug;
-        if bug == Some(PlantedBug::LeavingMovesCursor) {
+        if bug == Some(PlantedBug::UnsubscribeMovesCursor) {
             self.cores = 1;
             self.clients = 30;
             self.services = 1;

@@ -120,7 +120,7 @@ fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> 
     let all: Vec<_> = world.servers.iter().map(|server| server.shard.counts()).collect();
     let sum =
         |field: fn(&crate::counts::ShardMetrics) -> usize| all.iter().map(field).sum::<usize>();
-    let interests = world.servers.iter().map(|server| server.shard.interests()).sum();
+    let interests = world.servers.iter().map(|server| server.shard.subscribed_core_count()).sum();
     let set_up = all.iter().map(|counts| counts.home.modules[0]).sum::<u64>() as usize;
     let published = truth.published_services().count();
     let listens = world.clients.iter().flatten().map(|client| client.configs.configs.len()).sum();

@@ -17,7 +17,7 @@ pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*
 pub enum Action {
     Call(Op),
     /// Stops or starts reading.
-    Reading(bool),
+    SetReading(bool),
     /// Does nothing for this many milliseconds.
     Freeze(u64),
     /// Disconnects. If `is_graceful`, the server still receives everything sent before.
@@ -66,7 +66,7 @@ pub fn next_action(
         }
         76..82 => watch(online, random),
         82..84 => Op::Cancel(random.pick(&PATTERNS)),
-        84..90 => return Action::Reading(!online.is_reading),
+        84..90 => return Action::SetReading(!online.is_reading),
         90..93 => return Action::Freeze(random.pick(&[500, 3_000, 30_000])),
         93..98 => return Action::Leave { is_graceful: random.percent(50) },
         _ => Op::Health,

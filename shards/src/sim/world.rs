@@ -30,15 +30,15 @@ const QUIESCE_MS_MAX: u64 = 240_000;
 #[derive(Debug)]
 pub enum Event {
     Turn(Core),
-    Arrive(Core, Input),
+    MessageArrival(Core, Input),
     /// A client performs its next random action.
-    Act(usize),
+    ClientStep(usize),
     /// A client performs this action, if it still has the connection.
-    Perform(usize, ConnKey, Action),
+    ClientAction(usize, ConnKey, Action),
     /// A client sends a health check.
     Health(usize, ConnKey),
     /// A frozen or non-reading client continues.
-    Thaw(usize, ConnKey),
+    ResumeClient(usize, ConnKey),
     /// A message arrives at a client.
     Deliver(usize, ConnKey, ServerMessage),
     /// The log applies a batch.
@@ -121,13 +121,13 @@ impl World {
         self.log(|world| format!("{:?}", world.faults));
         let start_ms = self.random.below(200);
         for core in 0..self.faults.cores {
-            self.clock.at(start_ms, Event::Arrive(Core(core), Input::Started));
+            self.clock.at(start_ms, Event::MessageArrival(Core(core), Input::Started));
         }
         let replayed_ms = start_ms + self.random.below(300);
         self.clock.at(replayed_ms, Event::Load);
         for client in 0..self.clients.len() {
             let first_ms = self.random.below(500);
-            self.clock.at(first_ms, Event::Act(client));
+            self.clock.at(first_ms, Event::ClientStep(client));
         }
         self.run_until(self.faults.chaos_ms)?;
         self.heal();
@@ -197,16 +197,16 @@ impl World {
                 }
                 Ok(())
             }
-            Event::Arrive(core, input) => {
+            Event::MessageArrival(core, input) => {
                 self.servers[usize::from(core.0)].inbox.push_back(input);
                 self.wake(core, self.clock.now_ms);
                 Ok(())
             }
-            Event::Act(client) => {
+            Event::ClientStep(client) => {
                 self.step_client(client);
                 Ok(())
             }
-            Event::Perform(client, conn, action) => {
+            Event::ClientAction(client, conn, action) => {
                 match action {
                     _ if self.session_mut(client, conn).is_none() => {}
                     Action::Call(op) => self.call(client, op),
@@ -218,7 +218,7 @@ impl World {
                 self.send_health_check(client, conn);
                 Ok(())
             }
-            Event::Thaw(client, conn) => {
+            Event::ResumeClient(client, conn) => {
                 if let Some(online) = self.session_mut(client, conn) {
                     online.frozen = false;
                 }
@@ -381,7 +381,8 @@ impl World {
                     self.log(|_| format!("{core:?} closes {conn:?}: {reason:?}"));
                     self.send_to_client(conn, ServerMessage::Lost);
                     let closed_ms = self.clock.now_ms + self.random.below(50);
-                    self.clock.at(closed_ms, Event::Arrive(core, Input::Disconnected { conn }));
+                    self.clock
+                        .at(closed_ms, Event::MessageArrival(core, Input::Disconnected { conn }));
                 }
             }
         }
@@ -406,7 +407,7 @@ impl World {
 
     fn commit(&mut self) -> Result<(), String> {
         for input in self.log.commit(self.faults.reject_percent, &mut self.random) {
-            self.clock.at(self.clock.now_ms, Event::Arrive(self.raft_core(), input));
+            self.clock.at(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
         }
         if !self.log.is_idle() {
             let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
@@ -421,7 +422,7 @@ impl World {
     fn load(&mut self) -> Result<(), String> {
         let (changes, slots) = self.log.load()?;
         let input = Input::Applied { changes, slots };
-        self.clock.at(self.clock.now_ms, Event::Arrive(self.raft_core(), input));
+        self.clock.at(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
         Ok(())
     }
 

@@ -389,7 +389,10 @@ pub fn fuzzy_watch(
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     let pattern = (text.len() <= FUZZY_PATTERN_BYTES_MAX).then(|| Pattern::parse(text)).flatten();
     let Some(pattern) = pattern else {
-        return Err(invalid(format!("Param 'groupKeyPattern' is illegal: {}", truncated(text))));
+        return Err(invalid(format!(
+            "Param 'groupKeyPattern' is illegal: {}",
+            truncate_text(text)
+        )));
     };
     if rules.param_check && !pattern.namespace().contains('*') {
         check_params(&Params { namespace: Some(pattern.namespace()), ..Params::default() })?;
@@ -405,14 +408,14 @@ pub fn fuzzy_watch(
         }
         Some("CANCEL_WATCH") => Ok(FuzzyOp::Cancel(text.into())),
         other => {
-            let text = format!("unknown watch type: {}", truncated(other.unwrap_or("null")));
+            let text = format!("unknown watch type: {}", truncate_text(other.unwrap_or("null")));
             Err(exception(text))
         }
     }
 }
 
 /// Truncates client input that is quoted in an error message.
-pub(super) fn truncated(text: &str) -> &str {
+pub(super) fn truncate_text(text: &str) -> &str {
     const CHARS_MAX: usize = 128;
     text.char_indices().nth(CHARS_MAX).map_or(text, |(end, _)| &text[..end])
 }

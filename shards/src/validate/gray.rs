@@ -6,7 +6,7 @@ use crate::limits::GRAY_EXPRESSION_BYTES_MAX;
 use crate::message::config::NamedGray;
 use crate::message::result::{CallError, ErrorKind};
 use crate::naming::check::is_longer;
-use crate::validate::config::{is_legal, truncated};
+use crate::validate::config::{is_legal, truncate_text};
 use nacre_proto::code::Code;
 
 /// The size of the column `gray_name` in Nacos, in UTF-16 units.
@@ -16,7 +16,7 @@ pub fn name(name: &str) -> Result<&str, CallError> {
     if name.is_empty() || !is_legal(name) || is_longer(name, NAME_UNITS_MAX) {
         return Err(CallError::invalid(format!(
             "invalid grayName '{}': expected up to {NAME_UNITS_MAX} letters, digits and _ - . :",
-            truncated(name)
+            truncate_text(name)
         )));
     }
     Ok(name)
@@ -30,14 +30,14 @@ pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
         let text = format!(
             "unknown grayType '{}' with grayVersion '{}': expected tagv2 1.0.0, tagv2 1.1.0, beta \
              1.0.0 or tag 1.0.0",
-            truncated(&gray.rule_type),
-            truncated(&gray.version)
+            truncate_text(&gray.rule_type),
+            truncate_text(&gray.version)
         );
         return Err(CallError::new(ErrorKind::Invalid, Code::GrayRuleVersionInvalid, text));
     };
     check_reserved(name, kind, gray.priority)?;
     let invalid = |reason: String| {
-        let text = format!("invalid gray rule '{}': {reason}", truncated(&gray.expression));
+        let text = format!("invalid gray rule '{}': {reason}", truncate_text(&gray.expression));
         CallError::new(ErrorKind::Invalid, Code::GrayRuleFormatInvalid, text)
     };
     if gray.expression.len() > GRAY_EXPRESSION_BYTES_MAX {

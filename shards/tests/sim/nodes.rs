@@ -100,12 +100,12 @@ fn assert_detected(bug: PlantedBug) {
 
 #[test]
 fn simulation_detects_an_ack_that_drops_a_coalesced_change() {
-    assert_detected(PlantedBug::AckForgetsHeld);
+    assert_detected(PlantedBug::AckDropsDeferredPush);
 }
 
 #[test]
 fn simulation_detects_a_fan_out_cursor_moved_by_unsubscribe() {
-    assert_detected(PlantedBug::LeavingMovesCursor);
+    assert_detected(PlantedBug::UnsubscribeMovesCursor);
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn simulation_detects_reordered_core_requests() {
 
 #[test]
 fn simulation_detects_a_late_response_that_resubscribes() {
-    assert_detected(PlantedBug::LateAnswerSubscribes);
+    assert_detected(PlantedBug::LateReplySubscribes);
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub struct Options {
     pub(super) service: ServiceOptions,
     #[arg(skip)]
     #[serde(deserialize_with = "or_empty")]
-    pub(super) services: Vec<Located<ServiceOptions>>,
+    pub(super) services: Vec<WithLine<ServiceOptions>>,
     /// Time between the deregistration and the stop of the child or the agent (default 5s)
     #[arg(long, value_name = "DURATION", help_heading = "Registration")]
     pub(super) drain: Option<Delay>,
@@ -90,7 +90,7 @@ pub struct Options {
     pub(super) file_options: FileOptions,
     #[arg(skip)]
     #[serde(deserialize_with = "or_empty")]
-    pub(super) files: Vec<Located<FileOptions>>,
+    pub(super) files: Vec<WithLine<FileOptions>>,
     /// Quiet period before a change is written; 0 disables debouncing (default 200ms)
     #[arg(long, value_name = "DURATION", help_heading = "Files")]
     pub(super) debounce: Option<Delay>,
@@ -270,12 +270,12 @@ pub struct FileOptions {
 
 /// A list item of the settings file, with its line.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Located<T> {
+pub struct WithLine<T> {
     pub line: u64,
     pub value: T,
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Located<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for WithLine<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let spanned = Spanned::<T>::deserialize(deserializer)?;
         Ok(Self { line: spanned.referenced.line(), value: spanned.value })

@@ -99,7 +99,7 @@ impl Content {
         // Completion duplicates the interfaces and security schemes, so reserve extra memory.
         let complete = move || {
             let bytes = work::tree_bytes(card.to_string().as_bytes());
-            let _reservation = work::reserve(bytes.saturating_mul(2 * work::COPIES))?;
+            let _reservation = work::reserve(bytes.saturating_mul(2 * work::TREE_COPIES_MAX))?;
             Self::new(card, registration)
         };
         work::compute(cx.is_large(), complete).await?

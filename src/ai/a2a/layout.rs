@@ -50,9 +50,9 @@ pub fn index_file(record: &Record, latest: &Content) -> ConfigFile {
 
 /// Nacos' `AgentCardVersionInfo`.
 pub fn summary(record: &Record, latest: &Content) -> Value {
-    const BASIC: &[&str] =
+    const SUMMARY_FIELDS: &[&str] =
         &["protocolVersion", "name", "description", "version", "iconUrl", "capabilities", "skills"];
-    let mut summary = document::pick(&latest.card, BASIC);
+    let mut summary = document::pick(&latest.card, SUMMARY_FIELDS);
     summary["latestPublishedVersion"] = latest.version().into();
     summary["versionDetails"] = version_details(record);
     summary["registrationType"] = json!(latest.registration);

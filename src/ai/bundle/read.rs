@@ -82,7 +82,7 @@ pub async fn zip<T: BundleType>(
         content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated)
             .map(Entry::from_bytes)
     };
-    let archive = Resources::<T>::new(cx).derived((record, version), "zip", pack).await?;
+    let archive = Resources::<T>::new(cx).cached_derivation((record, version), "zip", pack).await?;
     let response = Response::bytes("application/zip", archive.encoded.clone());
     Ok(response.header("content-disposition", &attachment(&format!("{}.zip", record.name))))
 }
@@ -101,7 +101,8 @@ pub async fn card<T: BundleType>(
         resources.filter(|_| !has_contents).for_each(|(_, file)| file.content.clear());
         work::encode(ENVELOPE, &bundle.card::<T>(&namespace, &tags)?, b"}").map(Entry::from_bytes)
     };
-    let card = Resources::<T>::new(cx).derived((record, version), &purpose, encode).await?;
+    let card =
+        Resources::<T>::new(cx).cached_derivation((record, version), &purpose, encode).await?;
     Ok(Response::bytes("application/json", card.encoded.clone()))
 }
 

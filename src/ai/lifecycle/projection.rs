@@ -74,7 +74,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let Some(mut work) = committed.pending.clone() else { return Ok(committed) };
         for attempt in 1..=ATTEMPTS_MAX {
             let mut pass = ReconcilePass::new(&snapshot, &mut work);
-            let result = self.project(&mut pass).await;
+            let result = self.write_projection(&mut pass).await;
             let ReconcilePass { failures, mut remaining, has_written, .. } = pass;
             remaining.versions.extend(failures.iter().map(|(version, _)| version.clone()));
             match result {
@@ -122,7 +122,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Writes the versions, then the index that refers to them, and removes the rest.
-    async fn project(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
+    async fn write_projection(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let record = &pass.snapshot.record;
         for version in record.versions.iter().filter(|it| it.status.is_published()) {
             if pass.work.versions.contains(&version.version) {

@@ -135,7 +135,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let message = format!("version {version} of {} is published", old.name);
             return Err(Error::conflict(message));
         }
-        self.stamp(old, &mut new);
+        self.update_timestamps(old, &mut new);
         Ok((new, version))
     }
 
@@ -163,7 +163,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 let record = self.complete(old, &|_| edited.is_ok()).await?;
                 return edited.map(|()| record);
             }
-            self.stamp(&old.record, &mut new);
+            self.update_timestamps(&old.record, &mut new);
             self.check_update(&old, &new).await?;
             let changed = new.online().filter(|it| old.record.version(&it.version) != Some(it));
             let changed: Vec<_> = changed.map(|it| it.version.clone()).collect();
@@ -193,7 +193,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Updates the timestamps and authors of the record and its changed versions.
-    fn stamp(&self, old: &Record, new: &mut Record) {
+    fn update_timestamps(&self, old: &Record, new: &mut Record) {
         let now_ms = self.cx.now_ms();
         new.update_time = now_ms;
         if old.is_new() {

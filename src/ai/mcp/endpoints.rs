@@ -198,7 +198,7 @@ pub(crate) async fn list(
 ) -> Result<(Vec<Value>, Vec<Value>)> {
     let describe = |addresses: Vec<(String, u16)>, common: Value| -> Result<Vec<Value>> {
         let each = work::tree_bytes(common.to_string().as_bytes());
-        let _reservation = work::reserve(each * addresses.len() * work::COPIES)?;
+        let _reservation = work::reserve(each * addresses.len() * work::TREE_COPIES_MAX)?;
         let one = |(host, port): (String, u16)| {
             let mut endpoint = json!({"address": host, "port": port});
             document::merge(&mut endpoint, common.clone());

@@ -20,7 +20,8 @@ async fn document(
     mut members: Value,
 ) -> Result<Document> {
     let encode = |content: Content| work::encode(b"", &content, b"").map(Entry::from_bytes);
-    let content = Resources::<Prompt>::new(cx).derived((record, version), "json", encode).await?;
+    let content =
+        Resources::<Prompt>::new(cx).cached_derivation((record, version), "json", encode).await?;
     members["md5"] = md5(version).into();
     Document::new(&content.encoded, &members)
 }

@@ -171,7 +171,7 @@ pub fn qualified_name(name: &str) -> String {
 }
 
 /// Applies the schema rules that alter valid Nacos data: the name format and the length limits.
-pub fn restrict(server: &mut Value) {
+pub fn apply_schema_limits(server: &mut Value) {
     server["name"] = qualified_name(server["name"].as_str().unwrap_or_default()).into();
     for name in ["description", "title"] {
         if let Some(Value::String(text)) = server.get_mut(name) {

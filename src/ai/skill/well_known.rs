@@ -91,7 +91,7 @@ async fn file(cx: &Context) -> Result<Response> {
     let version = served_version(&record).ok_or_else(|| Skill::not_found(name))?;
     let Some(path) = path else {
         let pack = |bundle: Bundle| registry_archive(&bundle.decode()?).map(Entry::from_bytes);
-        let archive = resources.derived((&record, version), "archive", pack).await?;
+        let archive = resources.cached_derivation((&record, version), "archive", pack).await?;
         let response = Response::bytes("application/zip", archive.encoded.clone());
         return Ok(response.header("content-disposition", &attachment(requested)));
     };
@@ -104,7 +104,7 @@ async fn file(cx: &Context) -> Result<Response> {
         let is_binary = file.base64;
         Ok(Entry::new(file.decode(&owned_path)?.bytes, is_binary.into()))
     };
-    let file = resources.derived((&record, version), &purpose, extract).await?;
+    let file = resources.cached_derivation((&record, version), &purpose, extract).await?;
     // Never serve a content type that a browser would execute.
     let content_type = match file.tree == true {
         true => "application/octet-stream",

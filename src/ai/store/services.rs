@@ -122,7 +122,7 @@ impl Store {
         let CallResult::Instances { view, filter } = self.call_shard(call).await? else {
             return Err(unexpected_response());
         };
-        let _reservation = work::reserve(view.bytes() * work::COPIES)?;
+        let _reservation = work::reserve(view.bytes() * work::TREE_COPIES_MAX)?;
         let list: List = work::parse(&view.body(&filter))?
             .map_err(|error| Error::internal(format!("invalid instance list: {error}")))?;
         Ok(list.hosts)

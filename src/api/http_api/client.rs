@@ -275,7 +275,7 @@ pub(super) fn responsible_server(input: &Input<'_>) -> Outcome {
 }
 
 fn unknown_client(id: &str, version: Version) -> CallError {
-    let id = response::echoed(id);
+    let id = response::truncate_path(id);
     let text = match version {
         Version::V3 => format!("Client id {id} not exist."),
         Version::V1 | Version::V2 => format!("clientId [ {id} ] not exist"),

@@ -178,7 +178,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
     if let Some(state_filter) = &state_filter
         && !STATES.contains(&state_filter.as_str())
     {
-        let text = format!("Illegal state: {}", response::echoed(state_filter));
+        let text = format!("Illegal state: {}", response::truncate_path(state_filter));
         return Err(CallError::new(ErrorKind::Invalid, Code::IllegalState, text));
     }
     let prefix = input.either("address", "keyword").unwrap_or_default().trim();
@@ -244,7 +244,7 @@ fn switch_lookup(input: &Input<'_>) -> Outcome {
     let error = if ["file", "address-server"].contains(&kind) {
         CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, STANDALONE)
     } else {
-        let kind = response::echoed(kind);
+        let kind = response::truncate_path(kind);
         let text =
             format!("The addressing mode exists : {kind}, just support : [file, address-server]");
         CallError::invalid(text)

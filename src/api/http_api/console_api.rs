@@ -67,7 +67,7 @@ async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
     if addresses.is_empty() {
         return Err(CallError::invalid("Param 'instances' is illegal: the list is empty"));
     }
-    let (weight, enabled) = (input.double("weight")?, input.flag("enabled")?);
+    let (weight, enabled) = (input.float("weight")?, input.flag("enabled")?);
     let removed = input.get("removeMetadata").map(serde_json::from_str::<BTreeSet<String>>);
     let removed = removed.transpose().map_err(|_| {
         CallError::invalid("Param 'removeMetadata' is illegal: expected a JSON array of keys")

@@ -34,7 +34,7 @@ struct Delivery {
 pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
     let topics: Vec<_> = api.tables.served_names(key).into_iter().map(Topic::Config).collect();
-    let all = gather(api, &topics, |client| client.md5 == client.served).await?;
+    let all = collect_delivery(api, &topics, |client| client.md5 == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
     Ok(delivery_response(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
@@ -59,11 +59,11 @@ pub(super) async fn local_service_delivery(api: &Api, key: ServiceKey) -> Outcom
     };
     let revision = rows.first().map_or(0, |row| row.revision);
     Ok(delivery_response(
-        gather(api, &[Topic::Service(key)], |client| client.revision >= revision).await?,
+        collect_delivery(api, &[Topic::Service(key)], |client| client.revision >= revision).await?,
     ))
 }
 
-async fn gather(
+async fn collect_delivery(
     api: &Api,
     topics: &[Topic],
     has_newest: impl Fn(&SubscriberTrace) -> bool,

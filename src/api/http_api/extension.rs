@@ -22,7 +22,7 @@ use std::sync::{Arc, OnceLock};
 pub const FORM_BYTES_MAX: usize = super::FORM_BYTES_MAX;
 pub const CONTENT_BYTES_MAX: usize = super::CONTENT_BYTES_MAX;
 
-static INSTALLED: OnceLock<InstalledRoutes> = OnceLock::new();
+static INSTALLED_ROUTES: OnceLock<InstalledRoutes> = OnceLock::new();
 
 struct InstalledRoutes {
     /// The built-in routes, followed by the added ones.
@@ -67,7 +67,7 @@ impl Backend {
 /// Adds routes to the main and console ports, and sets those of the registry port. Call it before
 /// the first [`Api`] is created. Only the first call has an effect.
 pub fn install(rows: Vec<Route>, registry_rows: Vec<Route>) {
-    INSTALLED.get_or_init(|| InstalledRoutes {
+    INSTALLED_ROUTES.get_or_init(|| InstalledRoutes {
         rows: [&table::ROWS[..], &rows].concat(),
         registry_rows,
     });
@@ -75,7 +75,7 @@ pub fn install(rows: Vec<Route>, registry_rows: Vec<Route>) {
 
 /// Every route of the main port, with the permission that it requires.
 pub fn rows() -> &'static [Route] {
-    INSTALLED.get().map_or(&table::ROWS[..], |installed| &installed.rows)
+    INSTALLED_ROUTES.get().map_or(&table::ROWS[..], |installed| &installed.rows)
 }
 
 /// The index of a route in [`rows`]; `usize::MAX` for one of the registry port.
@@ -89,7 +89,7 @@ pub(super) fn route_index(route: &'static Route) -> usize {
 
 impl Api {
     pub fn has_ai(&self) -> bool {
-        INSTALLED.get().is_some()
+        INSTALLED_ROUTES.get().is_some()
     }
 
     pub fn backend(&self) -> Backend {
@@ -104,7 +104,7 @@ impl Api {
 
     /// A copy for the registry port, which serves only its own routes.
     pub fn for_registry(&self) -> Self {
-        let rows = INSTALLED.get().map_or(&[][..], |installed| &installed.registry_rows);
+        let rows = INSTALLED_ROUTES.get().map_or(&[][..], |installed| &installed.registry_rows);
         Self { routes: Rc::new(Routes::new(rows, "")), is_registry: true, ..self.clone() }
     }
 }

@@ -141,7 +141,7 @@ impl Input<'_> {
         Ok((page_no, page_size.min(size_max)))
     }
 
-    pub fn double(&self, name: &str) -> Result<Option<f64>, CallError> {
+    pub fn float(&self, name: &str) -> Result<Option<f64>, CallError> {
         let parse = |text: &str| text.trim().parse::<f64>().map_err(|_| invalid_number(text));
         self.get(name).map(parse).transpose()
     }
@@ -290,7 +290,7 @@ mod tests {
         assert!(params.flag("c").is_err());
         assert_eq!(params.integer("n", 0), Ok(12));
         assert_eq!(params.integer("d", 7), Ok(7));
-        assert_eq!(params.double("w"), Ok(Some(0.5)));
+        assert_eq!(params.float("w"), Ok(Some(0.5)));
         for wrong in ["m", "x", "c"] {
             let error = params.integer(wrong, 0).unwrap_err();
             assert!(error.text.starts_with("For input string: "), "{}", error.text);

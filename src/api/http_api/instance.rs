@@ -42,7 +42,7 @@ fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError
     Ok(Instance {
         ip: Some(ip.into()),
         port,
-        weight: input.double("weight")?.unwrap_or(1.0),
+        weight: input.float("weight")?.unwrap_or(1.0),
         healthy: input.flag("healthy")?.unwrap_or(true),
         enabled: enabled.unwrap_or(true),
         ephemeral: is_ephemeral(api, input)?,
@@ -79,7 +79,7 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
         Some(enabled) => Some(enabled),
         None => input.flag("enable")?,
     };
-    let edit = Edit { weight: input.double("weight")?, enabled, metadata: input.metadata()? };
+    let edit = Edit { weight: input.float("weight")?, enabled, metadata: input.metadata()? };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
     // This route has no envelope in v2 either.
     Ok(response::done(Version::V1))

@@ -4,7 +4,7 @@ use super::input::Input;
 use super::operation::{Operation, Pending};
 use super::request::header_str;
 use super::route::Route;
-use super::unsent::{UnsentBytes, exhausted};
+use super::unsent::{UnsentBytes, out_of_memory_error};
 use super::{Api, CallError, Outcome, Reply, response};
 use futures_lite::future::poll_once;
 use http::request::Parts;
@@ -49,17 +49,17 @@ pub(super) fn check_elements(api: &Api, input: &Input<'_>) -> Result<(), CallErr
 }
 
 pub(super) fn reserve(bytes: usize) -> Result<Reservation, CallError> {
-    heap::reserve(bytes).ok_or_else(exhausted)
+    heap::reserve(bytes).ok_or_else(out_of_memory_error)
 }
 
 pub(super) fn reserve_copies(bytes: usize, copies: usize) -> Result<Reservation, CallError> {
-    heap::reserve_copies(bytes, copies).ok_or_else(exhausted)
+    heap::reserve_copies(bytes, copies).ok_or_else(out_of_memory_error)
 }
 
 /// Fails if a list that is being collected is long, and the memory budget is exhausted.
 pub(super) fn check_collected(rows: usize) -> Result<(), CallError> {
     const UNCHECKED_ROWS: usize = 512;
-    if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(exhausted()) }
+    if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(out_of_memory_error()) }
 }
 
 /// Runs work that parses `bytes` of JSON: inline if small, else as a job with reserved memory.

@@ -36,7 +36,7 @@ pub(super) fn actuator_links(input: &Input<'_>) -> Reply {
 pub(super) fn metrics(info: &NodeInfo, input: &Input<'_>) -> Reply {
     let format = Format::from_accept(input.accept);
     let is_full = input.path.contains("/actuator/");
-    let page = if is_full { Page::Full } else { Page::Clean };
+    let page = if is_full { Page::Full } else { Page::Conformant };
     let text = exposition::write(&info.metrics, format, page);
     reply::with_type(StatusCode::OK, format.content_type(), text)
 }

@@ -213,7 +213,7 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     if let Some(group) = body.group_id.as_deref()
         && !GROUPS.contains(&group)
     {
-        return Ok(failed(&format!("not this raft group : {}", response::echoed(group))));
+        return Ok(failed(&format!("not this raft group : {}", response::truncate_path(group))));
     }
     let value = body.value.as_deref().unwrap_or_default().trim();
     let command = body.command.as_deref().unwrap_or_default();
@@ -236,26 +236,27 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         "doSnapshot" => Ok(failed(
             "checkpoints are written automatically; use `nacre backup` to take a snapshot",
         )),
-        other => Ok(failed(&format!("Not support command : {}", response::echoed(other)))),
+        other => Ok(failed(&format!("Not support command : {}", response::truncate_path(other)))),
     }
 }
 
 /// Makes the member with this Raft address the leader, and waits for the outcome.
 async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(), String> {
-    const POLL: Duration = Duration::from_millis(10);
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
     let members = api.info.members.snapshot();
     let named = members.iter().find(|member| raft_address(&member.address) == peer);
     let local = members
         .iter()
         .find(|candidate| candidate.status == MemberStatus::Local && is_local_peer(input, peer));
-    let unknown = || format!("{} is not the Raft address of a member", response::echoed(peer));
+    let unknown =
+        || format!("{} is not the Raft address of a member", response::truncate_path(peer));
     let address = named.or(local).ok_or_else(unknown)?.address.clone();
     let request = api.info.transfers.submit(address).ok_or("another transfer is in progress")?;
     // The Raft core sets the outcome within the timeouts of its requests.
     loop {
         match request.outcome.get() {
             Some(outcome) => return outcome.as_ref().copied().map_err(ToString::to_string),
-            None => sleep(POLL).await,
+            None => sleep(POLL_INTERVAL).await,
         }
     }
 }

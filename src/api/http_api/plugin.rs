@@ -173,7 +173,7 @@ fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
     let id = format!("{}:{}", input.required("pluginType")?, input.required("pluginName")?);
     plugins(api).into_iter().find(|plugin| plugin.id() == id).ok_or_else(|| {
-        let text = format!("Plugin not found: {}", response::echoed(&id));
+        let text = format!("Plugin not found: {}", response::truncate_path(&id));
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })
 }

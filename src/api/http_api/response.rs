@@ -49,9 +49,9 @@ pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
 
 /// Wraps JSON in a successful `Result`.
 pub fn result(data: &[u8]) -> Reply {
-    const BEFORE: &[u8] = br#"{"code":0,"message":"success","data":"#;
-    let mut out = Vec::with_capacity(BEFORE.len() + data.len() + 1);
-    out.extend_from_slice(BEFORE);
+    const ENVELOPE_PREFIX: &[u8] = br#"{"code":0,"message":"success","data":"#;
+    let mut out = Vec::with_capacity(ENVELOPE_PREFIX.len() + data.len() + 1);
+    out.extend_from_slice(ENVELOPE_PREFIX);
     out.extend_from_slice(data);
     out.push(b'}');
     reply::json(StatusCode::OK, out)
@@ -143,13 +143,13 @@ pub fn error(status: StatusCode, message: &str, path: &str) -> Reply {
     out.extend_from_slice(b",\"message\":");
     json::write_string(&mut out, message);
     out.extend_from_slice(b",\"path\":");
-    json::write_string(&mut out, echoed(path));
+    json::write_string(&mut out, truncate_path(path));
     out.push(b'}');
     reply::json(status, out)
 }
 
 /// The truncated path that is echoed in responses.
-pub fn echoed(path: &str) -> &str {
+pub fn truncate_path(path: &str) -> &str {
     &path[..path.floor_char_boundary(ECHO_BYTES_MAX)]
 }
 

@@ -167,7 +167,7 @@ impl Route {
     /// Whether the route also works without the context path. This applies to what 3.x has on the
     /// console's own port, whose context path is empty, and to the usual health and metrics paths.
     fn is_served_without_prefix(&self) -> bool {
-        const BARE: [&str; 7] = [
+        const UNPREFIXED_PATHS: [&str; 7] = [
             "/v1/console/",
             "/v2/console/",
             "/v3/console/",
@@ -176,7 +176,7 @@ impl Route {
             "/actuator",
             "/metrics",
         ];
-        BARE.iter().any(|prefix| self.path.starts_with(prefix))
+        UNPREFIXED_PATHS.iter().any(|prefix| self.path.starts_with(prefix))
     }
 }
 

@@ -132,7 +132,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 fn settings(input: &Input<'_>) -> Result<Settings, CallError> {
-    let protect_threshold = input.double("protectThreshold")?.unwrap_or(0.0) as f32;
+    let protect_threshold = input.float("protectThreshold")?.unwrap_or(0.0) as f32;
     if !protect_threshold.is_finite() {
         // JSON cannot represent NaN or infinity.
         return Err(CallError::invalid("Param 'protectThreshold' is illegal, it is not a number"));

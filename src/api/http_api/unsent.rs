@@ -12,7 +12,7 @@ const GUARANTEED_PERCENT: u64 = 6;
 const OPPORTUNISTIC_PERCENT: u64 = 60;
 
 /// Bytes of the node's large responses that are not sent yet.
-static UNSENT: AtomicU64 = AtomicU64::new(0);
+static UNSENT_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// Counts a response as unsent until it is dropped.
 #[derive(Default)]
@@ -24,21 +24,25 @@ impl UnsentBytes {
         if bytes <= heap::UNCHECKED_BYTES {
             return Ok(());
         }
-        UNSENT.fetch_sub(std::mem::replace(&mut self.0, bytes as u64), Relaxed);
-        let others = UNSENT.fetch_add(self.0, Relaxed);
+        UNSENT_BYTES.fetch_sub(std::mem::replace(&mut self.0, bytes as u64), Relaxed);
+        let others = UNSENT_BYTES.fetch_add(self.0, Relaxed);
         let share = |percent| heap::limit() / 100 * percent;
         let has_share = others <= share(GUARANTEED_PERCENT)
             || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
-        if heap::record_admission(has_share) && heap::admit(0) { Ok(()) } else { Err(exhausted()) }
+        if heap::record_admission(has_share) && heap::admit(0) {
+            Ok(())
+        } else {
+            Err(out_of_memory_error())
+        }
     }
 }
 
 impl Drop for UnsentBytes {
     fn drop(&mut self) {
-        UNSENT.fetch_sub(self.0, Relaxed);
+        UNSENT_BYTES.fetch_sub(self.0, Relaxed);
     }
 }
 
-pub(super) fn exhausted() -> CallError {
+pub(super) fn out_of_memory_error() -> CallError {
     CallError::busy(heap::RESPONSE_REJECTED)
 }

@@ -9,7 +9,7 @@ use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::process::cores;
-use nacre_storage::raft::check::{self, Thoroughness};
+use nacre_storage::raft::check::{self, CheckDepth};
 use nacre_storage::raft::files::ReadOnlyDirectory;
 use nacre_storage::raft::store::LogFile;
 use nacre_storage::raft::{DIR, Directory, Disk, Files, Group, Settings, StoreError};
@@ -104,7 +104,7 @@ fn with_store(
         return Err(CommandError::cannot_run(text));
     }
     let files = open_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
-    let checked = check::file_report(&*files, Thoroughness::Thorough);
+    let checked = check::file_report(&*files, CheckDepth::Thorough);
     if let Some(finding) = checked.map_err(open_error)?.findings.first() {
         let text =
             format!("WRONG {finding}\nrun `nacre verify` for all findings and recovery steps");

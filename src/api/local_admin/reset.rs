@@ -2,7 +2,7 @@
 //! a new member. It deletes nothing, and works in the container image, which has no shell.
 
 use super::backup::DIRECTORY_MODE;
-use super::restore::DRAFT;
+use super::restore::STAGING_DIR;
 use super::wire::CommandError;
 use nacre_node::kms::Kms;
 use nacre_storage::at_rest::Envelope;
@@ -62,7 +62,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
         }
     }
     // Also move the draft of an interrupted restore, which would prevent startup.
-    let previous = set_aside(data, &[DRAFT], now_ms).map_err(failed)?;
+    let previous = move_state_aside(data, &[STAGING_DIR], now_ms).map_err(failed)?;
     if next.exists() {
         fs::rename(next, data.join(DIR)).map_err(failed)?;
         File::open(data).and_then(|directory| directory.sync_all()).map_err(failed)?;
@@ -93,7 +93,7 @@ impl Encryption {
         };
         let mut encryption = Self::Off;
         // Check all three: after an interruption between the renames, only the new store has a key.
-        for store in [DIR, DRAFT, NEW_STORE].map(|name| data.join(name)) {
+        for store in [DIR, STAGING_DIR, NEW_STORE].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
                 Ok(None) if store.join(NEEDS_KEY).exists() => {
@@ -108,7 +108,11 @@ impl Encryption {
 }
 
 /// Moves `more` and the node's state to a new directory in `data`; `None` if there is nothing.
-pub(super) fn set_aside(data: &Path, more: &[&str], now_ms: u64) -> io::Result<Option<PathBuf>> {
+pub(super) fn move_state_aside(
+    data: &Path,
+    more: &[&str],
+    now_ms: u64,
+) -> io::Result<Option<PathBuf>> {
     let exists = |name: &&&str| data.join(name).symlink_metadata().is_ok();
     let entries: Vec<&&str> = more.iter().chain(&STATE_ENTRIES).filter(exists).collect();
     if entries.is_empty() {

@@ -25,14 +25,14 @@ pub const CLOCK_FILE: &str = "clock";
 
 /// Entries that a target directory may contain and still count as empty: settings, a volume's
 /// `lost+found`, leftovers of an earlier attempt, and the clock file of the node's previous data.
-const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, DRAFT, CLOCK_FILE];
+const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, STAGING_DIR, CLOCK_FILE];
 
 /// The temporary name of the store while it is being restored.
-pub(super) const DRAFT: &str = "raft.new";
+pub(super) const STAGING_DIR: &str = "raft.new";
 
 /// Whether a restore into this data directory was interrupted. A node started there would be empty.
 pub fn is_interrupted(data: &Path) -> bool {
-    data.join(DRAFT).exists() && nacre_storage::raft::is_new(&data.join(DIR))
+    data.join(STAGING_DIR).exists() && nacre_storage::raft::is_new(&data.join(DIR))
 }
 
 /// Checks a whole backup against its checksums. Returns its manifest.
@@ -126,7 +126,7 @@ pub fn restore(
     let key_store = key_store.map_err(|error| CommandError::cannot_run(error.to_string()))?;
     // The existing data stays in place until the new store is complete.
     let draft = create_draft(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
-    let previous = reset::set_aside(data, &[], options.now_ms).map_err(write_error)?;
+    let previous = reset::move_state_aside(data, &[], options.now_ms).map_err(write_error)?;
     restore_clock(manifest, data).map_err(write_error)?;
     fs::rename(draft, data.join(DIR)).map_err(write_error)?;
     File::open(data).and_then(|directory| directory.sync_all()).map_err(write_error)?;
@@ -190,7 +190,7 @@ pub(super) fn create_draft(
     let path = data.display();
     let write_error =
         |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
-    let draft = data.join(DRAFT);
+    let draft = data.join(STAGING_DIR);
     // Remove the incomplete store of an earlier restore.
     match fs::remove_dir_all(&draft) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),

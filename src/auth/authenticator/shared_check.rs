@@ -19,7 +19,7 @@ type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
 pub(super) struct PendingChecks {
     jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,
     /// The number of checks that joined an existing job.
-    pub joined: Cell<u64>,
+    pub joined_count: Cell<u64>,
 }
 
 /// Removes a job when it ends, or when its last task is dropped.
@@ -51,7 +51,7 @@ impl Authenticator {
     fn join_or_start(&self, key: Key, attempt: &PasswordAttempt) -> Shared<Job> {
         let checks = &self.0.checks;
         if let Some(job) = checks.jobs.borrow().get(&key).and_then(WeakShared::upgrade) {
-            checks.joined.set(checks.joined.get() + 1);
+            checks.joined_count.set(checks.joined_count.get() + 1);
             return job;
         }
         let (registration, attempt) = (JobGuard(self.clone(), key), attempt.clone());

@@ -39,7 +39,7 @@ pub struct AuthzCheck {
     group: Box<str>,
     name: Box<str>,
     /// Further checks that must pass as well.
-    pub(super) further: Vec<Self>,
+    pub(super) additional_checks: Vec<Self>,
 }
 
 impl AuthzCheck {
@@ -68,7 +68,7 @@ impl AuthzCheck {
             namespace,
             group,
             name,
-            further: Vec::new(),
+            additional_checks: Vec::new(),
         })
     }
 
@@ -82,7 +82,7 @@ impl AuthzCheck {
             namespace: namespace.into(),
             group,
             name,
-            further: Vec::new(),
+            additional_checks: Vec::new(),
         }
     }
 

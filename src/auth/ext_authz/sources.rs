@@ -7,7 +7,11 @@ use nacre_shards::key::PUBLIC;
 
 /// All sources count, also inactive ones: the caller may activate one after the check. A read of
 /// many names counts as a read of each source's whole namespace.
-pub fn of_read<'a>(rules: &'a Rules, action: Action, read: &Resource<'a>) -> Vec<Resource<'a>> {
+pub fn linked_resources<'a>(
+    rules: &'a Rules,
+    action: Action,
+    read: &Resource<'a>,
+) -> Vec<Resource<'a>> {
     let Resource::Item { namespace, group, kind, name } = *read else { return Vec::new() };
     let shared = match (action, kind) {
         (Action::Read, ResourceKind::Config) => Kind::Config,

@@ -6,7 +6,7 @@ pub mod metrics;
 pub mod setup;
 
 use super::limits::{BUSY_RETRY_DELAY, LINK_INBOX_MAX};
-use super::stream::{Detached, TokioStream};
+use super::stream::{DetachedStream, TokioStream};
 use crate::reactor::shard_client::ShardClient;
 use crate::telemetry::shared_counter::MetricSource;
 use arc_swap::ArcSwapOption;
@@ -56,7 +56,7 @@ pub enum Role {
 /// Connections waiting to be picked up by one core.
 #[derive(Debug)]
 struct Inbox {
-    connections: ArrayQueue<(Detached, Role)>,
+    connections: ArrayQueue<(DetachedStream, Role)>,
     waker: ArcSwapOption<Waker>,
 }
 
@@ -80,7 +80,7 @@ impl CoreLinks {
     pub(super) fn send_to_core(
         &self,
         core: Core,
-        stream: Detached,
+        stream: DetachedStream,
         role: Role,
     ) -> Result<(), LinkError> {
         let inbox = &self.inboxes[usize::from(core.0)];
@@ -120,7 +120,7 @@ struct Shard {
 }
 
 impl Shard {
-    async fn run(self, stream: Detached, role: Role) {
+    async fn run(self, stream: DetachedStream, role: Role) {
         let (direction, end) = match role {
             Role::Sender { link } => (Direction::Sent, LinkRequest::Close { link }),
             Role::Receiver { connection } => (Direction::Received, LinkRequest::End { connection }),

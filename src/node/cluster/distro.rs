@@ -7,7 +7,7 @@ use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
 use super::limits::{CALL_TIMEOUT, DISTRO_TIMEOUT, LINK_SETUP_TIMEOUT, MEMBER_CHECK_INTERVAL};
 use super::links::{Links, Service};
-use super::stream::Detached;
+use super::stream::DetachedStream;
 use crate::reactor::shard_client::ShardClient;
 use bytes::Bytes;
 use nacre_runtime::executor::{now, sleep, with_timeout};
@@ -311,7 +311,12 @@ impl Distro {
     }
 
     /// Passes the connection of a link to its core. Returns whether the link is open.
-    fn send_to_core(&self, core: Core, stream: Result<Detached, LinkError>, role: Role) -> bool {
+    fn send_to_core(
+        &self,
+        core: Core,
+        stream: Result<DetachedStream, LinkError>,
+        role: Role,
+    ) -> bool {
         let passed = stream.and_then(|stream| self.core_links.send_to_core(core, stream, role));
         passed.inspect_err(|error| self.core_links.metrics.link_failed(error)).is_ok()
     }

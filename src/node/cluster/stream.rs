@@ -2,7 +2,7 @@
 
 mod detached;
 
-pub use detached::{Detached, TokioStream};
+pub use detached::{DetachedStream, TokioStream};
 
 use super::limits::{HANDSHAKE_TIMEOUT, NEXT_ADDRESS_DELAY, READ_BYTES, TCP_USER_TIMEOUT};
 use super::secret::Secret;

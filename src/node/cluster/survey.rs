@@ -209,7 +209,7 @@ mod tests {
     use crate::cluster::hello::tests::member;
     use crate::cluster::probe::Observation;
     use nacre_runtime::executor::now;
-    use nacre_storage::raft::{Counted, Role, State};
+    use nacre_storage::raft::{CounterSnapshot, Role, State};
     use std::collections::BTreeMap;
     use std::time::Duration;
 
@@ -235,7 +235,7 @@ mod tests {
             applied: None,
             checkpointed: None,
             purged: None,
-            counters: Counted::default(),
+            counters: CounterSnapshot::default(),
         };
         let mut hello = member("c", 3, 7);
         (hello.view.voters, hello.view.membership_index) = (2, 5);

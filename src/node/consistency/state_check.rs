@@ -58,14 +58,14 @@ pub struct StateChecker {
 struct DigestRound {
     index: u64,
     local: Totals,
-    others: BTreeMap<u64, Totals>,
+    peer_digests: BTreeMap<u64, Totals>,
 }
 
 impl DigestRound {
     /// Whether a quorum agrees on a digest that differs from this node's.
     fn is_contradicted(&self, roster: &Roster) -> bool {
-        self.others.values().filter(|digest| **digest != self.local).any(|digest| {
-            let agreeing = self.others.iter().filter(|(_, other)| *other == digest);
+        self.peer_digests.values().filter(|digest| **digest != self.local).any(|digest| {
+            let agreeing = self.peer_digests.iter().filter(|(_, other)| *other == digest);
             roster.is_quorum(&agreeing.map(|(node, _)| *node).collect())
         })
     }
@@ -91,8 +91,11 @@ impl StateChecker {
             sleep(pause).await;
             let Some((index, own)) = self.group.latest_digest() else { continue };
             current.take_if(|round| round.index != index);
-            let round =
-                current.get_or_insert(DigestRound { index, local: own, others: BTreeMap::new() });
+            let round = current.get_or_insert(DigestRound {
+                index,
+                local: own,
+                peer_digests: BTreeMap::new(),
+            });
             self.collect(round, &mut mismatched).await;
             let roster = self.group.roster();
             mismatched.retain(|node| roster.peers.contains_key(node));
@@ -110,9 +113,9 @@ impl StateChecker {
     /// Queries the members whose digests are still missing from this check.
     async fn collect(&self, round: &mut DigestRound, mismatched: &mut BTreeSet<u64>) {
         let mut missing = self.group.roster().peers;
-        missing.retain(|node, _| !round.others.contains_key(node));
+        missing.retain(|node, _| !round.peer_digests.contains_key(node));
         for (node, digest) in self.group.query_digests(&missing, round.index).await {
-            if round.others.is_empty() {
+            if round.peer_digests.is_empty() {
                 self.metrics.inc(Counter::StateChecks);
             }
             if digest == round.local {
@@ -129,7 +132,7 @@ impl StateChecker {
                     "state mismatch: a member's state differs from this node's at the same index"
                 );
             }
-            round.others.insert(node, digest);
+            round.peer_digests.insert(node, digest);
         }
     }
 
@@ -176,16 +179,17 @@ mod tests {
     use super::*;
 
     /// Runs [`DigestRound::is_contradicted`] for a local node with ID 0 and digest 0.
-    fn is_contradicted(voters: &[&[u64]], others: &[(u64, u32)]) -> bool {
+    fn is_contradicted(voters: &[&[u64]], peer_digests: &[(u64, u32)]) -> bool {
         let digest = |checksum| {
             let mut totals = Totals::default();
             totals.add(Table::Config as u8, checksum, 1);
             totals
         };
-        let others = others.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
+        let peer_digests =
+            peer_digests.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let roster = Roster { peers: BTreeMap::new(), voters };
-        DigestRound { index: 1, local: digest(0), others }.is_contradicted(&roster)
+        DigestRound { index: 1, local: digest(0), peer_digests }.is_contradicted(&roster)
     }
 
     #[test]

@@ -99,7 +99,7 @@ impl Plugins {
 /// compared with is large.
 async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
     /// The binary ciphertext, and its hex encoding of twice the size.
-    const COPIES: usize = 3;
+    const CIPHERTEXT_COPIES: usize = 3;
     if !encryption::uses_encryption(request.data_id.as_deref().unwrap_or_default()) {
         return Ok(());
     }
@@ -118,7 +118,7 @@ async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError
     let mut owned = Request { content, ..request.clone() };
     let job = move || {
         let busy = || CallError::busy("not enough memory to encrypt the content; retry later");
-        let _reservation = heap::reserve_copies(bytes, COPIES).ok_or_else(busy)?;
+        let _reservation = heap::reserve_copies(bytes, CIPHERTEXT_COPIES).ok_or_else(busy)?;
         encrypt_content(entry.as_deref(), &mut owned).map(|()| owned)
     };
     *request = jobs::run("encryption", job).await??;

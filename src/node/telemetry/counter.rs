@@ -8,7 +8,7 @@ use nacre_auth::ext_authz::ExtAuthzCounters;
 use nacre_runtime::engine;
 use nacre_shards::counts::ShardMetrics;
 use nacre_sql::Database;
-use nacre_storage::raft::Counted;
+use nacre_storage::raft::CounterSnapshot;
 use nacre_transport::{grpc, http2};
 
 /// The components of one core that keep their own totals. Rows of an absent one are not written.
@@ -20,7 +20,7 @@ pub(crate) struct Sources<'a> {
     pub shard: &'a ShardMetrics,
     pub passwords: &'a AuthCounters,
     pub policy: Option<&'a ExtAuthzCounters>,
-    pub store: Option<&'a Counted>,
+    pub store: Option<&'a CounterSnapshot>,
     pub database: Option<&'a Database>,
 }
 

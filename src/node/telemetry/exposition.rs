@@ -51,7 +51,7 @@ impl Format {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
     /// Only metrics that pass `promtool check metrics`: `/metrics`.
-    Clean,
+    Conformant,
     /// Also the metrics that published dashboards use although their names break Prometheus' rules:
     /// `/actuator/prometheus`. Their values are also available under other names.
     Full,

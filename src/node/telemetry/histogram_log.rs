@@ -19,10 +19,10 @@ const NS_PER_MS: f64 = 1e6;
 
 /// The histograms at the last reset, which exports subtract.
 #[derive(Debug, Default)]
-pub(super) struct Baseline(ArcSwap<Reading>);
+pub(super) struct Baseline(ArcSwap<HistogramSnapshot>);
 
 #[derive(Debug, Default)]
-struct Reading {
+struct HistogramSnapshot {
     /// The time of the reading, in ms since the process started.
     at_ms: u64,
     /// The bucket counts, in the order of [`Series::all`]; empty before the first reset.
@@ -33,7 +33,7 @@ struct Reading {
 pub fn reset(metrics: &Metrics, epoch: Epoch) {
     metrics.reset_longest_turns();
     let counts = Series::all().map(|(series, _)| metrics.histogram(&[series])).collect();
-    metrics.baseline.0.store(Arc::new(Reading { at_ms: epoch.elapsed_ms(), counts }));
+    metrics.baseline.0.store(Arc::new(HistogramSnapshot { at_ms: epoch.elapsed_ms(), counts }));
 }
 
 /// Exports the latencies recorded since the last reset, or since the start.

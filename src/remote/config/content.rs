@@ -1,7 +1,7 @@
 //! Reads and validates contents before they are published.
 
 use super::api::Key;
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::naming::check::{is_blank, is_longer};
@@ -89,7 +89,7 @@ impl Validator {
     pub fn finish(self) -> Result<(), Error> {
         match self.problems.is_empty() {
             true => Ok(()),
-            false => Err(Error::Input(listing("validation failed", &self.problems))),
+            false => Err(Error::Input(format_list("validation failed", &self.problems))),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::api::Key;
 use crate::client::{JOBS, Session};
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use crate::output::note;
 use crate::parallel;
 use nacre_runtime::executor::now;
@@ -28,7 +28,7 @@ pub struct ExpectedVersion {
 #[derive(Default)]
 pub struct Pollers {
     /// True if the server does not report outdated long-polling clients, so this command counts.
-    is_counted_here: bool,
+    is_counted_locally: bool,
     count: u64,
     /// The clients' addresses, including gRPC listeners, which the route does not distinguish.
     addresses: Vec<String>,
@@ -82,12 +82,12 @@ impl Pollers {
         if report.versions.is_none() {
             return Err(Error::Request("--wait requires a newer server".to_owned()));
         }
-        let is_counted_here = report.outdated_polls.is_none();
-        if !is_counted_here || report.long_polls == 0 {
-            return Ok(Self { is_counted_here, ..Self::default() });
+        let is_counted_locally = report.outdated_polls.is_none();
+        if !is_counted_locally || report.long_polls == 0 {
+            return Ok(Self { is_counted_locally, ..Self::default() });
         }
         Ok(Self {
-            is_counted_here,
+            is_counted_locally,
             count: report.long_polls,
             addresses: listener_md5s(session, key)?.into_keys().collect(),
             replaced_md5: replaced_md5.unwrap_or_default().to_owned(),
@@ -151,13 +151,16 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
 }
 
 /// Returns the nodes and listeners that still lack the version, and the visible listener count.
-fn pending(session: &Session, expected: &ExpectedVersion) -> Result<(Vec<String>, u64), Error> {
+fn find_undelivered(
+    session: &Session,
+    expected: &ExpectedVersion,
+) -> Result<(Vec<String>, u64), Error> {
     let ExpectedVersion { key, md5, pollers } = expected;
     let report = fetch_report(session, key)?;
     let mut lagging = outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
-    if report.outdated_polls.is_none() && !pollers.is_counted_here {
+    if report.outdated_polls.is_none() && !pollers.is_counted_locally {
         lagging.push("a node did not report its long-polling clients".to_owned());
     }
     if pollers.count == 0 || pollers.replaced_md5 == *md5 {
@@ -193,9 +196,8 @@ pub fn wait(
     loop {
         waiting = parallel::each(&waiting, JOBS, |(expected, before)| {
             let (lagging, listeners) = match now() < deadline {
-                true => {
-                    pending(session, expected).unwrap_or_else(|error| (vec![error.to_string()], 0))
-                }
+                true => find_undelivered(session, expected)
+                    .unwrap_or_else(|error| (vec![error.to_string()], 0)),
                 false => (before.clone(), 0),
             };
             if lagging.is_empty() {
@@ -221,10 +223,10 @@ pub fn wait(
     lines
 }
 
-/// Fails with `Error::Undelivered` unless `pending` is empty.
+/// Fails with `Error::Undelivered` unless `find_undelivered` is empty.
 pub fn check_delivered(pending: &[String]) -> Result<(), Error> {
     let heading = "the change is stored, but --wait timed out for";
-    if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(listing(heading, pending))) }
+    if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(format_list(heading, pending))) }
 }
 
 #[cfg(test)]

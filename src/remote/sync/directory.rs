@@ -4,7 +4,7 @@
 use super::names;
 use crate::config::api::Key;
 use crate::config::content;
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use crate::output::note;
 use rustix::fs::{self as at, AtFlags, Dir, FileType, Mode, OFlags};
 use rustix::io::Errno;
@@ -164,7 +164,7 @@ impl Directory {
         }
         match problems.is_empty() {
             true => Ok(files),
-            false => Err(Error::Input(listing("invalid files", &problems))),
+            false => Err(Error::Input(format_list("invalid files", &problems))),
         }
     }
 

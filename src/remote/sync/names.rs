@@ -1,7 +1,7 @@
 //! The mapping between config names and file names.
 
 use crate::config::api::Key;
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::collections::{BTreeSet, HashMap};
 
@@ -50,7 +50,7 @@ pub fn check<'a>(keys: impl Iterator<Item = &'a Key>) -> Result<(), Error> {
         return Ok(());
     }
     let heading = "these names cannot be stored as files; rename them, or select another --group";
-    Err(Error::Input(listing(heading, &Vec::from_iter(problems))))
+    Err(Error::Input(format_list(heading, &Vec::from_iter(problems))))
 }
 
 #[cfg(test)]

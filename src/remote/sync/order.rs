@@ -16,14 +16,14 @@ pub struct Applied {
 
 /// Why applying a directory would revert a later apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outdated {
+pub enum OutdatedReason {
     OlderCommit,
     OtherBranch,
     /// The files match an earlier apply, and no commit shows whether this is a revert or a rerun.
     RepeatedFiles,
 }
 
-impl Outdated {
+impl OutdatedReason {
     pub fn reason(self) -> &'static str {
         match self {
             Self::OlderCommit => "this source has applied a newer commit",
@@ -47,13 +47,18 @@ impl Candidate {
     /// Returns the reason why this version is outdated, if it is. `log` has the applies that
     /// overlap the group, oldest first. `has_seen` returns true if this working copy had the result
     /// of an apply, so that differences from it are deliberate edits.
-    pub fn check(&self, log: &[Applied], has_seen: &dyn Fn(&Applied) -> bool) -> Option<Outdated> {
+    pub fn check(
+        &self,
+        log: &[Applied],
+        has_seen: &dyn Fn(&Applied) -> bool,
+    ) -> Option<OutdatedReason> {
         let mut groups = Vec::new();
         for (index, last) in log.iter().enumerate().rev() {
             if !groups.contains(&&last.group) {
                 groups.push(&last.group);
                 let outdated = self.compare(last, &log[..index]);
-                if outdated.is_some_and(|it| it != Outdated::RepeatedFiles || !has_seen(last)) {
+                if outdated.is_some_and(|it| it != OutdatedReason::RepeatedFiles || !has_seen(last))
+                {
                     return outdated;
                 }
             }
@@ -64,7 +69,7 @@ impl Candidate {
         None
     }
 
-    fn compare(&self, last: &Applied, earlier: &[Applied]) -> Option<Outdated> {
+    fn compare(&self, last: &Applied, earlier: &[Applied]) -> Option<OutdatedReason> {
         let Checkout { revision: current, ancestors, is_complete } = &self.checkout;
         let applied = Revision::parse(&last.revision);
         if !current.id.is_empty() && current.id != applied.id {
@@ -76,24 +81,24 @@ impl Candidate {
             let was_applied =
                 earlier.iter().any(|it| Revision::parse(&it.revision).id == current.id);
             if was_applied || applied.parent == current.id || by_time == Some(Ordering::Less) {
-                return Some(Outdated::OlderCommit);
+                return Some(OutdatedReason::OlderCommit);
             }
             // Without a time, the ID may be a value of `--revision`, which Git does not know.
             if *is_complete && applied.time.is_some() {
-                return Some(Outdated::OtherBranch);
+                return Some(OutdatedReason::OtherBranch);
             }
             if by_time != Some(Ordering::Equal) {
                 return None;
             }
         }
         let is_same = |it: &Applied| it.digest == self.digest && it.group == self.group;
-        (!is_same(last) && earlier.iter().any(is_same)).then_some(Outdated::RepeatedFiles)
+        (!is_same(last) && earlier.iter().any(is_same)).then_some(OutdatedReason::RepeatedFiles)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Outdated::*;
+    use super::OutdatedReason::*;
     use super::*;
 
     #[test]

@@ -28,7 +28,7 @@ pub struct Versions {
 pub enum Owner {
     #[default]
     None,
-    This,
+    ThisSource,
     Other(String),
 }
 

@@ -2,7 +2,7 @@
 
 use super::plan::{Action, Owner, UNMANAGED};
 use super::workspace::Item;
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use crate::output::{Output, count, note};
 use serde_json::{Value, json};
 
@@ -59,7 +59,7 @@ impl Report {
             return Ok(report);
         }
         report.changes = conflicts.map(change_json).collect();
-        let text = format!("{}\n{remedy}", listing("conflicts; nothing was changed", &lines));
+        let text = format!("{}\n{remedy}", format_list("conflicts; nothing was changed", &lines));
         report.finish(Err(Error::Conflict(text)), &[]).map(|()| report)
     }
 

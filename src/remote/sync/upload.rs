@@ -203,7 +203,7 @@ pub fn record_unchanged(session: &Session, workspace: &Workspace, force: bool) {
             && match versions.owner {
                 Owner::None => true,
                 Owner::Other(_) => force,
-                Owner::This => false,
+                Owner::ThisSource => false,
             };
         (claims || versions.baseline != versions.file).then_some((item, claims))
     });

@@ -2,7 +2,7 @@
 
 use super::batch::{self, Baseline, Baselines, Unsupported};
 use super::directory::Directory;
-use super::order::{Applied, Candidate, Outdated};
+use super::order::{Applied, Candidate, OutdatedReason};
 use super::plan::{Action, Owner, REASON_NO_FILE, Versions};
 use super::revision::Checkout;
 use super::state::{Record, State};
@@ -51,7 +51,7 @@ pub struct Workspace {
     /// Set if the server keeps no baselines, with the reason.
     pub unsupported: Option<Unsupported>,
     /// Set by [`Workspace::check_order`].
-    pub outdated: Option<Outdated>,
+    pub outdated: Option<OutdatedReason>,
     candidate: Candidate,
     /// The source's log on the server, oldest first.
     applies: Vec<Applied>,
@@ -95,7 +95,7 @@ impl Workspace {
             item.versions.baseline = Some(baseline.md5.clone());
         }
         for Baseline { key, source: owner, .. } in baselines.into_iter().filter(|it| it.owner) {
-            let owner = if owner == source { Owner::This } else { Owner::Other(owner) };
+            let owner = if owner == source { Owner::ThisSource } else { Owner::Other(owner) };
             sides.entry(key).and_modify(|item| item.versions.owner = owner);
         }
         let mut records = state.targets.get(&target).cloned().unwrap_or_default();
@@ -168,7 +168,7 @@ impl Workspace {
             .is_some_and(|it| (&it.group, &it.digest, &it.revision) == (group, digest, &revision));
         let lacks_files = self.items.iter().any(|item| item.action == Action::Keep(REASON_NO_FILE));
         let is_outdated =
-            self.outdated.is_some_and(|it| it == Outdated::OlderCommit || lacks_files);
+            self.outdated.is_some_and(|it| it == OutdatedReason::OlderCommit || lacks_files);
         let after = last.map_or(0, |last| last.number);
         (self.unsupported.is_none() && !is_known && !is_outdated).then(
             || json!({ "after": after, "group": group, "digest": digest, "revision": revision }),

@@ -4,7 +4,8 @@ use super::{TransactionResult, evaluate, legacy_grays};
 use crate::entry::Entry;
 use crate::legacy_schema::Tables;
 use crate::rows::{
-    COPIER, ConfigRow, Tenants, author, baseline, encode_extras, null_if_empty, rule_text,
+    ConfigRow, NAMESPACE_COPY_AUTHOR, Tenants, author, baseline, encode_extras, null_if_empty,
+    rule_text,
 };
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
@@ -71,7 +72,7 @@ pub fn change(
             formal.iter().try_for_each(|formal| writer.put_config(formal, &existing))?;
         }
         Command::Remove(_) if formal.is_none() => {
-            existing.formals.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
+            existing.formal_rows.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
         }
         _ => {}
     }
@@ -123,7 +124,10 @@ impl<'a> Writer<'a> {
         let Details { source_ip, source_user, .. } = variant.details();
         let mut all = vec![(one, [source_ip.into(), author(source_user).into()])];
         if other != one {
-            all.push((other, [baseline(variant.md5).as_str().into(), COPIER.into()]));
+            all.push((
+                other,
+                [baseline(variant.md5).as_str().into(), NAMESPACE_COPY_AUTHOR.into()],
+            ));
         }
         all
     }
@@ -145,7 +149,7 @@ impl<'a> Writer<'a> {
         ];
         for (tenant, author_values) in self.tenant_rows(formal) {
             let old: Vec<_> =
-                existing.formals.iter().filter(|row| row.origin.tenant == tenant).collect();
+                existing.formal_rows.iter().filter(|row| row.origin.tenant == tenant).collect();
             if old.is_empty() {
                 let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
                 let values = [&name[..], &content_values, &author_values, &rest].concat();
@@ -289,7 +293,7 @@ impl<'a> Writer<'a> {
                 }
             }
             if let Some(id) = copy_id.filter(|_| other != tenant) {
-                let by = [&*row.source_ip, COPIER];
+                let by = [&*row.source_ip, NAMESPACE_COPY_AUTHOR];
                 self.add_history(&HistoryEntry {
                     id,
                     tenant: other,
@@ -302,7 +306,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Saves a row's content in history, with [`COPIER`] as the author.
+    /// Saves a row's content in history, with [`NAMESPACE_COPY_AUTHOR`] as the author.
     fn archive(
         &mut self,
         tenant: &str,
@@ -317,7 +321,7 @@ impl<'a> Writer<'a> {
             content: &old.content(),
             md5: old.md5,
             details: old.details(),
-            source: [source_ip, COPIER],
+            source: [source_ip, NAMESPACE_COPY_AUTHOR],
             comment: "",
             operation,
             gray: gray.map(|gray| (&*gray.name, gray.rule())),

@@ -6,7 +6,7 @@
 use super::{Sink, TableWatcher};
 use crate::entry::{RowId, batch_key_values};
 use crate::limits::{CONFIGS_PER_BATCH, READ_TIME_PER_POLL};
-use crate::rows::RowMark;
+use crate::rows::RowFingerprint;
 use crate::session::{Session, SqlError};
 use crate::statements as sql;
 use nacre_shards::key::ConfigKey;
@@ -68,7 +68,7 @@ impl TableWatcher {
         sink: Sink<'_>,
     ) -> Result<Vec<ConfigKey>, SqlError> {
         let mut undecided = Vec::new();
-        let [formals, grays] = match self.read_marks(session, keys) {
+        let [formal_rows, grays] = match self.read_fingerprints(session, keys) {
             // The database may reject a client's name, which it cannot store either. Retry singly.
             Err(SqlError::Rejected(_)) => {
                 for key in keys.chunks(1).filter(|_| keys.len() > 1) {
@@ -79,17 +79,17 @@ impl TableWatcher {
             marks => marks?,
         };
         for key in keys {
-            let is_own = |mark: &&RowMark| mark.key.as_ref() == Some(key);
+            let is_own = |mark: &&RowFingerprint| mark.key.as_ref() == Some(key);
             let is_changed = self.changed.contains(key)
                 || self.retries.contains(key)
-                || formals.iter().filter(is_own).any(|mark| !self.configs.is_unchanged(mark))
+                || formal_rows.iter().filter(is_own).any(|mark| !self.configs.is_unchanged(mark))
                 || grays.iter().filter(is_own).any(|mark| !self.grays.is_unchanged(mark));
             if is_changed {
                 self.refresh(session, key, sink)?;
                 continue;
             }
             let is_missing = |slot: &RowId| {
-                let marks = if slot.gray.is_some() { &grays } else { &formals };
+                let marks = if slot.gray.is_some() { &grays } else { &formal_rows };
                 !marks.iter().filter(is_own).any(|mark| mark.id == slot.id)
             };
             if self.slots.get(key).is_some_and(|slots| slots.iter().any(is_missing)) {
@@ -102,16 +102,16 @@ impl TableWatcher {
     }
 
     /// The rows of these configs in `config_info` and in `config_info_gray`.
-    fn read_marks(
+    fn read_fingerprints(
         &self,
         session: &mut dyn Session,
         keys: &[ConfigKey],
-    ) -> Result<[Vec<RowMark>; 2], SqlError> {
+    ) -> Result<[Vec<RowFingerprint>; 2], SqlError> {
         let (values, mut tables) = (batch_key_values(self.tenants, keys), [Vec::new(), Vec::new()]);
-        for (statement, marks) in sql::MARKS_OF_CONFIG.into_iter().zip(&mut tables) {
+        for (statement, marks) in sql::FINGERPRINTS_OF_CONFIG.into_iter().zip(&mut tables) {
             let statement = sql::batch_statement(statement, CONFIGS_PER_BATCH);
             session.for_each_row(&statement, &values, &mut |mut row| {
-                marks.push(RowMark::read(&mut row, self.tenants).0);
+                marks.push(RowFingerprint::read(&mut row, self.tenants).0);
             })?;
         }
         Ok(tables)

@@ -19,12 +19,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const FINDINGS_MAX: usize = 20;
 
 thread_local! {
-    static READING: Cell<Option<&'static str>> = const { Cell::new(None) };
+    static CURRENT_FILE: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
 /// The file that this thread is checking. A panic caused by its contents is reported as a finding.
 pub fn current_file() -> Option<&'static str> {
-    READING.get()
+    CURRENT_FILE.get()
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub struct CheckReport {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Thoroughness {
+pub enum CheckDepth {
     /// Verifies every page and every checksum.
     Thorough,
     /// Skips the page integrity check and the checkpoint's records.
@@ -86,7 +86,7 @@ pub enum Thoroughness {
 }
 
 /// Checks both files. Nothing is written, not even redb's repairs.
-pub fn file_report(files: &dyn Files, thoroughness: Thoroughness) -> std::io::Result<CheckReport> {
+pub fn file_report(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Result<CheckReport> {
     let mut look = CheckReport::default();
     let mut digest = Digest::default();
     let names = [log_file::NAME, state_file::NAME];
@@ -152,9 +152,9 @@ fn check_file(
     scan: impl FnOnce(&mut Vec<String>) -> Result<(), FileError>,
 ) {
     let mut problems = Vec::new();
-    READING.set(Some(name));
+    CURRENT_FILE.set(Some(name));
     let scanned = catch_unwind(AssertUnwindSafe(|| scan(&mut problems)));
-    READING.set(None);
+    CURRENT_FILE.set(None);
     match scanned {
         Ok(Ok(())) => {}
         Ok(Err(FileError::Redb(error))) => {
@@ -170,7 +170,7 @@ fn check_file(
 fn open_state(
     overlay: Overlay,
     bytes: u64,
-    thoroughness: Thoroughness,
+    thoroughness: CheckDepth,
 ) -> Result<Database, FileError> {
     if bytes == 0 {
         // redb would create a new database in an empty file.
@@ -178,7 +178,7 @@ fn open_state(
     }
     let mut builder = Builder::new();
     builder.set_cache_size(STORE_CACHE_BYTES);
-    builder.set_check_integrity_on_open(thoroughness == Thoroughness::Thorough);
+    builder.set_check_integrity_on_open(thoroughness == CheckDepth::Thorough);
     Ok(builder.create_with_backend(overlay)?)
 }
 
@@ -235,7 +235,7 @@ fn add_to_report(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeE
 fn scan_state(
     database: &Database,
     state: &mut StateReport,
-    thoroughness: Thoroughness,
+    thoroughness: CheckDepth,
     problems: &mut Vec<String>,
     digest: &mut Digest,
 ) -> Result<(), FileError> {
@@ -249,7 +249,7 @@ fn scan_state(
     digest.bytes(&put_stored_membership(&state.head.membership));
     digest.bytes(&state.head.totals.encode());
     let records = txn.open_table(RECORDS)?;
-    if thoroughness == Thoroughness::Quick {
+    if thoroughness == CheckDepth::Quick {
         state.found = state.head.totals.clone();
         return Ok(());
     }

@@ -18,7 +18,7 @@ macro_rules! counters {
 
         /// The values of the counters at one moment.
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
-        pub struct Counted {
+        pub struct CounterSnapshot {
             $($(#[$doc])* pub $name: u64,)*
             /// Fsyncs by duration; see `FSYNC_BOUNDS_US`.
             pub fsync: [u64; FSYNC_BOUNDS_US.len() + 1],
@@ -26,8 +26,8 @@ macro_rules! counters {
 
         impl Counters {
             /// Reads all counters. Each value is exact, but they are not read at the same instant.
-            pub fn read(&self) -> Counted {
-                Counted {
+            pub fn read(&self) -> CounterSnapshot {
+                CounterSnapshot {
                     $($name: self.$name.get(),)*
                     fsync: std::array::from_fn(|at| self.fsync[at].get()),
                 }

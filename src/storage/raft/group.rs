@@ -26,7 +26,7 @@ use super::error::StoreError;
 use super::files::random;
 use super::limits::{MEMBER_BACKOFF, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
 use super::log::Log;
-use super::machine::{self, Applied, Applier, Machine};
+use super::machine::{self, AppliedState, Applier, Machine};
 use super::marker::Marker;
 use super::network::{Peers, StandaloneTransport, Transport};
 use super::runtime::{TaskHandle, spawn};
@@ -119,7 +119,7 @@ type OpenRaft<M> = Raft<Types, Applier<M>>;
 struct Inner<M: Machine> {
     store: Rc<Store>,
     log: Log,
-    applied: Rc<Applied<M>>,
+    applied: Rc<AppliedState<M>>,
     identity: Identity,
     settings: Settings,
     raft: RefCell<Option<OpenRaft<M>>>,
@@ -131,7 +131,7 @@ struct Inner<M: Machine> {
     driver: RefCell<Option<TaskHandle<()>>>,
     /// The last checkpoint that was reported to openraft, and whether `trim` is running.
     reported_checkpoint: Cell<Option<LogId>>,
-    trimming: Cell<bool>,
+    is_trimming: Cell<bool>,
     incoming: members::IncomingSnapshot,
     peers: Peers,
     leader_contact: Cell<Option<majority::LeaderContact>>,
@@ -194,7 +194,7 @@ impl<M: Machine> Group<M> {
         }
         let log = Log::new(store.clone(), opened, head.applied)?;
         let applied =
-            Applied::new(store.clone(), log.clone(), machine, head.applied, head.membership);
+            AppliedState::new(store.clone(), log.clone(), machine, head.applied, head.membership);
         let applied = applied.map_err(open_error)?;
         applied.limit_pending_bytes(settings.memory_limit / MEMORY_SHARE_DIVISOR);
         let inner = Rc::new(Inner {
@@ -213,7 +213,7 @@ impl<M: Machine> Group<M> {
             must_reopen: Cell::new(false),
             driver: RefCell::default(),
             reported_checkpoint: Cell::new(None),
-            trimming: Cell::new(false),
+            is_trimming: Cell::new(false),
             incoming: members::IncomingSnapshot::default(),
             is_forked: Cell::new(false),
             leader_contact: Cell::new(None),

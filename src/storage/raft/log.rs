@@ -34,7 +34,7 @@ struct Inner {
 #[derive(Debug, Default)]
 struct Progress {
     pending: Cell<usize>,
-    since: Cell<Option<Instant>>,
+    last_progress_at: Cell<Option<Instant>>,
 }
 
 /// A guard that counts one write as pending until it is dropped.
@@ -44,7 +44,7 @@ impl Drop for PendingWrite {
     fn drop(&mut self) {
         let pending = self.0.pending.get() - 1;
         self.0.pending.set(pending);
-        self.0.since.set((pending > 0).then(now));
+        self.0.last_progress_at.set((pending > 0).then(now));
     }
 }
 
@@ -155,13 +155,17 @@ impl Log {
 
     /// How long the log thread has had a write pending without finishing one.
     pub fn stalled_for(&self) -> Duration {
-        self.0.progress.since.get().map_or(Duration::ZERO, |since| now() - since)
+        self.0
+            .progress
+            .last_progress_at
+            .get()
+            .map_or(Duration::ZERO, |last_progress_at| now() - last_progress_at)
     }
 
     fn begin_write(&self) -> PendingWrite {
         let progress = &self.0.progress;
         if progress.pending.replace(progress.pending.get() + 1) == 0 {
-            progress.since.set(Some(now()));
+            progress.last_progress_at.set(Some(now()));
         }
         PendingWrite(progress.clone())
     }

@@ -87,7 +87,7 @@ pub fn position(index: u64, offset: usize) -> u64 {
 }
 
 /// The state machine and its checkpoint progress. Used only on the Raft core.
-pub struct Applied<M: Machine> {
+pub struct AppliedState<M: Machine> {
     store: Rc<Store>,
     log: Log,
     machine: RefCell<M>,
@@ -114,7 +114,7 @@ pub struct Applied<M: Machine> {
     apply_lock: LocalMutex<u64>,
 }
 
-impl<M: Machine> Applied<M> {
+impl<M: Machine> AppliedState<M> {
     /// Wraps a machine that was loaded from the checkpoint ending at `checkpointed`.
     pub fn new(
         store: Rc<Store>,
@@ -310,9 +310,9 @@ impl<M: Machine> Applied<M> {
     }
 }
 
-/// openraft's interface to [`Applied`].
+/// openraft's interface to [`AppliedState`].
 pub struct Applier<M: Machine> {
-    applied: Rc<Applied<M>>,
+    applied: Rc<AppliedState<M>>,
     generation: u64,
 }
 
@@ -360,7 +360,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
             }
             if commands.iter().any(|command| Command::is_check_state(command)) {
                 self.applied.publish_and_reply(&mut replies);
-                Applied::start_digest(&self.applied, entry.log_id.index()).await;
+                AppliedState::start_digest(&self.applied, entry.log_id.index()).await;
             }
             if unsettled >= PUBLISH_COMMANDS_MAX {
                 self.applied.publish_and_reply(&mut replies);
@@ -370,7 +370,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
             if self.applied.is_checkpoint_due() {
                 self.applied.publish_and_reply(&mut replies);
                 unsettled = 0;
-                Applied::checkpoint_or_wait(&self.applied).await;
+                AppliedState::checkpoint_or_wait(&self.applied).await;
             }
         }
         self.applied.publish_and_reply(&mut replies);
@@ -380,11 +380,11 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
     /// `force` is false if [`trim`](super::group) requested the snapshot; then the last checkpoint
     /// is used as it is.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder<M>> {
-        Some(CheckpointBuilder { applied: self.applied.clone(), fresh: force })
+        Some(CheckpointBuilder { applied: self.applied.clone(), needs_new_checkpoint: force })
     }
 
     async fn get_snapshot_builder(&mut self) -> CheckpointBuilder<M> {
-        CheckpointBuilder { applied: self.applied.clone(), fresh: true }
+        CheckpointBuilder { applied: self.applied.clone(), needs_new_checkpoint: true }
     }
 
     async fn install_snapshot(
@@ -408,16 +408,16 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
 
 /// Builds a snapshot from the last checkpoint.
 pub struct CheckpointBuilder<M: Machine> {
-    applied: Rc<Applied<M>>,
+    applied: Rc<AppliedState<M>>,
     /// If true, a new checkpoint of everything applied is written first.
-    fresh: bool,
+    needs_new_checkpoint: bool,
 }
 
 impl<M: Machine> RaftSnapshotBuilder<Types> for CheckpointBuilder<M> {
     type SnapshotData = SnapshotStream;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotStream>, io::Error> {
-        if self.fresh || self.applied.checkpointed.get().is_none() {
+        if self.needs_new_checkpoint || self.applied.checkpointed.get().is_none() {
             self.applied.checkpoint_now().await?;
         }
         Ok(self.applied.open_snapshot().await?)

@@ -89,9 +89,9 @@ pub struct Routes {
 
 /// Creates a [`Peer`] for each member. Clones share their state.
 #[derive(Clone)]
-pub struct Peers(Rc<Shared>);
+pub struct Peers(Rc<NetworkState>);
 
-struct Shared {
+struct NetworkState {
     transport: Rc<dyn Transport>,
     routes: RefCell<Routes>,
     /// When each member last accepted this node as its leader or candidate.
@@ -116,7 +116,7 @@ impl RaftNetworkFactory<Types> for Peers {
 impl Peers {
     pub fn new(transport: Rc<dyn Transport>) -> Self {
         let (routes, responses) = Default::default();
-        Self(Rc::new(Shared { transport, routes, last_responses: responses }))
+        Self(Rc::new(NetworkState { transport, routes, last_responses: responses }))
     }
 
     pub fn member(&self, node: u64, address: &str) -> Peer {

@@ -14,7 +14,7 @@ pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeak};
 pub use instant::CoreInstant;
 pub use lock::{LocalGuard, LocalMutex};
 pub use nacre_runtime::executor::WakerSet;
-pub use once::{Once, OnceReceiver, OnceSender, SenderDropped, once};
+pub use once::{LocalOneshot, OnceReceiver, OnceSender, SenderDropped, once};
 pub use watch::{LocalWatch, LocalWatchReceiver, LocalWatchSender};
 
 use nacre_runtime::executor;
@@ -59,7 +59,7 @@ impl AsyncRuntime for CoreRuntime {
     type ThreadLocalRng = rand::rngs::StdRng;
     type Mpsc = Channel;
     type Watch = LocalWatch;
-    type Oneshot = Once;
+    type Oneshot = LocalOneshot;
     type Mutex<T: 'static> = LocalMutex<T>;
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>

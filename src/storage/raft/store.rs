@@ -56,7 +56,7 @@ pub struct Disk {
     log: Thread<LogFile>,
     state: Thread<StateFile>,
     /// The thread that reads the checkpoint while it is being opened, if there is a checkpoint.
-    early: Option<Thread<EarlyOpen>>,
+    early_reader: Option<Thread<EarlyOpen>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
 }
@@ -77,9 +77,16 @@ impl Disk {
         // for each other.
         #[cfg(test)]
         let has_state = has_state && !executor::simulated::is_on();
-        let early =
+        let early_reader =
             has_state.then(|| Thread::start("raft-early", EarlyOpen::new(&shared), result_sender));
-        Ok(Self { shared, log, state, early: early.transpose()?, results, core_waker })
+        Ok(Self {
+            shared,
+            log,
+            state,
+            early_reader: early_reader.transpose()?,
+            results,
+            core_waker,
+        })
     }
 
     /// Counters for the metrics; readable on any core.
@@ -95,7 +102,7 @@ pub struct Store {
     pub shared: StoreContext,
     log: Worker<LogFile>,
     state: Worker<StateFile>,
-    early: RefCell<Option<Rc<Worker<EarlyOpen>>>>,
+    early_reader: RefCell<Option<Rc<Worker<EarlyOpen>>>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
     wake_fd: Pollable<OwnedFd>,
@@ -109,13 +116,15 @@ pub struct Store {
 impl Store {
     /// Creates the store on the Raft core and spawns the task that receives the job results.
     pub fn new(disk: Disk) -> io::Result<Rc<Self>> {
-        let Disk { shared, log, state, early, results, core_waker } = disk;
+        let Disk { shared, log, state, early_reader, results, core_waker } = disk;
         let woken = Pollable::new(core_waker.descriptor()?)?;
         let store = Rc::new(Self {
             shared,
             log: Worker::new(log),
             state: Worker::new(state),
-            early: RefCell::new(early.map(|early| Rc::new(Worker::new(early)))),
+            early_reader: RefCell::new(
+                early_reader.map(|early_reader| Rc::new(Worker::new(early_reader))),
+            ),
             results,
             core_waker,
             wake_fd: woken,
@@ -163,7 +172,9 @@ impl Store {
     /// The first disk error since the files were opened. A failed fsync takes precedence.
     pub fn first_error(&self) -> Option<StoreError> {
         let first_error = self.first_error.borrow().clone();
-        if self.shared.health.is_latched() && !matches!(first_error, Some(StoreError::Latched(_))) {
+        if self.shared.health.has_sync_failed()
+            && !matches!(first_error, Some(StoreError::Latched(_)))
+        {
             return Some(StoreError::Latched("fsync failed; restart nacre".to_owned()));
         }
         first_error
@@ -201,7 +212,7 @@ impl Store {
 
     /// Whether the [`EarlyOpen`] thread exists.
     pub fn has_early_reader(&self) -> bool {
-        self.early.borrow().is_some()
+        self.early_reader.borrow().is_some()
     }
 
     /// Runs a job on the [`EarlyOpen`] thread and waits for its result.
@@ -209,10 +220,10 @@ impl Store {
         &self,
         work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let early = self.early.borrow().clone();
-        let early =
-            early.ok_or_else(|| StoreError::Rejected("the startup reader is closed".to_owned()))?;
-        self.call(&early, work).await
+        let early_reader = self.early_reader.borrow().clone();
+        let early_reader = early_reader
+            .ok_or_else(|| StoreError::Rejected("the startup reader is closed".to_owned()))?;
+        self.call(&early_reader, work).await
     }
 
     /// Closes the [`EarlyOpen`] file and ends its thread. Must precede any write to the file.
@@ -223,7 +234,7 @@ impl Store {
         });
         // If the thread has already ended, there is nothing to close.
         let _ = closed.await;
-        self.early.borrow_mut().take();
+        self.early_reader.borrow_mut().take();
     }
 
     /// Runs a job on the state file's thread without waiting for it.
@@ -283,7 +294,7 @@ impl Store {
         self.closed.set(true);
         self.log.close();
         self.state.close();
-        self.early.borrow_mut().take();
+        self.early_reader.borrow_mut().take();
         self.core_waker.wake();
     }
 }

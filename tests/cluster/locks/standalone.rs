@@ -156,7 +156,7 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
 }
 
 /// Runs an administration command. Returns its exit code and output.
-fn administer(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
+fn run_admin_command(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
     let output = server.run_command(arguments);
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
@@ -167,7 +167,7 @@ fn recovered_server(lease_ms: u32) -> Server {
     typed_client(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
     typed_client(&server).release("k", "a", 0);
     server.kill();
-    assert_eq!(administer(&server, &["cluster", "recover"]).0, Some(0));
+    assert_eq!(run_admin_command(&server, &["cluster", "recover"]).0, Some(0));
     server.add_arguments(&["-Dnacre.log=warn,nacre::locks=info"]);
     server.start_again();
     server
@@ -179,17 +179,17 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
     let mut server = recovered_server(LONG_MS);
     let error = typed_client(&server).try_acquire("other", "b", 1).unwrap_err();
     assert!(error.starts_with("14 ") && error.contains(UNBLOCK), "{error}");
-    let (code, status) = administer(&server, &["status"]);
+    let (code, status) = run_admin_command(&server, &["status"]);
     assert_eq!(code, Some(1), "{status}");
     assert!(status.contains("ALERT locks-blocked") && status.contains(UNBLOCK), "{status}");
     assert!(metric(&server, "nacre_locks_blocked_seconds") > Some(1_000.0));
 
-    let unblock = |server: &Server| administer(server, &["cluster", "unblock-locks"]);
+    let unblock = |server: &Server| run_admin_command(server, &["cluster", "unblock-locks"]);
     assert_eq!(unblock(&server), (Some(0), "locks are available again\n".into()));
     assert_eq!(metric(&server, "nacre_locks_blocked_seconds"), Some(0.0));
     server.kill();
     server.start_again();
-    assert_eq!(administer(&server, &["status"]).0, Some(0));
+    assert_eq!(run_admin_command(&server, &["status"]).0, Some(0));
     assert_eq!(unblock(&server), (Some(0), "locks are not blocked\n".into()));
     assert!(typed_client(&server).try_acquire("other", "b", 1).expect("a response").is_some());
 }
@@ -200,5 +200,8 @@ fn locks_are_not_blocked_again_after_a_restart() {
     wait_until("the node commits the end", || server.log().contains("wait has ended"));
     server.kill();
     server.start_again();
-    assert_eq!(administer(&server, &["cluster", "unblock-locks"]).1, "locks are not blocked\n");
+    assert_eq!(
+        run_admin_command(&server, &["cluster", "unblock-locks"]).1,
+        "locks are not blocked\n"
+    );
 }

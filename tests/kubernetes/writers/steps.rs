@@ -55,7 +55,8 @@ impl Scenario {
 
     /// Randomly returns one of the writer's own configs, or `None`.
     fn pick_for_deletion(&mut self, writer: &str) -> Option<String> {
-        let deleted = self.private.values().filter(|(.., is_wanted)| !is_wanted).count();
+        let deleted =
+            self.private.values().filter(|(.., wants_registration)| !wants_registration).count();
         let own = self.private.iter().find(|(_, it)| it.0 == writer && it.2);
         let is_due = self.random.below(3) == 0 && deleted < DELETIONS_MAX;
         own.filter(|_| is_due).map(|(id, _)| id.clone())

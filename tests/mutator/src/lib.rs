@@ -57,10 +57,10 @@ fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&
             bytes.splice(position..position, token);
         }
         Mutation::SetDelimiter(position, mark) => {
-            const MARKS: &[u8] = b"{}[],:";
-            let marks: Vec<_> = (0..length).filter(|at| MARKS.contains(&bytes[*at])).collect();
+            const DELIMITERS: &[u8] = b"{}[],:";
+            let marks: Vec<_> = (0..length).filter(|at| DELIMITERS.contains(&bytes[*at])).collect();
             if !marks.is_empty() {
-                bytes[marks[position % marks.len()]] = MARKS[mark % MARKS.len()];
+                bytes[marks[position % marks.len()]] = DELIMITERS[mark % DELIMITERS.len()];
             }
         }
         Mutation::Splice(position, other, from) => {

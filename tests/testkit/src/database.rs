@@ -65,8 +65,8 @@ impl Engine {
             crate::skip::skipped(&format!("no {missing}"));
             return None;
         }
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
+        let number = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         // Use the system's temporary directory, since non-root users may lack access to the
         // build's.
         let name = format!("nacre-database-{}-{number}", std::process::id());

@@ -345,7 +345,7 @@ pub fn try_lock(name: &str) -> Option<UnixListener> {
 
 /// The first of this process's HTTP ports. Waits while other test processes hold all ranges.
 fn reserved_port_base() -> u16 {
-    static OWN: OnceLock<(u16, UnixListener)> = OnceLock::new();
+    static RESERVATION: OnceLock<(u16, UnixListener)> = OnceLock::new();
     let take = || loop {
         // Leave a gap after each range for the corresponding gRPC ports.
         let mut ranges = (PORT_FIRST..PORT_LAST).step_by(2 * usize::from(GRPC_PORT_OFFSET));
@@ -354,7 +354,7 @@ fn reserved_port_base() -> u16 {
             None => std::thread::sleep(Duration::from_millis(200)),
         }
     };
-    OWN.get_or_init(take).0
+    RESERVATION.get_or_init(take).0
 }
 
 fn is_ready(http_port: u16) -> bool {

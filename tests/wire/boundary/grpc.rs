@@ -85,8 +85,8 @@ fn field_values(field: &FieldDescriptor, values: &mut Values) -> Vec<Field> {
     if field.is_map() {
         let pair =
             |key: &str, value: &str| (MapKey::String(key.into()), Field::String(value.into()));
-        let texts = values.boundary_strings();
-        let one = texts.iter().map(|text| Field::Map([pair(text, text)].into()));
+        let strings = values.boundary_strings();
+        let one = strings.iter().map(|text| Field::Map([pair(text, text)].into()));
         let many = (0..ELEMENTS_MAX).map(|key| pair(&key.to_string(), ""));
         return one.chain([Field::Map(many.collect())]).collect();
     }

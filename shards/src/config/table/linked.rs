@@ -16,16 +16,16 @@ pub fn config_name([namespace, group, data_id]: Parts<'_>) -> ConfigName<'_> {
 }
 
 /// The config that a client is served, without a reference count. Drop it within the turn.
-pub struct Served {
+pub struct ServedConfig {
     slot: Guard<Arc<Slot>>,
-    at: usize,
+    entry_index: usize,
     is_own: bool,
 }
 
-impl Served {
+impl ServedConfig {
     /// Its key may be that of a source, which must not reach the client.
     pub fn entry(&self) -> &Arc<Entry> {
-        &self.slot.entries[self.at]
+        &self.slot.entries[self.entry_index]
     }
 
     /// The key of the `requested` name.
@@ -42,13 +42,14 @@ impl Tables {
         &self,
         name: ConfigName<'_>,
         has_gray: impl Fn(&Entry) -> bool,
-    ) -> Option<Served> {
+    ) -> Option<ServedConfig> {
         let find = |name: ConfigName<'_>, is_own| {
             let hash = name.hash();
             let slot = self.slot(slot_of_hash(hash));
-            let at = slot.find(hash, name).ok()?;
-            let has_content = slot.entries[at].formal.is_some() || has_gray(&slot.entries[at]);
-            has_content.then_some(Served { slot, at, is_own })
+            let entry_index = slot.find(hash, name).ok()?;
+            let has_content =
+                slot.entries[entry_index].formal.is_some() || has_gray(&slot.entries[entry_index]);
+            has_content.then_some(ServedConfig { slot, entry_index, is_own })
         };
         find(name, true).or_else(|| {
             let (sharing, parts) =

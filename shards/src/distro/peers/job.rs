@@ -24,7 +24,7 @@ pub enum JobKind {
     /// Execute a call of another node, and respond.
     Execute { number: u64 },
     /// Send a starting node the retained publications of one departed node, then of the rest.
-    SendRetained { introduction: RetainedTransfer, source: (Peer, Run), left_ms: u32 },
+    SendRetained { retained_transfer: RetainedTransfer, source: (Peer, Run), left_ms: u32 },
     /// Resend the slots that differ.
     Repair { feed: u32, slots: Vec<u16> },
     /// Remove a departed node's publications. `over_limit`: services over the sudden-loss limit.

@@ -162,10 +162,12 @@ impl Peers {
                 self.actions.push_back(PeerAction::Deferred { node, services });
             }
             // No publications remain, so release the peer id.
-            PurgeScope::WithinLossLimit | PurgeScope::PromptRedo if kept == 0 && services == 0 => {
+            PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo
+                if kept == 0 && services == 0 =>
+            {
                 self.purge(peer, PurgeScope::All);
             }
-            PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
+            PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo => {
                 sender.is_dropped = false;
                 self.actions.push_back(PeerAction::Dropped { node, services });
             }

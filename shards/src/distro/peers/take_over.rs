@@ -126,15 +126,15 @@ impl Peers {
     }
 
     /// Sends the publications of the transfer's next node, or the end marker if none is left.
-    pub(super) fn send_retained(&mut self, mut introduction: RetainedTransfer) {
-        let RetainedTransfer { feed: number, to, is_relay, .. } = introduction;
+    pub(super) fn send_retained(&mut self, mut retained_transfer: RetainedTransfer) {
+        let RetainedTransfer { feed: number, to, is_relay, .. } = retained_transfer;
         if self
             .feed_mut(number)
             .is_none_or(|feed| feed.identity.map(|identity| identity.run) != Some(to))
         {
             return;
         }
-        while let Some(peer) = introduction.remaining.pop() {
+        while let Some(peer) = retained_transfer.remaining.pop() {
             let Some(sender) = self.senders.get(&peer) else { continue };
             let (run, expiry) = (sender.run, sender.expiry(self.last_tick_ms));
             self.send_control(number, &Control::RetainedExpiry { run, expiry });
@@ -142,7 +142,7 @@ impl Peers {
                 (0..self.map.cores).map(|core| (Core(core), Request::Retained { peer, from: 0 }));
             let steps: Vec<_> = steps.collect();
             let (source, left_ms) = ((peer, run), expiry.left_ms);
-            self.start_job(JobKind::SendRetained { introduction, source, left_ms }, steps);
+            self.start_job(JobKind::SendRetained { retained_transfer, source, left_ms }, steps);
             return;
         }
         let end = RetainedEnd { is_complete: self.is_complete, is_relay };

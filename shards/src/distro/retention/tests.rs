@@ -19,7 +19,7 @@ fn conditions(visibility: Visibility) -> Conditions {
 fn retention_time_depends_on_cause_and_visibility() {
     let redirect = Cause::Redirect { grace_ms: 30_000 };
     let heartbeats = Cause::HeartbeatTimeout { timeout_ms: 15_000 };
-    for (cause, is_slow_sdk, returning_ms, expected) in [
+    for (cause, is_slow_sdk, reconnect_until_ms, expected) in [
         (redirect, false, 0, [30, 180, 180, 180, NEVER_S]),
         (Cause::Departure, false, 0, [15, 180, 180, 180, NEVER_S]),
         (Cause::SuddenLoss, false, 0, [30, 180, 180, 180, NEVER_S]),
@@ -34,7 +34,7 @@ fn retention_time_depends_on_cause_and_visibility() {
     ] {
         for (visibility, seconds) in VISIBILITIES.into_iter().zip(expected) {
             let at = |elapsed_ms| {
-                let retained = Retained { cause, is_slow_sdk, returning_ms, elapsed_ms };
+                let retained = Retained { cause, is_slow_sdk, reconnect_until_ms, elapsed_ms };
                 decide(retained, conditions(visibility))
             };
             let Decision::Keep { until_ms } = at(0) else { panic!("{cause:?} expires at once") };
@@ -75,11 +75,11 @@ fn departed_node_publications_expire_in_stages() {
         |departure, visibility, guarded| purge_schedule(departure, visibility, guarded, |_| 1);
     let (within_limit, all) = ((15, PurgeScope::WithinLossLimit), (120, PurgeScope::All));
     assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [within_limit, all]);
-    let guarded = (30, PurgeScope::PromptRedo);
+    let guarded = (30, PurgeScope::ExceptSlowRedo);
     assert_eq!(few(Departure::NODE, Visibility::Complete, 1), [within_limit, guarded, all]);
     assert_eq!(
         few(Departure::LAST_RUN, Visibility::Complete, 1),
-        [(15, PurgeScope::PromptRedo), all]
+        [(15, PurgeScope::ExceptSlowRedo), all]
     );
     assert_eq!(few(Departure::NODE, Visibility::MemberUnreachable, 1), [(180, PurgeScope::All)]);
     assert_eq!(few(Departure::NODE, Visibility::Isolated, 1), []);
@@ -94,7 +94,7 @@ fn returning_clients_extend_the_retention() {
     let three_are_dead = |second: u32| 6_000u32.saturating_sub(100 * second) + 3;
     assert_eq!(first(0, three_are_dead), (75, PurgeScope::WithinLossLimit));
     let begin_late = |second: u32| 500 - u32::from(second > 18);
-    assert_eq!(first(1, begin_late), (60, PurgeScope::PromptRedo));
+    assert_eq!(first(1, begin_late), (60, PurgeScope::ExceptSlowRedo));
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn an_offered_lock_is_reserved_until_the_offer_expires() {
     let [LockEvent::Offered { version, .. }] = locks.state.take_lock_events()[..] else { panic!() };
     assert_eq!(
         locks.state.locks().table().timeouts_from(version).next(),
-        Some((version, OFFER_MS))
+        Some((version, WAITER_RESERVATION_MS))
     );
     assert_eq!(locks.acquire(acquire("c", Api::Nacos, 3)), LockOutcome::Queued { position: 1 });
     assert_eq!(

@@ -83,7 +83,7 @@ impl LinkNotifier {
         changes
     }
 
-    pub fn notify_some(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
+    pub fn notify_batch(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
         let (tables, mut visits) = (home.cx.env.config_tables.clone(), 0);
         while visits < NAMES_PER_TURN
             && let Some(job) = self.jobs.pop_front()
@@ -96,7 +96,7 @@ impl LinkNotifier {
                     continue;
                 }
                 Job::Listeners { previous_epoch, next } => {
-                    self.relinked(home, previous_epoch, next)
+                    self.relinked_configs(home, previous_epoch, next)
                 }
                 Job::Watches(namespace) => self.watched_names(home, &namespace),
             };
@@ -113,7 +113,7 @@ impl LinkNotifier {
         let presence = if exists { NameChange::Added } else { NameChange::Deleted };
         let presence = (self.sources.remove(source) == Some(true)).then_some(presence);
         let change = |key| {
-            let presence = presence.and_then(|presence| confirmed(tables, &key, presence));
+            let presence = presence.and_then(|presence| change_if_current(tables, &key, presence));
             ConfigChange { key, notifies: true, presence }
         };
         tables.readers_of(&self.rules, source.name()).into_iter().map(change).collect()
@@ -127,7 +127,7 @@ impl LinkNotifier {
             .map(|key| (key, NameChange::Added));
         let known = home.scans.linked.iter().filter(|key| key.name().namespace == namespace);
         let change = |(key, presence)| ConfigChange {
-            presence: confirmed(tables, &key, presence),
+            presence: change_if_current(tables, &key, presence),
             key,
             notifies: false,
         };
@@ -147,7 +147,12 @@ impl LinkNotifier {
         self.jobs.push_front(Job::Listeners { previous_epoch: previous.epoch(), next: 0 });
     }
 
-    fn relinked(&mut self, home: &HomeState, previous_epoch: u64, from: u32) -> Vec<ConfigChange> {
+    fn relinked_configs(
+        &mut self,
+        home: &HomeState,
+        previous_epoch: u64,
+        from: u32,
+    ) -> Vec<ConfigChange> {
         let (topics, polls) = (home.listeners.notifications().topics(), &home.listeners.polls);
         let end = topics.end().max(polls.config_slots());
         let next = end.min(from + NAMES_PER_TURN as u32);
@@ -179,7 +184,7 @@ fn record_presence(home: &mut HomeState, changes: &[ConfigChange]) {
 }
 
 /// The change, if it agrees with what clients are served now.
-fn confirmed(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
+fn change_if_current(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
     let exists = tables.for_most_clients(key.name()).is_some();
     (exists == (change == NameChange::Added)).then_some(change)
 }

@@ -18,7 +18,7 @@ use std::collections::{BTreeSet, VecDeque};
 /// A listener, poll or watch with unverified copies. A stale index is harmless: the record itself
 /// stores which copies are unverified, and a reused record is queued again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Unverified {
+pub(crate) enum UnverifiedRecord {
     Listener(u32),
     Poll(u32),
     /// The fuzzy watches of the connection in this slot.
@@ -41,15 +41,15 @@ struct DeferredResponse {
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
     /// Records queued after the latest round began.
-    next_round: BTreeSet<Unverified>,
+    next_round: BTreeSet<UnverifiedRecord>,
     /// Records that the latest round covers.
-    covered: BTreeSet<Unverified>,
+    in_round: BTreeSet<UnverifiedRecord>,
     /// Records that a confirmed round covered, and that have not been released yet.
-    verified: BTreeSet<Unverified>,
-    /// The configs of the records in `next_round` and in `covered`. A set that exceeds
+    verified: BTreeSet<UnverifiedRecord>,
+    /// The configs of the records in `next_round` and in `in_round`. A set that exceeds
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.
     next_keys: BTreeSet<ConfigKey>,
-    covered_keys: BTreeSet<ConfigKey>,
+    round_keys: BTreeSet<ConfigKey>,
     responses: VecDeque<DeferredResponse>,
     /// The total number of listen entries in `responses`.
     deferred_contexts: usize,

@@ -39,8 +39,8 @@ pub struct ConnWatches<N> {
     /// verification round succeeds.
     unverified: Vec<N>,
     /// The matching names that could be private, and whether each was disclosed to the client.
-    pub(super) scoped: BTreeMap<N, bool>,
-    /// Scopes or users have changed since `scoped` was checked.
+    pub(super) disclosed_by_name: BTreeMap<N, bool>,
+    /// Scopes or users have changed since `disclosed_by_name` was checked.
     pub(super) needs_recheck: bool,
     pub(super) timer: Tick,
     /// True while the connection is queued in [`Patterns`](crate::home::fuzzy::patterns::Patterns).
@@ -49,12 +49,13 @@ pub struct ConnWatches<N> {
 
 impl<N> Default for ConnWatches<N> {
     fn default() -> Self {
-        let (watches, deliveries, unverified, scoped, needs_recheck) = Default::default();
+        let (watches, deliveries, unverified, disclosed_by_name, needs_recheck) =
+            Default::default();
         Self {
             watches,
             deliveries,
             unverified,
-            scoped,
+            disclosed_by_name,
             needs_recheck,
             timer: NO_TICK,
             queued: false,
@@ -140,7 +141,8 @@ impl<N: Name + Ord> ConnWatches<N> {
             Payload::Sync(sync) => *sync.pattern != *removed.pattern,
             Payload::Change { name, .. } => remaining.iter().any(|pattern| pattern.matches(name)),
         });
-        self.scoped.retain(|name, _| remaining.iter().any(|pattern| pattern.matches(name)));
+        self.disclosed_by_name
+            .retain(|name, _| remaining.iter().any(|pattern| pattern.matches(name)));
         removed.active
     }
 

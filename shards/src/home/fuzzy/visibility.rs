@@ -31,10 +31,10 @@ pub(crate) fn may_disclose<M: FuzzyModule>(
     let is_visible = M::is_visible(cx, slot, name);
     let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return false };
     if change == NameChange::Deleted {
-        return fuzzy.scoped.remove(name) == Some(true);
+        return fuzzy.disclosed_by_name.remove(name) == Some(true);
     }
-    if is_visible || fuzzy.scoped.len() < SCOPED_NAMES_MAX {
-        *fuzzy.scoped.entry(name.clone()).or_default() |= is_visible;
+    if is_visible || fuzzy.disclosed_by_name.len() < SCOPED_NAMES_MAX {
+        *fuzzy.disclosed_by_name.entry(name.clone()).or_default() |= is_visible;
     } else {
         cx.env.counters.rejections.fuzzy_watches += 1;
     }
@@ -61,12 +61,12 @@ pub(crate) fn filter_services(
             return true;
         }
         let is_visible = may_disclose::<Services>(cx, conn.slot, name, *change);
-        *change = presence(is_visible);
+        *change = visibility_change(is_visible);
         is_visible != known.contains(name.text())
     });
 }
 
-fn presence(is_visible: bool) -> NameChange {
+fn visibility_change(is_visible: bool) -> NameChange {
     if is_visible { NameChange::Added } else { NameChange::Deleted }
 }
 
@@ -75,7 +75,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     pub(crate) fn recheck_visibility(&mut self, cx: &mut Context) {
         for slot in self.patterns.watchers() {
             if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
-                && !fuzzy.scoped.is_empty()
+                && !fuzzy.disclosed_by_name.is_empty()
             {
                 fuzzy.needs_recheck = true;
                 self.resume(cx, slot);
@@ -92,19 +92,20 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         now_ms: u64,
     ) -> Result<(), Close> {
         let fuzzy = watches_mut::<M>(&mut cx.conns, slot).filter(|it| it.needs_recheck);
-        let Some(mut scoped) = fuzzy.map(|it| std::mem::take(&mut it.scoped)) else {
+        let Some(mut disclosed_by_name) = fuzzy.map(|it| std::mem::take(&mut it.disclosed_by_name))
+        else {
             return Ok(());
         };
-        *left = left.saturating_sub(scoped.len().div_ceil(NAMES_PER_PUSH));
+        *left = left.saturating_sub(disclosed_by_name.len().div_ceil(NAMES_PER_PUSH));
         let mut changes = Vec::new();
-        for (name, is_disclosed) in &mut scoped {
+        for (name, is_disclosed) in &mut disclosed_by_name {
             let is_visible = M::is_visible(cx, slot, name) && !M::is_deleted(cx, name);
             if std::mem::replace(is_disclosed, is_visible) != is_visible {
-                changes.push((name.clone(), presence(is_visible)));
+                changes.push((name.clone(), visibility_change(is_visible)));
             }
         }
         let fuzzy = watches_mut::<M>(&mut cx.conns, slot).expect("found above");
-        (fuzzy.scoped, fuzzy.needs_recheck) = (scoped, false);
+        (fuzzy.disclosed_by_name, fuzzy.needs_recheck) = (disclosed_by_name, false);
         for (name, change) in changes {
             fuzzy.queue_change(&name, change, now_ms);
         }
@@ -132,6 +133,8 @@ mod tests {
         }
         assert_eq!(cx.env.counters.rejections.fuzzy_watches, 1);
         watches.unwatch(cx, conn, pattern);
-        assert!(watches_mut::<Services>(&mut cx.conns, conn.slot).unwrap().scoped.is_empty());
+        assert!(
+            watches_mut::<Services>(&mut cx.conns, conn.slot).unwrap().disclosed_by_name.is_empty()
+        );
     }
 }

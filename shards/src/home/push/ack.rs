@@ -44,7 +44,7 @@ impl<M: PushModule> Subscriptions<M> {
         let subscription = &mut self.records[index];
         let held = std::mem::replace(&mut subscription.held_back, false);
         self.trace_event(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
-        if held && cx.env.settings.has_bug(PlantedBug::AckForgetsHeld) {
+        if held && cx.env.settings.has_bug(PlantedBug::AckDropsDeferredPush) {
             return Ok(());
         }
         // With a push delay, the end of the delay triggers the next push, not the ack.

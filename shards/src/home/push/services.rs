@@ -1,7 +1,7 @@
 //! Service pushes: their content, and the delay between a change and its push.
 //!
 //! The owner core of a service only knows that this core has subscribers. It learns this from the
-//! first `CoreRequest::Subscribe`, and `CoreRequest::Uninterested` ends it when the last subscriber
+//! first `CoreRequest::Subscribe`, and `CoreRequest::NoSubscribers` ends it when the last subscriber
 //! leaves. Both travel in one ordered queue. Invariant: a service has subscribers here exactly
 //! while its owner has this core on its list, once all requests sent so far were processed.
 //!

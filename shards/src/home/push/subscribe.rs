@@ -89,7 +89,7 @@ impl Subscriptions<Services> {
             let subscription = &self.records[index];
             (subscription.conn, subscription.topic)
         };
-        if cx.env.settings.has_bug(PlantedBug::LeavingMovesCursor) {
+        if cx.env.settings.has_bug(PlantedBug::UnsubscribeMovesCursor) {
             let cursor = &mut self.topics[service].cursor;
             *cursor = cursor.saturating_sub(1);
         }
@@ -101,7 +101,7 @@ impl Subscriptions<Services> {
             && cx.env.phase != Phase::Stopping
         {
             let owner = cx.env.map.owner(&service);
-            cx.env.queues.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+            cx.env.queues.send_or_queue(owner, CoreRequest::NoSubscribers { service }, turn);
         }
     }
 
@@ -121,7 +121,7 @@ impl Subscriptions<Services> {
         let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };
         self.update_view(cx, service, &view, turn);
         let Some(quirks) = cx.conns.get(waiter.conn).map(|it| it.quirks) else { return };
-        if cx.env.settings.has_bug(PlantedBug::LateAnswerSubscribes) {
+        if cx.env.settings.has_bug(PlantedBug::LateReplySubscribes) {
             let _ = self.subscribe(cx, waiter, key, &filter);
         }
         let Some(index) = self.find(waiter.conn.slot, key) else { return };

@@ -15,7 +15,7 @@ fn mandatory_requests_are_queued_in_order() {
             let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
             home.cx.env.queues.send_or_queue(
                 Owner(OWNER),
-                CoreRequest::Uninterested { service },
+                CoreRequest::NoSubscribers { service },
                 turn,
             );
         }
@@ -29,7 +29,7 @@ fn mandatory_requests_are_queued_in_order() {
 
     bench.owner_reply(CoreReply::Confirmed);
     let effects = bench.drain();
-    let [CoreRequest::Uninterested { service: next }] = requests(&effects)[..] else { panic!() };
+    let [CoreRequest::NoSubscribers { service: next }] = requests(&effects)[..] else { panic!() };
     assert_eq!(next.service(), limits.requests_max.to_string());
 
     bench.owner_reply(CoreReply::Confirmed);
@@ -37,7 +37,7 @@ fn mandatory_requests_are_queued_in_order() {
         assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn));
         home.cx.env.queues.send(Owner(OWNER), names_request("late"), turn);
     });
-    let [CoreRequest::Uninterested { service: next }] = requests(&effects)[..] else { panic!() };
+    let [CoreRequest::NoSubscribers { service: next }] = requests(&effects)[..] else { panic!() };
     assert_eq!(
         next.service(),
         (limits.requests_max + 1).to_string(),
@@ -55,7 +55,7 @@ fn optional_requests_wait_behind_mass_disconnect() {
             let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
             home.cx.env.queues.send_or_queue(
                 Owner(OWNER),
-                CoreRequest::Uninterested { service },
+                CoreRequest::NoSubscribers { service },
                 turn,
             );
         }

@@ -4,7 +4,7 @@ use super::{Outcome, UnaryCall, UnaryRequest, permission};
 use crate::auth::request::config_resource;
 use crate::auth::resource::{Action, Resource};
 use crate::config::md5::Md5;
-use crate::config::table::linked::Served;
+use crate::config::table::linked::ServedConfig;
 use crate::home::HomeState;
 use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
@@ -48,7 +48,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let config = home.cx.env.config_tables.resolve(name, |entry| {
                 entry.gray_for(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
             });
-            let entry = config.as_ref().map(Served::entry);
+            let entry = config.as_ref().map(ServedConfig::entry);
             let served = entry.and_then(|entry| match entry.grays.is_empty() {
                 true => entry.formal.as_ref(),
                 false => entry.variant_for(home.cx.conns.client_labels(waiter, tag).labels()),
@@ -56,7 +56,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let client_md5 = context.md5.as_deref().unwrap_or("");
             let is_current =
                 served.map_or(client_md5.is_empty(), |served| served.md5.eq_hex(client_md5));
-            let key = Served::key(config.as_ref(), name);
+            let key = ServedConfig::key(config.as_ref(), name);
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(config);
             let listener = Listener::new(Md5::parse(client_md5), blank_tenant);

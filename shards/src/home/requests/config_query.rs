@@ -5,7 +5,7 @@ use crate::auth::request::config;
 use crate::auth::resource::{Action, Resource};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
-use crate::config::table::linked::Served;
+use crate::config::table::linked::ServedConfig;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::{response, validate};
@@ -34,7 +34,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             grays.iter().position(|gray| gray.rule().matches(labels))
         };
         let config = home.cx.env.config_tables.resolve(op.name, |it| find_gray(it).is_some());
-        let entry = config.as_ref().map(Served::entry);
+        let entry = config.as_ref().map(ServedConfig::entry);
         let gray = entry
             .filter(|entry| !entry.grays.is_empty())
             .and_then(|entry| Some(&entry.grays[find_gray(entry)?].variant));
@@ -45,7 +45,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             None => (response::config::not_found(op.tag), None),
         };
         if listens {
-            let key = Served::key(config.as_ref(), op.name);
+            let key = ServedConfig::key(config.as_ref(), op.name);
             home.listeners.notifications_mut().record_read(waiter.conn, &key, md5);
         }
         Ok(Some(body))

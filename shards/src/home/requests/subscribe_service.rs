@@ -42,7 +42,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
             return Ok(None);
         }
         // Queue capacity for the query was checked above. If this was the core's last subscriber,
-        // the extra `Uninterested` request uses the reserved part of the queue.
+        // the extra `NoSubscribers` request uses the reserved part of the queue.
         home.subscriptions.unsubscribe(&mut home.cx, waiter.conn, &service, &home.watchers, turn);
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Unsubscribe);
         home.cx.env.queues.send(

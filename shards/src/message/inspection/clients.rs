@@ -15,7 +15,7 @@ pub struct Cursor {
 
 impl Cursor {
     /// Starts after the first `rows` rows of this core.
-    pub fn skipping(rows: u32) -> Self {
+    pub fn after_rows(rows: u32) -> Self {
         Self { skip: rows, ..Self::default() }
     }
 

@@ -31,7 +31,7 @@ struct Fixture {
 }
 
 const IP_A: &str = "10.0.0.1";
-const SELF: Core = Core(0);
+const LOCAL_CORE: Core = Core(0);
 
 fn key() -> ServiceKey {
     ServiceKey::from_valid("public", "G", "s")
@@ -53,7 +53,7 @@ fn host(
     let instance =
         Instance { ip, port: 80, metadata, healthy, cluster_name, ..Instance::default() };
     let now = Now { tick_ms: 0, unix_ms: 0 };
-    (Host::new(&instance, &key(), &mut IdGenerator::new(SELF), now), timeouts)
+    (Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), now), timeouts)
 }
 
 impl Fixture {
@@ -62,7 +62,7 @@ impl Fixture {
     }
 
     fn with(rules: NamingSettings) -> Self {
-        let mut state = OwnerState::new(SELF, CoreMap { cores: 1 }, 7, rules);
+        let mut state = OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, rules);
         let tables = std::sync::Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
         log.loaded();
@@ -72,10 +72,10 @@ impl Fixture {
     }
 
     fn call(&mut self, checked: CheckedCall) -> CallResult {
-        let waiter = Waiter::for_ticket(crate::key::Home(SELF), 3);
+        let waiter = Waiter::for_ticket(crate::key::Home(LOCAL_CORE), 3);
         match self.state.handle(
             self.now,
-            SELF,
+            LOCAL_CORE,
             CoreRequest::ApiCall { waiter, call: Box::new(checked) },
         ) {
             CoreReply::ApiReply { waiter: reply_waiter, result } => {
@@ -194,7 +194,7 @@ impl Fixture {
                     core_request: CoreRequest::Propose { command, .. }, ..
                 } => _ = self.apply(&command),
                 Effect::CoreRequest { core_request, .. } => {
-                    self.state.handle(self.now, SELF, core_request);
+                    self.state.handle(self.now, LOCAL_CORE, core_request);
                 }
                 other => panic!("{other:?}"),
             }
@@ -548,8 +548,9 @@ fn pending_persistent_registration_blocks_ephemeral_ones() {
     let mut bench = Fixture::new();
     let (host, _) = host(IP_A, &[], true);
     let call = Box::new(register_persistent(key(), &host, Purpose::Http));
-    let waiter = Waiter::for_ticket(crate::key::Home(SELF), 3);
-    let core_reply = bench.state.handle(bench.now, SELF, CoreRequest::ApiCall { waiter, call });
+    let waiter = Waiter::for_ticket(crate::key::Home(LOCAL_CORE), 3);
+    let core_reply =
+        bench.state.handle(bench.now, LOCAL_CORE, CoreRequest::ApiCall { waiter, call });
     assert!(
         matches!(core_reply, CoreReply::ApiReply { result: CallResult::Approved(_), .. }),
         "{core_reply:?}"

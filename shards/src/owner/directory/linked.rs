@@ -51,7 +51,7 @@ impl Directory {
         }
         for ((key, exists), patterns) in changes {
             let change = if exists { NameChange::Added } else { NameChange::Deleted };
-            self.announce(key, change, &patterns);
+            self.notify_watchers(key, change, &patterns);
         }
     }
 }

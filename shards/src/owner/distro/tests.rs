@@ -245,13 +245,13 @@ fn registration_replaces_instance_from_previous_run() {
     else {
         panic!("two instances fit into one reply")
     };
-    const EARLIER: Peer = Peer(0);
-    execute(&mut restarted, Request::Departed { peer: EARLIER, is_departed: true });
-    execute(&mut restarted, Request::Apply { peer: EARLIER, items, digests: None });
+    const PREVIOUS_RUN: Peer = Peer(0);
+    execute(&mut restarted, Request::Departed { peer: PREVIOUS_RUN, is_departed: true });
+    execute(&mut restarted, Request::Apply { peer: PREVIOUS_RUN, items, digests: None });
     assert_eq!(ports(&restarted, 1), [80, 81]);
     publish(&mut restarted, 1, 7, 80);
     assert_eq!(ports(&restarted, 1), [81, 80], "once, from the client itself");
-    execute(&mut restarted, Request::Purge { peer: EARLIER, from: 0, scope: PurgeScope::All });
+    execute(&mut restarted, Request::Purge { peer: PREVIOUS_RUN, from: 0, scope: PurgeScope::All });
     assert_eq!(ports(&restarted, 1), [80]);
 }
 
@@ -297,7 +297,7 @@ fn idle_http_clients_of_departed_node_expire_unless_direct() {
     let (mut local, mut remote) = (node(), node());
     register_over_http(&mut local, 80, Route::DIRECT);
     register_over_http(&mut local, 81, Route::via(7));
-    register_over_http(&mut local, 82, Route::ROAMING);
+    register_over_http(&mut local, 82, Route::MULTIPLE_NODES);
     publish(&mut local, 1, 1, 83);
     apply(&mut remote, changes(&mut local));
     execute(&mut remote, Request::Departed { peer: PEER, is_departed: true });
@@ -319,7 +319,7 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
         let conditions = Conditions { visibility, retention_ms: 180_000 };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
         execute(&mut local, Request::Reachability(reachability));
-        register_over_http(&mut local, 80, Route::ROAMING);
+        register_over_http(&mut local, 80, Route::MULTIPLE_NODES);
         for ms in (1_000..60_000).step_by(1_000) {
             local.handle_timers(now(ms));
             local.retention.expire_retained(&mut context!(local, now(ms)));
@@ -391,7 +391,7 @@ fn handovers_beyond_the_limit_are_removed_immediately() {
 fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
     for (gap_ms, replicated) in [(19_999, vec![80, 81]), (20_000, vec![81])] {
         let (mut stalled, mut quorum) = (node(), node());
-        register_over_http(&mut stalled, 80, Route::ROAMING);
+        register_over_http(&mut stalled, 80, Route::MULTIPLE_NODES);
         register_over_http(&mut stalled, 81, Route::DIRECT);
         stalled.on_stall(now(gap_ms), gap_ms);
         apply(&mut quorum, changes(&mut stalled));

@@ -19,8 +19,8 @@ use crate::validate::replicated::register_persistent;
 use nacre_proto::naming::Instance;
 use std::sync::Arc;
 
-const SELF: Core = Core(0);
-const READER: Waiter = Waiter::for_ticket(Home(SELF), 9);
+const LOCAL_CORE: Core = Core(0);
+const READER: Waiter = Waiter::for_ticket(Home(LOCAL_CORE), 9);
 const LIMITS: Limits =
     Limits { grays_max: 2, history_entries_max: 9, history_bytes_max: 1 << 20, quotas: None };
 
@@ -40,16 +40,17 @@ fn host(port: i64, weight: f64) -> Host {
     let cluster_name = Some("DEFAULT".into());
     let instance =
         Instance { ip: Some("10.0.0.1".into()), port, weight, cluster_name, ..Instance::default() };
-    Host::new(&instance, &key(), &mut IdGenerator::new(SELF), Now { tick_ms: 0, unix_ms: 0 })
+    Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), Now { tick_ms: 0, unix_ms: 0 })
 }
 
 fn client(slot: u32, stream: u32) -> Waiter {
-    Waiter { conn: ConnKey { home: Home(SELF), slot, generation: 0 }, stream }
+    Waiter { conn: ConnKey { home: Home(LOCAL_CORE), slot, generation: 0 }, stream }
 }
 
 impl Fixture {
     fn new() -> Self {
-        let mut owner = OwnerState::new(SELF, CoreMap { cores: 1 }, 7, NamingSettings::default());
+        let mut owner =
+            OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, NamingSettings::default());
         let tables = Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
         log.loaded();
@@ -66,7 +67,8 @@ impl Fixture {
 
     fn read(&mut self, after: Option<Position>) -> Option<EventPage> {
         let read = EventRead { after, filter: EventFilter::default() };
-        let reply = self.owner.events().read(self.now, (SELF, READER), Inspection::Events(read))?;
+        let reply =
+            self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::Events(read))?;
         Some(page_of(reply))
     }
 
@@ -74,7 +76,7 @@ impl Fixture {
     fn new_events(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
             let cancelled =
-                self.owner.events().read(self.now, (SELF, READER), Inspection::CancelEvents);
+                self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::CancelEvents);
             assert_eq!(cancelled, Some(CoreReply::Confirmed));
             self.owner.drain(self.now, &mut SendCredit::unbounded(1), &mut Vec::new());
             return Vec::new();
@@ -94,11 +96,11 @@ impl Fixture {
     fn publish(&mut self, waiter: Waiter, hosts: &[Host]) {
         let publication = Box::new(Publication::Batch(hosts.into()));
         let request = CoreRequest::Publish { waiter, service: key(), publication };
-        self.owner.handle(self.now, SELF, request);
+        self.owner.handle(self.now, LOCAL_CORE, request);
     }
 
     fn withdraw(&mut self, waiter: Waiter) {
-        self.owner.handle(self.now, SELF, CoreRequest::Withdraw { waiter, service: key() });
+        self.owner.handle(self.now, LOCAL_CORE, CoreRequest::Withdraw { waiter, service: key() });
     }
 
     fn apply(&mut self, commands: &[&[u8]]) {

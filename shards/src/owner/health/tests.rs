@@ -16,7 +16,7 @@ use crate::validate::replicated::register_persistent;
 use nacre_proto::naming::Instance;
 use std::sync::Arc;
 
-const SELF: Core = Core(0);
+const LOCAL_CORE: Core = Core(0);
 
 /// An owner core with replicated state and a simulated clock.
 struct Fixture {
@@ -31,7 +31,8 @@ fn key() -> ServiceKey {
 
 impl Fixture {
     fn new() -> Self {
-        let mut owner = OwnerState::new(SELF, CoreMap { cores: 1 }, 7, NamingSettings::default());
+        let mut owner =
+            OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, NamingSettings::default());
         let tables = Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
         log.loaded();
@@ -51,7 +52,7 @@ impl Fixture {
         let ip = Some(ip.to_owned().into());
         let cluster_name = Some("DEFAULT".into());
         let instance = Instance { ip, port: 80, cluster_name, ..Instance::default() };
-        let host = Host::new(&instance, &key(), &mut IdGenerator::new(SELF), self.now);
+        let host = Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), self.now);
         match register_persistent(key(), &host, Purpose::Http) {
             CheckedCall::Approve { approved, .. } => self.apply(&approved.command),
             other => panic!("{other:?}"),

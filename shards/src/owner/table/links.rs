@@ -22,7 +22,7 @@ use std::sync::Arc;
 const IDLE_MS: u64 = 60_000;
 
 /// The services that one turn visits after a change of the rules, and that a tick visits at least.
-const VISITS: usize = 4_096;
+const SERVICES_PER_TURN: usize = 4_096;
 
 /// Ticks within which every linked service is visited.
 const SWEEP_TICKS_MAX: usize = 8;
@@ -135,7 +135,7 @@ impl ServiceTable {
         }
         service.select_sources(now.tick_ms);
         if old.is_active() || service.has_active_source() {
-            self.changes.revise(now, id, service);
+            self.changes.bump_revision(now, id, service);
         }
     }
 
@@ -169,7 +169,7 @@ impl ServiceTable {
                 selection.sources[at].copy = copy.cloned();
                 if at < selection.included().len() {
                     service.select_sources(now.tick_ms);
-                    self.changes.revise(now, id, service);
+                    self.changes.bump_revision(now, id, service);
                 }
             }
         }
@@ -184,7 +184,7 @@ impl ServiceTable {
         list_readers: &mut ListReaders,
         out: &mut Vec<Effect>,
     ) -> bool {
-        self.rescan_some(now);
+        self.rescan_batch(now);
         let changes = &mut self.changes;
         let is_blocked = changes.exports.publish(now, env, &changes.sharing, &mut self.services)
             | changes.exports.notify(credit, out);
@@ -195,11 +195,11 @@ impl ServiceTable {
         is_blocked
     }
 
-    fn rescan_some(&mut self, now: Now) {
+    fn rescan_batch(&mut self, now: Now) {
         if self.links.rescan.is_empty() && std::mem::take(&mut self.links.needs_rescan) {
             self.links.rescan = 0..self.services.slots();
         }
-        for _ in 0..VISITS {
+        for _ in 0..SERVICES_PER_TURN {
             let Some(slot) = self.links.rescan.next() else { return };
             let Some(service) = self.services.at(slot) else { continue };
             if service.has_copy != needs_copy(&self.changes.sharing, service) {
@@ -214,13 +214,13 @@ impl ServiceTable {
     /// Ends fallbacks that are no longer needed, counts the others, and frees unused state.
     pub(super) fn sweep_links(&mut self, now: Now) {
         let count = self.links.len();
-        for _ in 0..count.min(VISITS.max(count.div_ceil(SWEEP_TICKS_MAX))) {
+        for _ in 0..count.min(SERVICES_PER_TURN.max(count.div_ceil(SWEEP_TICKS_MAX))) {
             let Some(id) = self.links.sweep.pop_front() else { return };
             let Some(service) = self.services.get(id) else { continue };
             if service.linked.as_ref().is_some_and(|part| part.selection.is_recovering())
                 && service.select_sources(now.tick_ms)
             {
-                self.changes.revise(now, id, service);
+                self.changes.bump_revision(now, id, service);
             }
             let is_watched = service.is_watched();
             let Some(part) = &mut service.linked else { continue };

@@ -32,7 +32,7 @@ impl World {
         let inputs = AssessmentInputs {
             node: node.run.node,
             is_serving: matches!(node.phase, Phase::Serving | Phase::Stopping),
-            is_running: node.serves(),
+            is_running: node.is_serving(),
             has_stale_store: false,
             // Raft is not simulated: any node that reaches a majority could be the leader.
             leader: ((responding + 1) * 2 > self.hosts.len()).then_some(node.run.node),

@@ -101,7 +101,7 @@ impl Client {
 impl World {
     pub(super) fn perform_next_action(&mut self, client: usize) {
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
-        self.clock.at(self.clock.now_ms + pause_ms, Event::Act(client));
+        self.clock.at(self.clock.now_ms + pause_ms, Event::ClientStep(client));
         if !self.healed && self.clients[client].watched_host.is_none() {
             self.change_at_random(client);
         }
@@ -146,7 +146,7 @@ impl World {
 
     pub(super) fn unpublish(&mut self, client: usize, service: &ServiceKey) {
         if let Some(instance) = self.clients[client].desired.remove(service) {
-            self.oracle.withdrawn(&instance.text());
+            self.oracle.record_withdrawal(&instance.text());
         }
     }
 
@@ -158,7 +158,7 @@ impl World {
         let serving = (0..self.hosts.len()).filter(|host| {
             let is_eligible =
                 self.clients[client].watched_host.is_none_or(|watched| watched == *host);
-            is_eligible && self.hosts[*host].node.as_ref().is_some_and(|node| node.serves())
+            is_eligible && self.hosts[*host].node.as_ref().is_some_and(|node| node.is_serving())
         });
         let serving: Vec<usize> = serving.collect();
         let now_ms = self.clock.now_ms;
@@ -176,7 +176,7 @@ impl World {
         let mut online = Session::new(conn, core, now_ms);
         online.set_up = true;
         state.online = Some(online);
-        if !state.confirmed.is_empty() && state.sdk != Sdk::Prompt {
+        if !state.confirmed.is_empty() && state.sdk != Sdk::FastReconnect {
             state.redo_ms = state.sdk.redo_at_ms(client, now_ms);
             self.clock.at(state.redo_ms, Event::Redo(client));
         }
@@ -284,15 +284,15 @@ impl World {
                 let text = instance.text();
                 self.summary.registrations += 1;
                 let propagation_ms = self.propagation_ms();
-                self.oracle.registered(&text, now_ms, propagation_ms);
+                self.oracle.record_registration(&text, now_ms, propagation_ms);
                 let state = &mut self.clients[client];
                 let before = state.confirmed.insert(service.clone(), text.clone());
                 let before = before.filter(|before| *before != text);
-                before.iter().for_each(|text| self.oracle.removed(text, now_ms, lag_ms));
+                before.iter().for_each(|text| self.oracle.record_removal(text, now_ms, lag_ms));
             }
             Op::Deregister(service) => {
                 let before = self.clients[client].confirmed.remove(service);
-                before.iter().for_each(|text| self.oracle.removed(text, now_ms, lag_ms));
+                before.iter().for_each(|text| self.oracle.record_removal(text, now_ms, lag_ms));
             }
             _ => {}
         }

@@ -75,7 +75,7 @@ impl World {
         let is_cut = self.links[source.host][target.host].is_cut(now_ms)
             || self.links[from.host][to.host].is_cut_for(slots, now_ms);
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
-        if !is_cut && self.random.below(10_000) >= self.faults.loss_per_myriad {
+        if !is_cut && self.random.below(10_000) >= self.faults.losses_per_10k {
             return self.schedule(now_ms + delay_ms, connection, packet);
         }
         self.summary.broken_links += 1;

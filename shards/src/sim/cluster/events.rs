@@ -47,7 +47,7 @@ pub enum Event {
         call: Call,
     },
     /// A message of another node arrives.
-    Arrive {
+    MessageArrival {
         at: NodeRun,
         from: Caller,
         call: u64,
@@ -81,7 +81,7 @@ pub enum Event {
     },
     Fault,
     /// A client performs its next action.
-    Act(usize),
+    ClientStep(usize),
     /// A client without a connection looks for a node.
     Connect(usize),
     /// A client replaces its connection.
@@ -137,7 +137,7 @@ impl Event {
             | Event::Retry { at, .. }
             | Event::End { at }
             | Event::Call { at, .. }
-            | Event::Arrive { at, .. }
+            | Event::MessageArrival { at, .. }
             | Event::Packet { at, .. }
             | Event::PeerDisconnected { at, .. }
             | Event::Response { at, .. }

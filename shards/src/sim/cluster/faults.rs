@@ -21,11 +21,11 @@ pub struct Faults {
     /// Maximum delay of a message between nodes, and between a node and a client.
     pub link_ms_max: u64,
     /// Probability that a message between nodes is lost, with its connection, in 1/10,000.
-    pub loss_per_myriad: u64,
+    pub losses_per_10k: u64,
     /// Whether all clocks agree. If not, only connected nodes can order two registrations.
     pub clocks_agree: bool,
     /// True if faults leave clients time to reconnect, in which case no list may become empty.
-    pub is_calm: bool,
+    pub allows_reconnect_time: bool,
     /// When the cluster version enables core links: before the run, during it, or never.
     pub links_from_ms: u64,
 }
@@ -41,7 +41,7 @@ pub enum Fault {
     /// The node's process stalls for `ms`.
     Stall { ms: u64 },
     /// For `ms`, the node's outgoing peer messages, its incoming ones, or both are dropped.
-    Cut { sends: bool, receives: bool, ms: u64 },
+    Partition { sends: bool, receives: bool, ms: u64 },
     /// The node's core links that carry `slot` are cut for `ms`; everything else works.
     CutLinks { slot: u16, ms: u64 },
     /// The node's clock jumps ahead by `ms`.
@@ -54,7 +54,7 @@ impl Faults {
     pub fn generate(random: &mut Random) -> Self {
         let nodes = random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 7]);
         let cores = (0..nodes).map(|_| random.pick(&[1, 1, 1, 2, 2, 3, 8])).collect();
-        let is_calm = random.percent(70);
+        let allows_reconnect_time = random.percent(70);
         Self {
             cores,
             clients: random.between(2, 12),
@@ -62,11 +62,15 @@ impl Faults {
             services: random.between(1, 6),
             chaos_ms: random.between(8_000, 30_000),
             pause_ms_max: random.pick(&[200, 1_000, 3_000]),
-            fault_ms_max: if is_calm { 20_000 } else { random.pick(&[3_000, 10_000]) },
+            fault_ms_max: if allows_reconnect_time {
+                20_000
+            } else {
+                random.pick(&[3_000, 10_000])
+            },
             link_ms_max: random.pick(&[1, 10, 100]),
-            loss_per_myriad: random.pick(&[0, 0, 20, 200]),
+            losses_per_10k: random.pick(&[0, 0, 20, 200]),
             clocks_agree: random.percent(50),
-            is_calm,
+            allows_reconnect_time,
             links_from_ms: [0, 0, random.between(4_000, 25_000), u64::MAX]
                 [random.below(4) as usize],
         }
@@ -81,21 +85,21 @@ impl Faults {
             http_clients,
             services: clients + http_clients,
             pause_ms_max: 1_000,
-            loss_per_myriad: 0,
+            losses_per_10k: 0,
             clocks_agree: true,
-            is_calm: true,
+            allows_reconnect_time: true,
             ..Self::generate(random)
         }
     }
 
     pub fn pause_ms(&self, random: &mut Random) -> u64 {
         // Longer than clients need to find another node.
-        let min_ms = if self.is_calm { 18_000 } else { 100 };
+        let min_ms = if self.allows_reconnect_time { 18_000 } else { 100 };
         random.between(min_ms, self.fault_ms_max.max(min_ms))
     }
 
     pub fn next(&self, random: &mut Random) -> Fault {
-        let ms = random.between(100, if self.is_calm { 6_000 } else { 25_000 });
+        let ms = random.between(100, if self.allows_reconnect_time { 6_000 } else { 25_000 });
         match random.below(100) {
             0..7 => Fault::Redirect,
             7..35 => Fault::Kill { down_ms: random.pick(&[0, 50, ms]) },
@@ -104,7 +108,7 @@ impl Faults {
             62..68 => Fault::CutLinks { slot: random.below(SLOTS.into()) as u16, ms },
             68..85 => {
                 let (sends, receives) = random.pick(&[(true, true), (true, false), (false, true)]);
-                Fault::Cut { sends, receives, ms }
+                Fault::Partition { sends, receives, ms }
             }
             85..93 if !self.clocks_agree => Fault::ClockJump { ms: random.between(1, 3_600_000) },
             _ => Fault::KillAll,
@@ -113,6 +117,6 @@ impl Faults {
 
     /// Ends all faults. Delays stay as they are.
     pub fn heal(&mut self) {
-        self.loss_per_myriad = 0;
+        self.losses_per_10k = 0;
     }
 }

@@ -27,7 +27,7 @@ pub struct HttpClient {
     /// The host that gets all calls until one fails, as with the Python SDK.
     pub preferred_host: Option<usize>,
     /// Whether the client wants to be registered, and whether the last response says that it is.
-    pub is_wanted: bool,
+    pub wants_registration: bool,
     pub is_registered: bool,
     /// The instance that a node has confirmed.
     confirmed: Option<String>,
@@ -51,7 +51,7 @@ impl HttpClient {
             service,
             instance,
             preferred_host: None,
-            is_wanted: true,
+            wants_registration: true,
             is_registered: false,
             confirmed: None,
             call: 0,
@@ -68,7 +68,7 @@ impl HttpClient {
         if let Some(cluster) = CLUSTERS.get(self.changes + 1) {
             self.changes += 1;
             self.instance.cluster = cluster;
-            (self.is_wanted, self.is_registered) = (true, false);
+            (self.wants_registration, self.is_registered) = (true, false);
         }
     }
 
@@ -84,7 +84,7 @@ impl HttpClient {
             port: i64::from(self.instance.port),
             cluster: self.instance.cluster.to_owned(),
         };
-        match (self.is_wanted, self.is_registered) {
+        match (self.wants_registration, self.is_registered) {
             (true, true) => Some(Call::Heartbeat { name, address, instance: None }),
             (true, false) => Some(Call::Register { name, instance: self.instance.to_wire() }),
             (false, true) => Some(Call::Deregister { name, address, ephemeral: true }),
@@ -108,19 +108,22 @@ impl World {
         }
         if !self.healed && now_ms >= state.next_change_ms {
             match self.random.below(100) {
-                0..6 if state.is_wanted => state.is_wanted = false,
-                0..40 if state.is_registered == state.is_wanted && is_clear => state.change(),
+                0..6 if state.wants_registration => state.wants_registration = false,
+                0..40 if state.is_registered == state.wants_registration && is_clear => {
+                    state.change()
+                }
                 _ => {}
             }
-            if !state.is_wanted || state.instance.text() != before {
-                self.oracle.withdrawn(&before);
+            if !state.wants_registration || state.instance.text() != before {
+                self.oracle.record_withdrawal(&before);
             }
         }
-        let (call, is_heartbeat) = (state.next_call(), state.is_registered && state.is_wanted);
+        let (call, is_heartbeat) =
+            (state.next_call(), state.is_registered && state.wants_registration);
         let pause_ms = if is_heartbeat { HEARTBEAT_MS } else { RETRY_MS };
         self.clock.at(now_ms + pause_ms, Event::HttpCall(client));
         let serving: Vec<usize> = (0..self.hosts.len())
-            .filter(|host| self.hosts[*host].node.as_ref().is_some_and(|node| node.serves()))
+            .filter(|host| self.hosts[*host].node.as_ref().is_some_and(|node| node.is_serving()))
             .collect();
         let Some(call) = call.filter(|_| !serving.is_empty()) else { return };
         let state = &mut self.http_clients[client];
@@ -150,7 +153,7 @@ impl World {
         while state.attempt.1 + 1 < self.hosts.len() {
             state.attempt.1 += 1;
             let host = (state.attempt.0 + state.attempt.1) % self.hosts.len();
-            if let Some(node) = self.hosts[host].node.as_ref().filter(|node| node.serves()) {
+            if let Some(node) = self.hosts[host].node.as_ref().filter(|node| node.is_serving()) {
                 state.preferred_host = state.preferred_host.and(Some(host));
                 let (at, number) =
                     (NodeRun { host, incarnation: node.run.incarnation }, state.call);
@@ -168,7 +171,7 @@ impl World {
             return;
         }
         match result {
-            CallResult::Done => state.is_registered = state.is_wanted,
+            CallResult::Done => state.is_registered = state.wants_registration,
             // All nodes may have dropped the instance.
             CallResult::UnknownInstance => state.is_registered = false,
             CallResult::Heartbeat { .. } => {}
@@ -179,19 +182,20 @@ impl World {
         let text = state.instance.text();
         let now_confirmed = state.is_registered.then(|| text.clone());
         let before = std::mem::replace(&mut state.confirmed, now_confirmed);
-        let (is_registered, is_wanted) = (state.is_registered, state.is_wanted);
+        let (is_registered, wants_registration) = (state.is_registered, state.wants_registration);
         let (now_ms, lag_ms, propagation_ms) =
             (self.clock.now_ms, self.lag_ms(), self.propagation_ms());
-        if *result == CallResult::Done && is_wanted {
+        if *result == CallResult::Done && wants_registration {
             self.http_clients[client].replicated_ms =
                 self.disrupted_until_ms.max(now_ms + propagation_ms);
         }
-        if is_registered && is_wanted {
-            self.oracle.registered(&text, now_ms, propagation_ms);
+        if is_registered && wants_registration {
+            self.oracle.record_registration(&text, now_ms, propagation_ms);
         }
-        if let Some(before) = before.filter(|before| !is_wanted || is_registered && *before != text)
+        if let Some(before) =
+            before.filter(|before| !wants_registration || is_registered && *before != text)
         {
-            self.oracle.removed(&before, now_ms, lag_ms);
+            self.oracle.record_removal(&before, now_ms, lag_ms);
         }
     }
 }

@@ -51,8 +51,13 @@ impl World {
         let services = self.services.clone();
         let (connected, http_services) = services.split_at(self.clients.len());
         for (client, service) in connected.iter().enumerate() {
-            self.clients[client].sdk =
-                self.random.pick(&[Sdk::Java, Sdk::Java, Sdk::Java, Sdk::Python, Sdk::Prompt]);
+            self.clients[client].sdk = self.random.pick(&[
+                Sdk::Java,
+                Sdk::Java,
+                Sdk::Java,
+                Sdk::Python,
+                Sdk::FastReconnect,
+            ]);
             self.publish(client, service);
         }
         for (http_client, service) in http_services.iter().enumerate() {
@@ -67,7 +72,7 @@ impl World {
         }
         for client in 0..self.clients.len() {
             self.clock.at(2_000, Event::Connect(client));
-            self.clock.at(2_000, Event::Act(client));
+            self.clock.at(2_000, Event::ClientStep(client));
         }
     }
 
@@ -104,7 +109,7 @@ impl World {
     fn partition(&mut self, host: usize) -> Result<(), String> {
         let ms = self.random.pick(&[20_000, 50_000, PARTITION_MS_MAX]);
         let ms = self.random.between(ms / 2, ms);
-        self.inject(host, Fault::Cut { sends: true, receives: true, ms });
+        self.inject(host, Fault::Partition { sends: true, receives: true, ms });
         self.pause(ms / 2)?;
         let other = self.random.below(self.hosts.len() as u64) as usize;
         match self.random.below(3) {
@@ -136,7 +141,7 @@ impl World {
     /// Makes a node redirect all of its clients, as an unready node does.
     pub(super) fn redirect(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
-        let Some(node) = self.node(host).filter(|node| node.serves()) else { return };
+        let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };
         for core in (0..node.map.cores).map(Core) {
             node.redirect(core, now_ms);
         }

@@ -90,7 +90,7 @@ pub struct Node {
     last_ticket: u32,
     pub file_task: Option<FileTask>,
     /// The pending wake-ups of cores, with their times.
-    pub wakes: Vec<(Core, u64)>,
+    pub wakeups: Vec<(Core, u64)>,
 }
 
 impl Node {
@@ -128,7 +128,7 @@ impl Node {
             requesters: BTreeMap::new(),
             last_ticket: 0,
             file_task: None,
-            wakes: Vec::new(),
+            wakeups: Vec::new(),
         }
     }
 
@@ -141,13 +141,13 @@ impl Node {
         now_ms - self.began_ms
     }
 
-    pub fn serves(&self) -> bool {
+    pub fn is_serving(&self) -> bool {
         self.phase == Phase::Serving
     }
 
     pub fn enqueue(&mut self, core: Core, input: Input, now_ms: u64) {
         self.servers[usize::from(core.0)].inbox.push_back(input);
-        self.wakes.push((core, now_ms));
+        self.wakeups.push((core, now_ms));
     }
 
     /// Sends a call like the server's tasks do: via the Raft core, or via the core of a link.
@@ -315,7 +315,7 @@ impl Node {
         let wake_ms = server.shard.next_wake().map(|tick_ms| tick_ms + self.began_ms);
         let next = [busy.then_some(now_ms), wake_ms, self.net.next_arrival_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
-            self.wakes.push((core, next_ms.max(now_ms + 1)));
+            self.wakeups.push((core, next_ms.max(now_ms + 1)));
         }
     }
 
@@ -341,7 +341,7 @@ impl Node {
             let addr = |core| ShardAddr { node: 0, core };
             let arrives_ms = now_ms + random.between(0, QUEUE_MS_MAX);
             let arrives_ms = self.net.send(addr(core), addr(to), message, arrives_ms)?;
-            self.wakes.push((to, arrives_ms));
+            self.wakeups.push((to, arrives_ms));
         }
         Ok(())
     }

@@ -48,7 +48,7 @@ impl World {
         for client in 0..self.clients.len() {
             let at_ms = self.random.below(3_000);
             self.clock.at(at_ms, Event::Connect(client));
-            self.clock.at(at_ms, Event::Act(client));
+            self.clock.at(at_ms, Event::ClientStep(client));
         }
         for http_client in 0..self.http_clients.len() {
             let at_ms = self.random.below(5_000);
@@ -69,7 +69,7 @@ impl World {
         let (client, service) = (0, self.random.pick(&self.services));
         self.log(|_| "a last change".to_owned());
         self.publish(client, &service);
-        self.clock.at(self.clock.now_ms, Event::Act(client));
+        self.clock.at(self.clock.now_ms, Event::ClientStep(client));
         self.run_until(self.clock.now_ms + PROPAGATION_MS + 6 * self.faults.link_ms_max)?;
         self.verify_lists().map_err(|text| format!("after a last change: {text}"))
     }
@@ -77,7 +77,7 @@ impl World {
     /// How long the other nodes may need to learn of a registration.
     pub(super) fn propagation_ms(&self) -> u64 {
         let is_disrupted = self.clock.now_ms < self.disrupted_until_ms;
-        match self.faults.loss_per_myriad > 0 || is_disrupted {
+        match self.faults.losses_per_10k > 0 || is_disrupted {
             true => REPAIR_MS,
             false => self.lag_ms(),
         }
@@ -129,7 +129,7 @@ impl World {
                 let servers = state.node.iter_mut().flat_map(|node| &mut node.servers);
                 servers.for_each(|server| server.gap_ms += ms);
             }
-            Fault::Cut { sends, receives, ms } => {
+            Fault::Partition { sends, receives, ms } => {
                 duration_ms = ms;
                 self.summary.partitions += 1;
                 for other in (0..self.hosts.len()).filter(|other| *other != host) {
@@ -206,7 +206,7 @@ impl World {
 
     fn stop(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
-        let Some(node) = self.node(host).filter(|node| node.serves()) else { return };
+        let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };
         node.phase = Phase::Stopping;
         node.peers.stop();
         for core in (0..node.map.cores).map(Core) {
@@ -238,21 +238,23 @@ impl World {
             self.clock.at(now_ms + PEER_TIMEOUT_MS, Event::Start { host });
             self.clients.push(Client::new_watcher(host, self.services.iter().cloned().collect()));
             self.clock.at(now_ms, Event::Connect(self.clients.len() - 1));
-            self.clock.at(now_ms, Event::Act(self.clients.len() - 1));
+            self.clock.at(now_ms, Event::ClientStep(self.clients.len() - 1));
         }
     }
 
     fn published_instances(&self, service: &ServiceKey) -> BTreeSet<String> {
         let clients = self.clients.iter().filter_map(|client| client.desired.get(service));
-        let http_clients =
-            self.http_clients.iter().filter(|http| http.is_wanted && http.service == *service);
+        let http_clients = self
+            .http_clients
+            .iter()
+            .filter(|http| http.wants_registration && http.service == *service);
         let instances = clients.chain(http_clients.map(|http_client| &http_client.instance));
         instances.map(|instance| instance.text()).collect()
     }
 
     pub(super) fn verify(&self) -> Result<(), String> {
         for (number, host) in self.hosts.iter().enumerate() {
-            let node = host.node.as_ref().filter(|node| node.serves());
+            let node = host.node.as_ref().filter(|node| node.is_serving());
             let Some(node) = node else { return Err(format!("node {number} does not serve")) };
             for (other, differ) in node.peers.mismatched_slots() {
                 if differ != Some(0) {

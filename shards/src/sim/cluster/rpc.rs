@@ -24,7 +24,7 @@ impl World {
         host: usize,
         to: &str,
         request: PeerRequest,
-        awaited: AwaitedResponse,
+        awaited_response: AwaitedResponse,
     ) {
         let now_ms = self.clock.now_ms;
         let Some(run) = self.node(host).map(|node| node.run) else { return };
@@ -33,30 +33,30 @@ impl World {
         let from = NodeRun { host, incarnation: run.incarnation };
         self.last_call += 1;
         let call = self.last_call;
-        self.calls.insert(call, PendingCall { from, to, awaited });
+        self.calls.insert(call, PendingCall { from, to, awaited_response });
         self.summary.messages += 1;
         let Some(incarnation) = self.node(to).map(|node| node.run.incarnation) else {
             let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
             return self.fail_call(call, now_ms + if is_cut { PEER_TIMEOUT_MS } else { 1 });
         };
-        let is_call = matches!(awaited, AwaitedResponse::Call { .. });
+        let is_call = matches!(awaited_response, AwaitedResponse::Call { .. });
         self.fail_call(call, now_ms + if is_call { FORWARD_TIMEOUT_MS } else { TIMEOUT_MS });
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
-        let is_lost = self.random.below(10_000) < self.faults.loss_per_myriad;
+        let is_lost = self.random.below(10_000) < self.faults.losses_per_10k;
         let link = &mut self.links[host][to];
         let connection = link.connect(incarnation, &mut self.connections);
         let (at, address) = (NodeRun { host: to, incarnation }, SimHost::address(host));
         let from = Caller { run, address, connection };
         match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
             SendOutcome::Arrives { at_ms } => {
-                self.clock.at(at_ms, Event::Arrive { at, from, call, request });
+                self.clock.at(at_ms, Event::MessageArrival { at, from, call, request });
             }
             SendOutcome::Lost { detected_ms, late_ms } => {
                 self.summary.lost += 1;
                 self.fail_call(call, detected_ms);
                 if let Some(late_ms) = late_ms {
                     self.summary.late += 1;
-                    self.clock.at(late_ms, Event::Arrive { at, from, call, request });
+                    self.clock.at(late_ms, Event::MessageArrival { at, from, call, request });
                 }
                 let left_ms = late_ms.unwrap_or(now_ms).max(detected_ms) + 1;
                 self.clock.at(left_ms, Event::PeerDisconnected { at, run, connection });
@@ -104,7 +104,8 @@ impl World {
 
     pub(super) fn respond(&mut self, host: usize, call: u64, response: Bytes) {
         let now_ms = self.clock.now_ms;
-        let Some(PendingCall { from, awaited, .. }) = self.calls.get(&call).copied() else {
+        let Some(PendingCall { from, awaited_response, .. }) = self.calls.get(&call).copied()
+        else {
             return;
         };
         if self.links[host][from.host].is_cut(now_ms) {
@@ -113,8 +114,8 @@ impl World {
         }
         let Some(node) = self.node(host) else { return };
         let is_settled = node.tick_ms(now_ms) >= SETTLED_MS;
-        let identity = PeerIdentity { run: node.run, is_settled, serves: node.serves() };
-        let response = match awaited {
+        let identity = PeerIdentity { run: node.run, is_settled, serves: node.is_serving() };
+        let response = match awaited_response {
             AwaitedResponse::Hello { .. } => Reply::PeerIdentity(identity),
             AwaitedResponse::Changes { .. } => Reply::Changes(response, identity.run.incarnation),
             AwaitedResponse::Call { .. } => Reply::Call(response),
@@ -129,7 +130,7 @@ impl World {
         let Some(pending) = self.calls.remove(&call) else { return };
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
-        match (pending.awaited, response) {
+        match (pending.awaited_response, response) {
             (AwaitedResponse::Hello { feed }, Some(Reply::PeerIdentity(identity))) => {
                 node.peers.on_hello(tick_ms, feed, Some(identity));
             }

@@ -13,7 +13,7 @@ const PYTHON_HEALTH_MS: u64 = 5_000;
 pub enum Sdk {
     /// Closes its connection when it is redirected, and registers as soon as it has another one.
     #[default]
-    Prompt,
+    FastReconnect,
     /// Acknowledges a redirect, opens a new connection, and closes the old one. If the server
     /// closes the old one first, it reconnects twice. A task registers again every 3 s.
     Java,
@@ -25,7 +25,7 @@ pub enum Sdk {
 impl Sdk {
     pub fn client_version(self) -> &'static str {
         match self {
-            Self::Prompt => "Simulated:v1",
+            Self::FastReconnect => "Simulated:v1",
             Self::Java => "Nacos-Java-Client:v2.5.1",
             Self::Python => "Nacos-Python-Client:v3.2.0",
         }
@@ -34,7 +34,7 @@ impl Sdk {
     /// Returns the time at which a client that reconnected at `now_ms` registers again.
     pub fn redo_at_ms(self, client: usize, now_ms: u64) -> u64 {
         let period_ms = match self {
-            Self::Prompt => return now_ms,
+            Self::FastReconnect => return now_ms,
             Self::Java => 3_000,
             Self::Python => 30_000,
         };
@@ -46,7 +46,7 @@ impl Sdk {
 impl World {
     pub(super) fn on_redirect(&mut self, client: usize) {
         match self.clients[client].sdk {
-            Sdk::Prompt => self.disconnect(client),
+            Sdk::FastReconnect => self.disconnect(client),
             Sdk::Java => self.switch_later(client),
             Sdk::Python => {}
         }

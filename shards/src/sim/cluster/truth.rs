@@ -47,7 +47,7 @@ type ConnectionId = (u64, ConnKey);
 
 impl Oracle {
     /// Records a confirmed registration, which the other nodes must know within `propagation_ms`.
-    pub fn registered(&mut self, text: &str, now_ms: u64, propagation_ms: u64) {
+    pub fn record_registration(&mut self, text: &str, now_ms: u64, propagation_ms: u64) {
         let history = self.histories.entry(text.to_owned()).or_default();
         let was_lost =
             history.lost_ms.take().is_some_and(|lost_ms| now_ms >= lost_ms + LOSS_GRACE_MS);
@@ -72,40 +72,42 @@ impl Oracle {
     }
 
     /// Records that the client no longer publishes the instance, confirmed by a node or not.
-    pub fn withdrawn(&mut self, text: &str) {
+    pub fn record_withdrawal(&mut self, text: &str) {
         self.histories.entry(text.to_owned()).or_default().is_withdrawn = true;
     }
 
     /// Records a confirmed removal. Messages in flight arrive within `lag_ms`.
-    pub fn removed(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
+    pub fn record_removal(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             (history.is_withdrawn, history.removed_ms) = (true, Some(now_ms + lag_ms));
         }
     }
 
-    /// Checks a list that a node serves. With `is_calm`, the list must not lack live instances.
+    /// Checks a list that a node serves. With `allows_reconnect_time`, the list must not lack live instances.
     pub fn verify_list(
         &mut self,
         (host, conn): (usize, ConnectionId),
         service: &ServiceKey,
         list: &List,
         now_ms: u64,
-        is_calm: bool,
+        allows_reconnect_time: bool,
     ) -> Result<(), String> {
         let before = self.served.entry((host, service.clone())).or_default();
         let histories = &self.histories;
         let is_live =
             |text: &&String| histories.get(*text).is_some_and(|history| history.is_live(now_ms));
-        if is_calm
+        if allows_reconnect_time
             && list.hosts.is_empty()
             && let Some(text) = before.iter().find(is_live)
         {
             return Err(format!("node {host} empties {service:?}, though {text} is there"));
         }
-        let is_wanted =
+        let wants_registration =
             |text: &&String| histories.get(*text).is_some_and(|history| !history.is_withdrawn);
         let mut lost = before.difference(&list.hosts).chain(&list.unhealthy);
-        if let Some(text) = lost.find(is_wanted).filter(|_| self.is_strict && is_calm) {
+        if let Some(text) =
+            lost.find(wants_registration).filter(|_| self.is_strict && allows_reconnect_time)
+        {
             return Err(format!("node {host} has lost the live {text} of {service:?}: {list:?}"));
         }
         for text in &list.hosts {

@@ -39,7 +39,7 @@ const BUSY_RETRY_MS: u64 = 2;
 pub struct PendingCall {
     pub from: NodeRun,
     pub to: usize,
-    pub awaited: AwaitedResponse,
+    pub awaited_response: AwaitedResponse,
 }
 
 /// A simulated cluster with its clients.
@@ -169,7 +169,7 @@ impl World {
                 }
                 self.schedule_turns(at.host);
             }
-            Event::Arrive { at, from, call, request } => {
+            Event::MessageArrival { at, from, call, request } => {
                 self.on_peer_request(at, &from, call, request)
             }
             Event::Packet { at, connection, packet } => self.receive_packet(at, connection, packet),
@@ -183,7 +183,7 @@ impl World {
             Event::CallFailed { at, call } => self.on_response(at, call, None),
             Event::Start { host } => self.start(host),
             Event::Fault => self.inject_next_fault(),
-            Event::Act(client) => self.perform_next_action(client),
+            Event::ClientStep(client) => self.perform_next_action(client),
             Event::Connect(client) => self.connect(client),
             Event::Switch(client) => self.switch(client),
             Event::Redo(client) => self.redo(client),
@@ -198,7 +198,7 @@ impl World {
     /// Handles an event that is addressed to a node process that has exited.
     fn reject(&mut self, event: Event) {
         match event {
-            Event::Arrive { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
+            Event::MessageArrival { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
             Event::Packet { connection, packet, .. } => self.reset_link(connection, &packet),
             _ => {}
         }
@@ -208,7 +208,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[host].node else { return };
         let at = NodeRun { host, incarnation: node.run.incarnation };
-        for (core, at_ms) in std::mem::take(&mut node.wakes) {
+        for (core, at_ms) in std::mem::take(&mut node.wakeups) {
             let server = &mut node.servers[usize::from(core.0)];
             let at_ms = at_ms.max(now_ms);
             if server.turn_ms.is_none_or(|planned| at_ms < planned) {
@@ -273,9 +273,10 @@ impl World {
             .node
             .as_ref()
             .is_some_and(|node| node.assessment.replacements.is_empty());
-        let (now_ms, is_calm) = (self.clock.now_ms, self.faults.is_calm && is_ready);
+        let (now_ms, allows_reconnect_time) =
+            (self.clock.now_ms, self.faults.allows_reconnect_time && is_ready);
         let run_conn = (at.incarnation, conn);
-        self.oracle.verify_list((at.host, run_conn), service, &list, now_ms, is_calm)
+        self.oracle.verify_list((at.host, run_conn), service, &list, now_ms, allows_reconnect_time)
     }
 
     fn send_to_client(&mut self, at: NodeRun, conn: ConnKey, wire: ServerMessage) {
@@ -372,8 +373,13 @@ impl World {
                     );
                 }
                 PeerAction::Call { to, core, call } => {
-                    let awaited = AwaitedResponse::Call { core, call: call.call };
-                    self.send_to_peer(host, &to, PeerRequest::Call(call.encode()), awaited);
+                    let awaited_response = AwaitedResponse::Call { core, call: call.call };
+                    self.send_to_peer(
+                        host,
+                        &to,
+                        PeerRequest::Call(call.encode()),
+                        awaited_response,
+                    );
                 }
                 PeerAction::Connect { link, to, run, slots, .. } => {
                     self.connect_link(host, link, (&to, run), slots);
@@ -442,7 +448,7 @@ impl World {
         let Some(node) = self.hosts[host].node.as_mut() else { return };
         if self.clock.now_ms >= applied_ms && !std::mem::replace(&mut node.uses_links, true) {
             node.peers.enable_links();
-            self.summary.switches += u64::from(node.serves());
+            self.summary.switches += u64::from(node.is_serving());
         }
     }
 
@@ -463,7 +469,7 @@ impl World {
             } else {
                 self.serve(at.host, instances);
             }
-        } else if node.serves() && node.file_task.is_none() {
+        } else if node.is_serving() && node.file_task.is_none() {
             node.expire_last_run(now_ms);
         }
         self.run_peer_actions(at.host);

@@ -6,7 +6,7 @@ use super::{HandlerError, HandlerResult, NameParams, render, required};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::unsent::exhausted;
+use crate::http_api::unsent::out_of_memory_error;
 use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
@@ -221,7 +221,7 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
             StateReply::Failed(reason) => {
                 Err(CallError::new(ErrorKind::Failed, Code::DataAccessError, reason))
             }
-            StateReply::NoMemory => Err(exhausted()),
+            StateReply::NoMemory => Err(out_of_memory_error()),
             reply => Ok(reply),
         },
         other => Err(unexpected_result(&other)),

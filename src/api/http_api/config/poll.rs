@@ -71,7 +71,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         hold_ms,
     });
     if hold_ms.is_some() {
-        return Ok(hold(api.clone(), poll, input));
+        return Ok(defer_poll(api.clone(), poll, input));
     }
     let user = input.claims.as_ref().map(|claims| &claims.user);
     let changed = changes(api, poll, user, false).await?;
@@ -83,7 +83,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Defers the response to a long poll, so that the request's memory is freed while it waits.
-fn hold(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
+fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
     let (claims, version, needs_quorum) =
         (input.claims.clone(), input.version, is_sdk(input.agent));
     reply::deferred(async move {

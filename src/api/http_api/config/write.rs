@@ -138,8 +138,8 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// with the copy, because the admission of the write reserves the same memory.
 pub fn reserve_rewrite(source: &Variant) -> Result<Reservation, CallError> {
     /// Number of copies of the content in memory: the request, and the encodings of its command.
-    const COPIES: usize = 7;
-    memory::reserve_copies(source.escaped.len(), COPIES)
+    const CONTENT_COPIES: usize = 7;
+    memory::reserve_copies(source.escaped.len(), CONTENT_COPIES)
 }
 
 fn addition_fields(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {

@@ -154,7 +154,7 @@ pub async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
     let matching = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
     let Some((address, mut client)) = matching else {
-        let text = format!("Client id {} not exist.", response::echoed(id));
+        let text = format!("Client id {} not exist.", response::truncate_path(id));
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     };
     let mut seen = 0;

@@ -25,7 +25,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
             return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
         }
         if identities.user(other).is_none() {
-            let text = format!("user {} does not exist", super::response::echoed(other));
+            let text = format!("user {} does not exist", super::response::truncate_path(other));
             return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
         }
     }

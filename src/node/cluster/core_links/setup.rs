@@ -3,7 +3,7 @@
 
 use super::LinkError;
 use crate::cluster::links::{Links, Service};
-use crate::cluster::stream::{Detached, Stream};
+use crate::cluster::stream::{DetachedStream, Stream};
 use crate::cluster::wire::{Reader, send};
 use bytes::Bytes;
 use nacre_shards::distro::item::Run;
@@ -22,7 +22,7 @@ pub(in crate::cluster) async fn connect(
     address: &str,
     run: Run,
     slots: SlotRange,
-) -> Result<Detached, LinkError> {
+) -> Result<DetachedStream, LinkError> {
     // Use the bulk channel: closing a `Changes` connection would signal this node's departure.
     let (stream, mut reader, hello) = links.open(address, PeerChannel::Bulk).await?;
     if hello.run() != Some(run) {
@@ -49,7 +49,7 @@ impl Upgrade {
         SlotRange::decode(&self.request)
     }
 
-    pub(in crate::cluster) async fn accept(self) -> Result<Detached, LinkError> {
+    pub(in crate::cluster) async fn accept(self) -> Result<DetachedStream, LinkError> {
         send(&self.stream, self.call, ACCEPTED).await?;
         Ok(self.stream.detach(self.reader.into_unread())?)
     }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A connection that belongs to no executor.
 #[derive(Debug)]
-pub struct Detached {
+pub struct DetachedStream {
     socket: TcpStream,
     tls: Box<Connection>,
     unread: BytesMut,
@@ -21,13 +21,13 @@ pub struct Detached {
 
 impl Stream {
     /// Detaches the connection from this core. The next reader gets the plaintext `unread` first.
-    pub fn detach(self, unread: BytesMut) -> io::Result<Detached> {
+    pub fn detach(self, unread: BytesMut) -> io::Result<DetachedStream> {
         let socket = self.socket.get_ref().try_clone()?;
-        Ok(Detached { socket, tls: Box::new(self.tls.into_inner()), unread })
+        Ok(DetachedStream { socket, tls: Box::new(self.tls.into_inner()), unread })
     }
 }
 
-impl Detached {
+impl DetachedStream {
     /// Attaches the connection to the current thread's executor.
     ///
     /// # Errors

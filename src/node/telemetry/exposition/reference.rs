@@ -24,7 +24,7 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     scrape.write_exceptions(out)?;
     scrape.write_executor(out)?;
     match scrape.page {
-        Page::Clean => Ok(()),
+        Page::Conformant => Ok(()),
         Page::Full => {
             scrape.write_server_requests(out)?;
             scrape.write_summaries(out)

@@ -88,7 +88,7 @@ fn exports_nacos_dashboard_series() {
 
 #[test]
 fn exports_nacre_series() {
-    let text = write(&sample_metrics(), Format::OpenMetrics, Page::Clean);
+    let text = write(&sample_metrics(), Format::OpenMetrics, Page::Conformant);
     for line in [
         "nacre_connections_accepted_total 7",
         "nacre_connections_closed_total{reason=\"peer_closed\"} 1",
@@ -119,7 +119,7 @@ fn exports_nacre_series() {
 /// As `promtool check metrics`: valid names, each type declared once before use, unique series.
 #[test]
 fn both_formats_are_well_formed() {
-    let pages = [Page::Clean, Page::Full];
+    let pages = [Page::Conformant, Page::Full];
     let formats = [Format::Classic, Format::OpenMetrics];
     for (format, page) in formats.into_iter().flat_map(|it| pages.map(|page| (it, page))) {
         let text = write(&sample_metrics(), format, page);

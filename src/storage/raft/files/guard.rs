@@ -15,12 +15,12 @@ pub struct DiskHealth {
 
 impl DiskHealth {
     /// Whether an fsync has failed since the start.
-    pub fn is_latched(&self) -> bool {
+    pub fn has_sync_failed(&self) -> bool {
         self.sync_failed.load(Ordering::Acquire)
     }
 
     /// Rejects all further writes.
-    pub fn latch(&self) {
+    pub fn mark_sync_failed(&self) {
         self.sync_failed.store(true, Ordering::Release);
     }
 }
@@ -49,7 +49,7 @@ impl GuardedFile {
     }
 
     fn check(&self) -> io::Result<()> {
-        if self.health.is_latched() {
+        if self.health.has_sync_failed() {
             return Err(io::Error::other(
                 "a previous fsync failed; writes are disabled until a restart",
             ));
@@ -80,7 +80,7 @@ impl StorageBackend for GuardedFile {
         let result = self.inner.sync_data();
         self.counters.record_fsync((now() - start).as_micros() as u64);
         if result.is_err() {
-            self.health.latch();
+            self.health.mark_sync_failed();
         }
         result
     }

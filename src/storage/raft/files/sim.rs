@@ -45,7 +45,7 @@ pub struct Faults {
     /// Free bytes that the file system reports; `None`: plenty.
     pub free_bytes: Option<u64>,
     /// Fsync reports success and does nothing.
-    pub sync_lies: bool,
+    pub skips_fsync: bool,
     /// Duration of each fsync in milliseconds.
     pub sync_ms: u64,
     /// Mutating calls so far.
@@ -197,7 +197,7 @@ impl SimFiles {
     }
 
     /// Flips bits of one byte of a file, bypassing the store.
-    pub fn flip(&self, name: &str, at: usize, mask: u8) {
+    pub fn flip_bits(&self, name: &str, at: usize, mask: u8) {
         let file = self.file(name).expect("a file of that name");
         let mut file = file.lock().unwrap();
         file.current[at] ^= mask;
@@ -370,7 +370,7 @@ impl StorageBackend for Handle {
             file.fail_sync(&mut Seed(faults.calls));
             return Err(kind.into());
         }
-        if !faults.sync_lies {
+        if !faults.skips_fsync {
             file.complete_sync();
         }
         Ok(())

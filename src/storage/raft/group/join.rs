@@ -36,7 +36,7 @@ pub enum JoinError {
     )]
     Duplicate(String),
     #[error("{0}")]
-    NotYet(String),
+    Retryable(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,12 +64,12 @@ impl<M: Machine> Group<M> {
                     return Err(JoinError::Removed);
                 }
                 Ok(Response::Duplicate(address)) => return Err(JoinError::Duplicate(address)),
-                Ok(Response::Failed(failure)) => return Err(JoinError::NotYet(failure)),
+                Ok(Response::Failed(failure)) => return Err(JoinError::Retryable(failure)),
                 Ok(_) => {}
                 Err(error) => reason = error.to_string(),
             }
         }
-        Err(JoinError::NotYet(reason))
+        Err(JoinError::Retryable(reason))
     }
 
     /// Records that this node is a voter. From now on, a newer membership without it is a removal.

@@ -133,7 +133,7 @@ impl<M: Machine> Inner<M> {
     /// Reports a new checkpoint to openraft, and purges log entries beyond what is kept.
     pub(super) async fn trim(&self) {
         let raft = self.raft.borrow().clone();
-        let Some(raft) = raft.filter(|_| !self.trimming.replace(true)) else { return };
+        let Some(raft) = raft.filter(|_| !self.is_trimming.replace(true)) else { return };
         let checkpointed = self.applied.checkpointed();
         if checkpointed > self.reported_checkpoint.get() && raft.trigger().snapshot().await.is_ok()
         {
@@ -150,7 +150,7 @@ impl<M: Machine> Inner<M> {
             // If openraft has stopped, the next call of `update_state` detects it.
             let _ = raft.trigger().purge_log(upto).await;
         }
-        self.trimming.set(false);
+        self.is_trimming.set(false);
     }
 
     /// Returns the highest log index that may be purged, if any.

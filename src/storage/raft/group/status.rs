@@ -1,7 +1,7 @@
 //! The state of the group and its disk, for health checks, metrics and operators.
 
 use super::Inner;
-use crate::raft::counters::Counted;
+use crate::raft::counters::CounterSnapshot;
 use crate::raft::machine::Machine;
 use crate::raft::types::term_of;
 use openraft::async_runtime::WatchReceiver;
@@ -67,7 +67,7 @@ pub struct Status {
     pub checkpointed: Option<u64>,
     /// Index of the last entry that was purged from the log.
     pub purged: Option<u64>,
-    pub counters: Counted,
+    pub counters: CounterSnapshot,
 }
 
 impl Status {

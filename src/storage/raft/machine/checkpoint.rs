@@ -1,6 +1,6 @@
 //! Records that changed since the last checkpoint, and writing the next one.
 
-use super::{Applied, Machine};
+use super::{AppliedState, Machine};
 use crate::raft::encoding::Totals;
 use crate::raft::error::StoreError;
 use crate::raft::limits::{CHECKPOINT_BYTES, CHECKPOINT_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX};
@@ -83,7 +83,7 @@ impl PendingRecords {
     }
 }
 
-impl<M: Machine> Applied<M> {
+impl<M: Machine> AppliedState<M> {
     /// Lowers [`CHECKPOINT_WAITING_BYTES_MAX`].
     pub fn limit_pending_bytes(&self, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);

@@ -3,7 +3,7 @@
 //! A checkpoint keeps an order-independent hash of each table up to date as records are written. A
 //! digest is therefore a checkpoint that ends exactly at the entry; it never scans the state.
 
-use super::{Applied, Machine};
+use super::{AppliedState, Machine};
 use crate::raft::encoding::Totals;
 use crate::raft::limits::DIGESTS_KEPT;
 use nacre_runtime::executor;
@@ -50,7 +50,7 @@ fn canonical_totals(mut totals: Totals) -> Totals {
     totals
 }
 
-impl<M: Machine> Applied<M> {
+impl<M: Machine> AppliedState<M> {
     /// Starts the digest of the entry that was just applied. Waits for a running checkpoint, but
     /// not for its own. Skips the entry while the previous digest is in progress, so that replaying
     /// many checks does not write a checkpoint for each.

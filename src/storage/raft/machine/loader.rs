@@ -1,11 +1,11 @@
 //! Loads the checkpoint into memory, at the start and after a snapshot was installed.
 
-use super::{Applied, Machine, MachineError};
+use super::{AppliedState, Machine, MachineError};
 use crate::raft::encoding::{Totals, table};
 use crate::raft::error::StoreError;
 use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
-use crate::raft::store::early_open::{Verified, VerifiedWaiter};
+use crate::raft::store::early_open::{VerifiedSignal, VerifiedWaiter};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::store::state_file::{CheckpointMeta, Cursor, RecordBatch};
 use crate::raft::types::{SnapshotMeta, Types};
@@ -43,7 +43,7 @@ pub async fn open<M: Machine>(
         let opened = store.state(move |file| file.open(fresh, may_create, None)).await;
         return opened.map(|(identity, head)| OpenedStateFile { identity, head, is_loaded: false });
     }
-    let (verified, waiter) = Verified::new();
+    let (verified, waiter) = VerifiedSignal::new();
     let opening = store.state(move |file| file.open(fresh, may_create, Some(verified)));
     let (opened, read) = zip(opening, read_early(store, machine, waiter)).await;
     // The early read must end before anything is written to the file.
@@ -111,7 +111,7 @@ fn load_records(
     Ok(())
 }
 
-impl<M: Machine> Applied<M> {
+impl<M: Machine> AppliedState<M> {
     /// Replaces the state by a snapshot, first on disk in one transaction, then in memory. Vote and
     /// log are not changed. After a disk error or an invalid chunk, the old state is kept. After an
     /// unsupported record the snapshot stays on disk, where a newer binary finds it.
@@ -158,7 +158,7 @@ impl<M: Machine> Applied<M> {
     }
 
     /// Reloads the machine from the checkpoint. Holding the borrow across awaits is safe: openraft
-    /// installs and applies in one task, and other tasks use [`Applied::try_with`].
+    /// installs and applies in one task, and other tasks use [`AppliedState::try_with`].
     #[allow(clippy::await_holding_refcell_ref)]
     async fn reload(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();

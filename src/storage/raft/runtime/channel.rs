@@ -37,17 +37,17 @@ impl<T> Queue<T> {
     }
 }
 
-type Shared<T> = RefCell<Queue<T>>;
+type SharedQueue<T> = RefCell<Queue<T>>;
 
 #[derive(Debug)]
-pub struct ChannelSender<T>(Rc<Shared<T>>);
+pub struct ChannelSender<T>(Rc<SharedQueue<T>>);
 
 #[derive(Debug)]
-pub struct ChannelReceiver<T>(Rc<Shared<T>>);
+pub struct ChannelReceiver<T>(Rc<SharedQueue<T>>);
 
 /// A sender that does not keep the queue open.
 #[derive(Debug)]
-pub struct ChannelWeak<T>(Weak<Shared<T>>);
+pub struct ChannelWeak<T>(Weak<SharedQueue<T>>);
 
 impl Mpsc for Channel {
     type Sender<T> = ChannelSender<T>;

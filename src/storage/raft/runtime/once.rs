@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 #[derive(Debug)]
-pub struct Once;
+pub struct LocalOneshot;
 
 #[derive(Debug)]
 struct Slot<T> {
@@ -42,7 +42,7 @@ pub fn once<T>() -> (OnceSender<T>, OnceReceiver<T>) {
     (OnceSender(slot.clone()), OnceReceiver(slot))
 }
 
-impl Oneshot for Once {
+impl Oneshot for LocalOneshot {
     type Sender<T> = OnceSender<T>;
     type Receiver<T> = OnceReceiver<T>;
     type ReceiverError = SenderDropped;

@@ -11,7 +11,7 @@ use std::task::Poll;
 pub struct LocalWatch;
 
 #[derive(Debug)]
-struct Shared<T> {
+struct WatchState<T> {
     value: RefCell<T>,
     version: Cell<u64>,
     senders: Cell<usize>,
@@ -19,7 +19,7 @@ struct Shared<T> {
     waiters: RefCell<WakerSet>,
 }
 
-impl<T> Shared<T> {
+impl<T> WatchState<T> {
     fn notify_changed(&self) {
         self.version.set(self.version.get() + 1);
         self.waiters.borrow_mut().wake();
@@ -27,11 +27,11 @@ impl<T> Shared<T> {
 }
 
 #[derive(Debug)]
-pub struct LocalWatchSender<T>(Rc<Shared<T>>);
+pub struct LocalWatchSender<T>(Rc<WatchState<T>>);
 
 #[derive(Debug)]
 pub struct LocalWatchReceiver<T> {
-    shared: Rc<Shared<T>>,
+    shared: Rc<WatchState<T>>,
     seen_version: u64,
 }
 
@@ -41,7 +41,7 @@ impl Watch for LocalWatch {
     type Ref<'a, T: 'a> = Ref<'a, T>;
 
     fn channel<T>(value: T) -> (Self::Sender<T>, Self::Receiver<T>) {
-        let shared = Rc::new(Shared {
+        let shared = Rc::new(WatchState {
             value: RefCell::new(value),
             version: Cell::new(0),
             senders: Cell::new(1),

@@ -1,7 +1,7 @@
 //! Reads `state.redb` on a thread of its own while another thread is still opening it. Opening
 //! takes long because redb rebuilds its free list.
 //!
-//! Reading begins when redb has verified the checksum of every page ([`Verified`]), so redb cannot
+//! Reading begins when redb has verified the checksum of every page ([`VerifiedSignal`]), so redb cannot
 //! encounter corrupt pages here. The loaded records are used only if all were read, they match the
 //! checkpoint's totals, and the opened file has the same head. Otherwise the records are loaded
 //! again from the opened file.
@@ -25,13 +25,13 @@ use std::{fmt, io};
 /// One-shot signal that every page of the file has a valid checksum. Dropped without signalling if
 /// a page is corrupt or no check was needed.
 #[derive(Debug)]
-pub struct Verified {
+pub struct VerifiedSignal {
     signal: SyncSender<()>,
     opened: Receiver<()>,
     rolled_back: Cell<bool>,
 }
 
-/// Receiver of the [`Verified`] signal. The thread that opens the file blocks until this value is
+/// Receiver of the [`VerifiedSignal`] signal. The thread that opens the file blocks until this value is
 /// dropped, so the file, including its header, stays unchanged.
 #[derive(Debug)]
 pub struct VerifiedWaiter {
@@ -39,7 +39,7 @@ pub struct VerifiedWaiter {
     _opened: SyncSender<()>,
 }
 
-impl Verified {
+impl VerifiedSignal {
     /// redb's repair progress at the start of its second pass, when all pages have been checked.
     const PAGES_CHECKED: f64 = 0.5;
 

@@ -55,7 +55,7 @@ impl FirstError {
 
     pub fn classify_io(&self, operation: &str, error: &std::io::Error) -> StoreError {
         let path = self.display_path();
-        if self.shared.health.is_latched() {
+        if self.shared.health.has_sync_failed() {
             StoreError::Latched(format!(
                 "{path}: fsync failed ({error}): written data may be lost, and a retry could \
                  hide the loss; check the disk, then restart nacre"

@@ -1,7 +1,7 @@
 //! A redb file. Every error from opening, writing or reading it becomes a [`StoreError`].
 
 use super::StoreContext;
-use super::early_open::Verified;
+use super::early_open::VerifiedSignal;
 use super::first_error::FirstError;
 use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
@@ -161,7 +161,7 @@ impl StoreFile {
     ///
     /// # Errors
     /// Disk errors; a newer format; invalid contents.
-    pub fn open(&mut self, verified: Option<Verified>) -> Result<Identity, StoreError> {
+    pub fn open(&mut self, verified: Option<VerifiedSignal>) -> Result<Identity, StoreError> {
         self.first_error.clear();
         let file = self
             .files()
@@ -180,7 +180,7 @@ impl StoreFile {
     fn open_with(
         &mut self,
         file: Box<dyn StorageBackend>,
-        existing: Option<Option<Verified>>,
+        existing: Option<Option<VerifiedSignal>>,
     ) -> Result<(), StoreError> {
         let StoreContext { health, counters, .. } = self.shared.clone();
         let guard = GuardedFile::new(file, health, counters, self.size_gauge);

@@ -3,7 +3,7 @@
 mod install;
 
 use super::StoreContext;
-use super::early_open::Verified;
+use super::early_open::VerifiedSignal;
 use super::redb_file::{
     FORMAT_VERSION, FileError, Identity, META, StoreFile, get_meta, put_format, put_meta,
 };
@@ -82,7 +82,7 @@ impl StateFile {
         &mut self,
         new_identity: Identity,
         may_create: bool,
-        verified: Option<Verified>,
+        verified: Option<VerifiedSignal>,
     ) -> Result<(Identity, CheckpointMeta), StoreError> {
         self.check_space();
         let is_new = !self.file.exists()?;

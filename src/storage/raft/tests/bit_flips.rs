@@ -2,11 +2,11 @@
 //! data, and a restarted node must never serve wrong data.
 
 use super::*;
-use crate::raft::check::{Thoroughness, file_report};
+use crate::raft::check::{CheckDepth, file_report};
 use crate::raft::files::sim::Seed;
 
 /// Number of bits to flip. `NACRE_FLIPS` overrides it.
-const FLIPS: u64 = 200;
+const BIT_FLIPS: u64 = 200;
 
 /// The files of a stopped node with all kinds of contents, small enough to be checked often.
 fn stopped_node() -> SimFiles {
@@ -37,14 +37,14 @@ fn stopped_node() -> SimFiles {
 #[test]
 fn verify_detects_significant_bit_flips() {
     let disk = stopped_node();
-    let intact = file_report(&disk, Thoroughness::Thorough).unwrap();
+    let intact = file_report(&disk, CheckDepth::Thorough).unwrap();
     assert_eq!(intact.findings, []);
     assert_eq!(
-        file_report(&disk, Thoroughness::Thorough).unwrap().digest,
+        file_report(&disk, CheckDepth::Thorough).unwrap().digest,
         intact.digest,
         "looking changes nothing"
     );
-    let flips = std::env::var("NACRE_FLIPS").map_or(FLIPS, |text| text.parse().unwrap());
+    let flips = std::env::var("NACRE_FLIPS").map_or(BIT_FLIPS, |text| text.parse().unwrap());
     let files = disk.files();
     let bytes: usize = files.iter().map(|(_, bytes)| bytes).sum();
     let mut seed = Seed(7);
@@ -59,14 +59,14 @@ fn verify_detects_significant_bit_flips() {
         });
         let (name, _) = file.unwrap();
         let mask = 1 << seed.below(8);
-        disk.flip(name, at, mask);
+        disk.flip_bits(name, at, mask);
         // A panic on invalid contents counts as a finding.
-        let after = mute_panics(|| file_report(&disk, Thoroughness::Thorough)).unwrap();
+        let after = mute_panics(|| file_report(&disk, CheckDepth::Thorough)).unwrap();
         seen += usize::from(!after.findings.is_empty());
         if after.findings.is_empty() && after.digest != intact.digest {
             missed.push(format!("{name} byte {at} mask {mask:#x}"));
         }
-        disk.flip(name, at, mask);
+        disk.flip_bits(name, at, mask);
     }
     assert_eq!(missed, Vec::<String>::new());
     assert!(seen > flips as usize / 50, "only {seen} of {flips} flips were in what is used");
@@ -89,7 +89,7 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
         let (name, bytes) = &files[seed.below(files.len() as u64) as usize];
         let (at, mask) = (seed.below(*bytes as u64) as usize, 1 << seed.below(8));
         let copy = disk.copy();
-        copy.flip(name, at, mask);
+        copy.flip_bits(name, at, mask);
         let start = async {
             match open(&copy).await {
                 Ok(group) => {
@@ -113,14 +113,14 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
 #[test]
 fn file_report_describes_contents_and_missing_files() {
     let files = stopped_node();
-    let report = file_report(&files, Thoroughness::Quick).unwrap();
+    let report = file_report(&files, CheckDepth::Quick).unwrap();
     let (log, state) = (report.log.unwrap(), report.state.unwrap());
     assert!(log.purged.is_some() && log.entries > 90 && log.commands == log.entries);
     assert_eq!(state.head.applied.map(|id| id.index()), log.last.map(|id| id.index()));
     assert_eq!(log.identity, state.identity);
     files.lose_file("state.redb");
-    let report = file_report(&files, Thoroughness::Thorough).unwrap();
+    let report = file_report(&files, CheckDepth::Thorough).unwrap();
     assert!(report.findings[0].what.contains("missing"), "{:?}", report.findings);
     files.lose_file("log.wal");
-    assert!(file_report(&files, Thoroughness::Thorough).is_err());
+    assert!(file_report(&files, CheckDepth::Thorough).is_err());
 }

@@ -53,9 +53,9 @@ struct Summary {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FsyncMode {
-    Honest,
+    Durable,
     /// The disks acknowledge fsyncs without performing them.
-    Lying,
+    Skipped,
 }
 
 fn run(seed: u64, disks: FsyncMode) -> Result<Summary, String> {
@@ -96,7 +96,7 @@ fn writes_are_linearizable_under_faults() {
     };
     let mut total = Summary::default();
     for seed in seeds.clone() {
-        let summary = run(seed, FsyncMode::Honest).unwrap_or_else(|failure| panic!("{failure}"));
+        let summary = run(seed, FsyncMode::Durable).unwrap_or_else(|failure| panic!("{failure}"));
         total.kills += summary.kills;
         total.stops += summary.stops;
         total.replaced += summary.replaced;
@@ -127,13 +127,13 @@ fn writes_are_linearizable_under_faults() {
 
 #[test]
 fn simulation_is_deterministic_for_a_seed() {
-    let first = run(0, FsyncMode::Honest).expect("a seed of the other test");
-    assert_eq!(first, run(0, FsyncMode::Honest).expect("the same"));
+    let first = run(0, FsyncMode::Durable).expect("a seed of the other test");
+    assert_eq!(first, run(0, FsyncMode::Durable).expect("the same"));
 }
 
 #[test]
 fn simulation_detects_skipped_fsync() {
-    let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, FsyncMode::Lying).is_err());
+    let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, FsyncMode::Skipped).is_err());
     assert!(found, "none of {LYING_DISK_SEEDS} seeds notices lost writes");
 }
 
@@ -141,7 +141,7 @@ fn simulation_detects_skipped_fsync() {
 fn large_write_to_lost_leader_does_not_delay_others() {
     let write = |number| Write { number, key: 0, expected: None }.encode();
     let scenario = async {
-        let members = Members::start(FsyncMode::Honest).await.unwrap();
+        let members = Members::start(FsyncMode::Durable).await.unwrap();
         members.heal().await.unwrap();
         members.converge(RECOVERY).await.unwrap();
         let group = |at| members.group(at).expect("a running member").0;

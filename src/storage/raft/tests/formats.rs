@@ -1,7 +1,7 @@
 //! Tests of records that are not loaded at the start, and of files in an older format.
 
 use super::*;
-use crate::raft::check::{Thoroughness, file_report};
+use crate::raft::check::{CheckDepth, file_report};
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{put_log_id, put_vote};
 use crate::raft::files::GuardedFile;
@@ -15,7 +15,7 @@ use nacre_shards::durable::Table;
 use redb::{Database, ReadableDatabase};
 
 /// A value long enough that disk-only records make up most of the checkpoint.
-const LONG: &str = match str::from_utf8(&[b'p'; 1_500]) {
+const LONG_VALUE: &str = match str::from_utf8(&[b'p'; 1_500]) {
     Ok(text) => text,
     Err(_) => "",
 };
@@ -57,7 +57,7 @@ fn stopped_node() -> SimFiles {
     block_on(async {
         let group = open(&files).await.unwrap();
         for number in 0..300 {
-            let pairs = [(format!("key{number}"), "v"), (format!("past.{number}"), LONG)];
+            let pairs = [(format!("key{number}"), "v"), (format!("past.{number}"), LONG_VALUE)];
             let pairs = pairs.each_ref().map(|(key, value)| (key.as_str(), *value));
             put(&group, &pairs).await.unwrap();
         }
@@ -76,7 +76,7 @@ fn disk_only_records_are_read_on_demand() {
             assert_eq!(group.with(|toy| toy.values.len()), 300);
             assert_eq!(
                 read_history_row(&group, "past.7").await,
-                Ok(Some(Bytes::from_static(LONG.as_bytes())))
+                Ok(Some(Bytes::from_static(LONG_VALUE.as_bytes())))
             );
             assert_eq!(read_history_row(&group, "past.300").await, Ok(None));
             put(&group, &[("past.7", "")]).await.unwrap();
@@ -89,7 +89,7 @@ fn disk_only_records_are_read_on_demand() {
             assert_eq!(read_history_row(&group, "past.7").await, Ok(None));
             with_timeout(group.stop()).await;
         });
-        assert_eq!(file_report(&files, Thoroughness::Thorough).unwrap().findings, []);
+        assert_eq!(file_report(&files, CheckDepth::Thorough).unwrap().findings, []);
     }
 }
 
@@ -136,9 +136,9 @@ fn legacy_log_conversion_survives_power_loss() {
         put(&group, &[("behind", &"v".repeat(100_000))]).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    let before = file_report(&files, Thoroughness::Thorough).unwrap();
+    let before = file_report(&files, CheckDepth::Thorough).unwrap();
     convert_to_legacy_log(&files);
-    let error = file_report(&files, Thoroughness::Thorough).unwrap_err().to_string();
+    let error = file_report(&files, CheckDepth::Thorough).unwrap_err().to_string();
     assert!(error.contains("start nacre once"), "{error}");
     // Cut the power at every call of the conversion: one of the two files must stay complete.
     for calls in 1.. {
@@ -159,7 +159,7 @@ fn legacy_log_conversion_survives_power_loss() {
             assert_eq!(group.with(|toy| toy.values.len()), 301);
             with_timeout(group.stop()).await;
         });
-        let after = file_report(&copy, Thoroughness::Thorough).unwrap();
+        let after = file_report(&copy, CheckDepth::Thorough).unwrap();
         assert_eq!(after.findings, []);
         assert_eq!(after.log.unwrap().identity, before.log.as_ref().unwrap().identity);
         assert!(!copy.exists(legacy::NAME).unwrap());
@@ -173,7 +173,7 @@ fn legacy_log_conversion_survives_power_loss() {
 fn older_format_is_read_and_upgraded_on_first_write() {
     let files = stopped_node();
     set_format(&files, "state.redb", FORMAT_BASE - 1);
-    assert_eq!(file_report(&files, Thoroughness::Thorough).unwrap().findings, []);
+    assert_eq!(file_report(&files, CheckDepth::Thorough).unwrap().findings, []);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "key299").as_deref(), Some("v"));

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 
 /// Number of power cuts per run. `NACRE_POWER_CUTS` overrides it.
-const CUTS: u64 = 50;
+const POWER_CUTS: u64 = 50;
 
 /// Number of power cuts on one disk before the test continues with a new one.
 const CUTS_PER_DISK: u64 = 5;
@@ -71,7 +71,7 @@ fn check(group: &Group<TestMachine>, ranges: &ExpectedRanges) {
 }
 
 /// Repeats on one disk: start, check the contents, write, cut the power.
-async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
+async fn run_power_cuts(seed: &mut Seed, skips_fsync: bool) {
     let mut files = SimFiles::default();
     // Low free space results in small slots, so that they are reused within the test.
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
@@ -83,7 +83,7 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
         files.faults(|faults| {
             faults.calls_left = Some(1 + seed.below(calls_max));
             faults.syncs_left = fails;
-            faults.sync_lies = sync_lies;
+            faults.skips_fsync = skips_fsync;
         });
         match open(&files).await {
             Ok(group) => {
@@ -130,7 +130,7 @@ async fn run_power_cuts(seed: &mut Seed, sync_lies: bool) {
 fn acknowledged_writes_survive_power_cuts() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let one = number("NACRE_POWER_SEED");
-    let cuts = number("NACRE_POWER_CUTS").unwrap_or(CUTS);
+    let cuts = number("NACRE_POWER_CUTS").unwrap_or(POWER_CUTS);
     let seeds = one.map_or(0..cuts.div_ceil(CUTS_PER_DISK), |seed| seed..seed + 1);
     // One executor for all runs, because an executor keeps its file descriptors after it has ended.
     let current = Cell::new(0);

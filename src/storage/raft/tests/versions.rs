@@ -3,7 +3,7 @@
 use super::*;
 use crate::raft::Machine;
 use crate::raft::MachineError;
-use crate::raft::check::{Thoroughness, file_report};
+use crate::raft::check::{CheckDepth, file_report};
 use crate::raft::encoding::{Totals, put_chunk, record_checksum};
 use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
 use crate::raft::messages::{Request, Response};
@@ -134,8 +134,7 @@ fn checkpoint_never_contains_a_partly_applied_entry() {
         }
         assert_eq!(group.status().applied, before, "the entry is partly applied");
         group.checkpoint().await.unwrap();
-        let head =
-            file_report(&after_kill(&files), Thoroughness::Quick).unwrap().state.unwrap().head;
+        let head = file_report(&after_kill(&files), CheckDepth::Quick).unwrap().state.unwrap().head;
         assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
         with_timeout(group.stop()).await;
     });

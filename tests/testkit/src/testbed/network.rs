@@ -111,9 +111,9 @@ pub struct Network {
 impl Network {
     pub fn new() -> Arc<Self> {
         // Never reuse a subnet within a process: an earlier test's clients may still be running.
-        static NEXT: AtomicU32 = AtomicU32::new(0);
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
         let reserve = |_| {
-            let number = std::process::id() * 61 + NEXT.fetch_add(1, Ordering::Relaxed);
+            let number = std::process::id() * 61 + NEXT_ID.fetch_add(1, Ordering::Relaxed);
             let subnet = Ipv4Addr::new(127, 64 + (number >> 8) as u8 % 64, number as u8, 0);
             TcpListener::bind((subnet, HTTP_PORT)).ok()
         };

@@ -6,7 +6,7 @@ use crate::config::table::Tables;
 use crate::home::config::ConfigListeners;
 use crate::home::config::poll::Polls;
 use crate::home::config::poll::receipts::PollEvent;
-use crate::home::config::verify::Unverified;
+use crate::home::config::verify::UnverifiedRecord;
 use crate::home::context::Context;
 use crate::home::turn::{Phase, Turn};
 use crate::limits::{POLLS_PER_TURN_MAX, VERIFY_WAIT_MS, VISITS_PER_TURN_MAX};
@@ -74,7 +74,7 @@ impl ConfigListeners {
         self.polls.arm_timer(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
             self.polls.mark_unverified(poll, is_urgent, &cx.env.config_tables);
-            self.verify_later(cx, Unverified::Poll(poll), unverified);
+            self.verify_later(cx, UnverifiedRecord::Poll(poll), unverified);
         }
         Ok(())
     }

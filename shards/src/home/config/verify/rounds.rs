@@ -1,6 +1,6 @@
 //! Runs verification rounds, and sends the responses and notifications deferred until then.
 
-use super::{DeferredResponse, Difference, Unverified};
+use super::{DeferredResponse, Difference, UnverifiedRecord};
 use crate::config::md5::Md5;
 use crate::durable::query::{StateQuery, StateReply};
 use crate::home::config::ConfigListeners;
@@ -27,12 +27,12 @@ impl ConfigListeners {
     pub(crate) fn verify_later(
         &mut self,
         cx: &mut Context,
-        record: Unverified,
+        record: UnverifiedRecord,
         keys: impl IntoIterator<Item = ConfigKey>,
     ) {
         let verifier = &mut self.verifier;
         add_keys(&mut verifier.next_keys, keys);
-        verifier.covered.remove(&record);
+        verifier.in_round.remove(&record);
         verifier.verified.remove(&record);
         verifier.next_round.insert(record);
         cx.env.counters.configs.withheld += u64::from(verifier.is_stalled);
@@ -78,11 +78,13 @@ impl ConfigListeners {
         while *left > 0 {
             *left -= 1;
             match self.verifier.verified.pop_first() {
-                Some(Unverified::Listener(index)) => self.listeners.release_listener(cx, index),
-                Some(Unverified::Poll(poll)) => {
+                Some(UnverifiedRecord::Listener(index)) => {
+                    self.listeners.release_listener(cx, index)
+                }
+                Some(UnverifiedRecord::Poll(poll)) => {
                     self.polls.release(poll, &cx.env.config_tables, turn)
                 }
-                Some(Unverified::Watches(slot)) => return Some(slot),
+                Some(UnverifiedRecord::Watches(slot)) => return Some(slot),
                 None => break,
             }
         }
@@ -111,7 +113,7 @@ impl ConfigListeners {
         differences.retain(|(_, key)| {
             let Some(key) = key else { return true };
             let Some(index) = self.listeners.find(waiter.conn.slot, key) else { return false };
-            if !self.verifier.verified.remove(&Unverified::Listener(index)) {
+            if !self.verifier.verified.remove(&UnverifiedRecord::Listener(index)) {
                 return false;
             }
             self.listeners.mark_verified(index);
@@ -130,10 +132,10 @@ impl ConfigListeners {
         let verifier = &mut self.verifier;
         verifier.started_round += 1;
         (verifier.is_in_flight, verifier.is_overdue) = (true, false);
-        move_all(&mut verifier.next_round, &mut verifier.covered);
-        add_keys(&mut verifier.covered_keys, std::mem::take(&mut verifier.next_keys));
-        let fits = verifier.covered_keys.len() <= CONFIGS_PER_ROUND_MAX;
-        let keys = fits.then(|| verifier.covered_keys.iter().cloned().collect());
+        move_all(&mut verifier.next_round, &mut verifier.in_round);
+        add_keys(&mut verifier.round_keys, std::mem::take(&mut verifier.next_keys));
+        let fits = verifier.round_keys.len() <= CONFIGS_PER_ROUND_MAX;
+        let keys = fits.then(|| verifier.round_keys.iter().cloned().collect());
         cx.env.counters.configs.verify_overflows += u64::from(!fits);
         let timer = Timer::Verification(verifier.started_round as u32);
         cx.env.wheel.insert(turn.run_time_ms + u64::from(VERIFY_WAIT_MS), timer);
@@ -151,8 +153,8 @@ impl ConfigListeners {
             return self.mark_stalled(cx);
         }
         (verifier.confirmed_round, verifier.is_stalled) = (verifier.started_round, false);
-        move_all(&mut verifier.covered, &mut verifier.verified);
-        verifier.covered_keys.clear();
+        move_all(&mut verifier.in_round, &mut verifier.verified);
+        verifier.round_keys.clear();
     }
 
     /// Marks the latest round as overdue when its timer expires; stalls if it is still in flight.
@@ -169,7 +171,7 @@ impl ConfigListeners {
         let verifier = &mut self.verifier;
         if !std::mem::replace(&mut verifier.is_stalled, true) {
             cx.env.counters.configs.withheld +=
-                (verifier.covered.len() + verifier.next_round.len()) as u64;
+                (verifier.in_round.len() + verifier.next_round.len()) as u64;
         }
     }
 }
@@ -185,7 +187,7 @@ fn add_keys(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<Item = Config
 }
 
 /// Moves all records from `from` to `to`. Unlike `BTreeSet::append`, it does not rebuild `to`.
-fn move_all(from: &mut BTreeSet<Unverified>, to: &mut BTreeSet<Unverified>) {
+fn move_all(from: &mut BTreeSet<UnverifiedRecord>, to: &mut BTreeSet<UnverifiedRecord>) {
     if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
 }
 

@@ -4,7 +4,7 @@ use crate::auth::ResourceKind;
 use crate::auth::resource::for_config;
 use crate::config::class::ConfigClass;
 use crate::home::config::ConfigListeners;
-use crate::home::config::verify::Unverified;
+use crate::home::config::verify::UnverifiedRecord;
 use crate::home::config::watch::{Scan, Scans, exists, parse_group_key};
 use crate::home::conns::connection::Links;
 use crate::home::conns::{Close, Connections};
@@ -259,7 +259,7 @@ impl Scans {
         let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
         cx.env.counters.configs.verify_overflows += u64::from(!fits);
-        listeners.verify_later(cx, Unverified::Watches(slot), names);
+        listeners.verify_later(cx, UnverifiedRecord::Watches(slot), names);
     }
 }
 

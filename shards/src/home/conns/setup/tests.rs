@@ -65,7 +65,7 @@ fn disconnect_withdraws_publications_and_subscriptions() {
     let effects = bench.handle(Message::Disconnected { conn });
     let waiter = Waiter::without_response(conn);
     let expected = [
-        CoreRequest::Uninterested { service: service(5) },
+        CoreRequest::NoSubscribers { service: service(5) },
         CoreRequest::Withdraw { waiter, service: service(0) },
         CoreRequest::Withdraw { waiter, service: service(2) },
     ];

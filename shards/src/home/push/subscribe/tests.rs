@@ -87,7 +87,7 @@ fn unsubscribe_ends_interest_and_returns_instances() {
         panic!("{effects:?}")
     };
     let effects = bench.subscribe(second, &service(0), false);
-    let [CoreRequest::Uninterested { .. }, CoreRequest::Query { .. }] = requests(&effects)[..]
+    let [CoreRequest::NoSubscribers { .. }, CoreRequest::Query { .. }] = requests(&effects)[..]
     else {
         panic!("{effects:?}")
     };
@@ -104,7 +104,7 @@ fn unsubscribe_before_the_reply_takes_effect() {
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
     let effects = bench.subscribe(conn, &service(0), false);
-    assert!(matches!(requests(&effects)[0], CoreRequest::Uninterested { .. }));
+    assert!(matches!(requests(&effects)[0], CoreRequest::NoSubscribers { .. }));
     only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
     assert!(bench.home.subscriptions.records().is_empty());
 
@@ -144,7 +144,7 @@ fn disconnect_before_the_reply_leaves_no_state() {
     let conn = bench.client(1);
     bench.subscribe(conn, &service(0), true);
     let effects = bench.handle(Message::Disconnected { conn });
-    assert!(matches!(requests(&effects)[..], [CoreRequest::Uninterested { .. }]));
+    assert!(matches!(requests(&effects)[..], [CoreRequest::NoSubscribers { .. }]));
     assert_eq!(bench.confirm_subscribe(conn, &service(0), 1), []);
     assert!(bench.home.subscriptions.topics().is_empty());
 }

@@ -43,7 +43,7 @@ fn replies(effects: &[Effect]) -> Vec<(u32, u64)> {
 fn requests(effects: &[Effect]) -> Vec<&'static str> {
     let name = |effect: &Effect| match effect {
         Effect::CoreRequest { core_request: CoreRequest::Subscribe { .. }, .. } => "subscribe",
-        Effect::CoreRequest { core_request: CoreRequest::Uninterested { .. }, .. } => {
+        Effect::CoreRequest { core_request: CoreRequest::NoSubscribers { .. }, .. } => {
             "uninterested"
         }
         other => panic!("{other:?}"),
@@ -89,7 +89,7 @@ fn unsubscribe_keeps_the_interest_while_a_watcher_remains() {
     let left = bench.subscribe(conn, &service(), false);
     assert!(!left.iter().any(|effect| matches!(
         effect,
-        Effect::CoreRequest { core_request: CoreRequest::Uninterested { .. }, .. }
+        Effect::CoreRequest { core_request: CoreRequest::NoSubscribers { .. }, .. }
     )));
     assert_eq!(replies(&watch(&mut bench, 8, 0)), [(8, 1)]);
 }

@@ -82,7 +82,7 @@ impl Watchers {
         self.by_key.remove(&service, index);
         if subscriptions.topic(&service).is_none() && cx.env.phase != Phase::Stopping {
             let owner = cx.env.map.owner(&service);
-            cx.env.queues.send_or_queue(owner, CoreRequest::Uninterested { service }, turn);
+            cx.env.queues.send_or_queue(owner, CoreRequest::NoSubscribers { service }, turn);
         }
     }
 }

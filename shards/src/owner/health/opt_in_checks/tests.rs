@@ -10,7 +10,7 @@ use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
 use nacre_proto::naming::Instance;
 
-const SELF: Core = Core(0);
+const LOCAL_CORE: Core = Core(0);
 const GRPC: (&str, &str) = ("preserved.health.check", "grpc");
 
 struct Fixture {
@@ -23,30 +23,34 @@ fn key() -> ServiceKey {
 }
 
 fn client(slot: u32) -> Waiter {
-    Waiter { conn: ConnKey { home: Home(SELF), slot, generation: 0 }, stream: 5 }
+    Waiter { conn: ConnKey { home: Home(LOCAL_CORE), slot, generation: 0 }, stream: 5 }
 }
 
 fn host(ip: &str, metadata: &[(&'static str, &'static str)]) -> Host {
     let metadata = metadata.iter().copied().collect();
     let ip = Some(ip.to_owned().into());
     let instance = Instance { ip, port: 80, metadata, ..Instance::default() };
-    Host::new(&instance, &key(), &mut IdGenerator::new(SELF), Now { tick_ms: 0, unix_ms: 0 })
+    Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), Now { tick_ms: 0, unix_ms: 0 })
 }
 
 impl Fixture {
     fn new() -> Self {
-        let owner = OwnerState::new(SELF, CoreMap { cores: 1 }, 7, NamingSettings::default());
+        let owner = OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, NamingSettings::default());
         Self { owner, now: Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 } }
     }
 
     fn publish(&mut self, client: Waiter, hosts: &[Host]) {
         let publication = Box::new(Publication::Batch(hosts.into()));
         let request = CoreRequest::Publish { waiter: client, service: key(), publication };
-        self.owner.handle(self.now, SELF, request);
+        self.owner.handle(self.now, LOCAL_CORE, request);
     }
 
     fn withdraw(&mut self, client: Waiter) {
-        self.owner.handle(self.now, SELF, CoreRequest::Withdraw { waiter: client, service: key() });
+        self.owner.handle(
+            self.now,
+            LOCAL_CORE,
+            CoreRequest::Withdraw { waiter: client, service: key() },
+        );
     }
 
     /// The first checks that start within this time.

@@ -54,7 +54,7 @@ impl SortField {
 }
 
 /// Restricts a filter to readable configs. Fails if nothing in its namespace is readable.
-fn restrict(
+fn restrict_to_readable(
     api: &Api,
     input: &Input<'_>,
     mut filter: Filter,
@@ -68,7 +68,7 @@ fn restrict(
 }
 
 pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let matches = restrict(api, input, parse_filter(api, input, false)?)?;
+    let matches = restrict_to_readable(api, input, parse_filter(api, input, false)?)?;
     let (number, size) = page_params(input)?;
     let field = SortField::from_input(input)?;
     let is_descending = input.flag("descending")? == Some(true);
@@ -88,6 +88,6 @@ pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 pub async fn export(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let matches = restrict(api, input, export_filter(api, input)?)?;
+    let matches = restrict_to_readable(api, input, export_filter(api, input)?)?;
     transfer::export_matching(api, input, MetadataFormat::New, matches).await
 }

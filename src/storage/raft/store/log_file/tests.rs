@@ -113,16 +113,16 @@ fn reports_corruption_and_drops_torn_tail() {
         (9, "invalid log file header"),
     ] {
         let corrupted = files.copy();
-        corrupted.flip(NAME, at, 4);
+        corrupted.flip_bits(NAME, at, 4);
         let Err(StoreError::Corrupt(message)) = open_log(&corrupted) else { panic!("{expected}") };
         assert!(message.contains(expected), "{message}");
     }
     let torn = files.copy();
-    torn.flip(NAME, commit_at(4, 1) + 5_000, 4);
+    torn.flip_bits(NAME, commit_at(4, 1) + 5_000, 4);
     assert_eq!(open_log(&torn).unwrap().1.entries, entries(0..29, 5_000));
     // After a clean close, a torn last commit is reported as corruption.
     log.close().unwrap();
-    files.flip(NAME, commit_at(4, 1) + 5_000, 4);
+    files.flip_bits(NAME, commit_at(4, 1) + 5_000, 4);
     let Err(StoreError::Corrupt(message)) = open_log(&files) else { panic!("dropped") };
     assert!(message.contains("commits 29 to 29"), "{message}");
 }

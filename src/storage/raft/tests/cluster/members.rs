@@ -147,7 +147,7 @@ impl Members {
             (members[at].disk.clone(), members[at].incarnation)
         };
         let is_restart = disk.exists(log_file::NAME).map_err(|error| error.to_string())?;
-        disk.faults(|faults| faults.sync_lies = self.0.disks == FsyncMode::Lying);
+        disk.faults(|faults| faults.skips_fsync = self.0.disks == FsyncMode::Skipped);
         let identity = Identity { node: self.id(at), cluster: 7 };
         let init_mode = match identity.node {
             _ if is_restart => InitMode::Existing,
