@@ -145,7 +145,6 @@ pub struct ListenContext {
     pub tenant: Option<String>,
 }
 
-/// A config whose content differs from the client's.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ChangedConfig {

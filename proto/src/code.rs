@@ -53,9 +53,9 @@ codes! {
     ClientInvalidParam = -400, "";
     /// A naming write on a connection that is not a naming client.
     ClientDisconnect = -401, "";
-    /// Never sent by a server.
+    /// Defined by the protocol, but never sent by a server.
     ClientNotFound = -404, "";
-    /// Never sent by a server.
+    /// Defined by the protocol, but never sent by a server.
     ClientError = -500, "";
     /// Never sent by a server.
     ClientOverThreshold = -503, "";

@@ -12,7 +12,6 @@ pub struct Field<'a> {
     pub bytes: Option<&'a [u8]>,
 }
 
-/// A cursor over the unread fields of a protobuf message.
 #[derive(Debug, Clone)]
 pub struct Fields<'a>(pub &'a [u8]);
 
@@ -121,7 +120,6 @@ impl<'a> Fields<'a> {
 mod tests {
     use super::*;
 
-    /// Number and bytes of a field.
     type RawField<'a> = (u32, Option<&'a [u8]>);
 
     fn walk(bytes: &[u8]) -> Result<Vec<RawField<'_>>, PayloadError> {

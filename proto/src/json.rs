@@ -22,7 +22,6 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
     }
 }
 
-/// The number of bytes that [`write_escaped`] appends.
 pub fn escaped_len(text: &str) -> usize {
     // A chunk's sum is branch-free and fits in a byte, so that the compiler vectorizes it.
     const CHUNK_BYTES: usize = 32;

@@ -45,7 +45,7 @@ impl<'a> Value<'a> for Option<LockInstance<'a>> {
     }
 }
 
-/// Java's `NullableLong`, which can be `null`.
+/// Java's `Long`, which can be `null`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct NullableLong(pub Option<i64>);
 

@@ -75,7 +75,6 @@ impl<'a> Value<'a> for Option<Vec<Instance<'a>>> {
     }
 }
 
-/// The body of an `InstanceRequest` or a `PersistentInstanceRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InstanceRequest<'a> {
     pub namespace: Option<Text<'a>>,
@@ -172,7 +171,6 @@ form!(ServiceListRequest {
     "selector" => selector,
 });
 
-/// The body of a `NamingFuzzyWatchRequest`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct FuzzyWatchRequest<'a> {
     pub namespace: Option<Text<'a>>,

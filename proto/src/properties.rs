@@ -51,7 +51,6 @@ pub fn parse_map(text: &str) -> Result<BTreeMap<String, String>, PropertiesError
     Ok(lines.into_iter().map(|line| (line.key, line.value)).collect())
 }
 
-/// Passes each entry to `visit`, in order.
 pub fn for_each(text: &str, mut visit: impl FnMut(Property)) -> Result<(), PropertiesError> {
     let mut rest = PhysicalLines { text, number: 0 };
     while let Some((number, line)) = rest.next() {
@@ -109,7 +108,6 @@ fn ends_in_continuation(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 
-/// Splits a line into key and value, both still escaped.
 fn split_key_value(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line

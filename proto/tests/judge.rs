@@ -28,7 +28,6 @@ pub fn assert_matches_prost(bytes: &[u8]) {
     }
 }
 
-/// Panics unless the bytes decode to this payload.
 pub fn assert_same_payload(bytes: &[u8], owned: &Payload) {
     let view = PayloadView::decode(bytes).expect("prost accepts it");
     let metadata = owned.metadata.clone().unwrap_or_default();

@@ -21,7 +21,6 @@ pub struct Sample {
     pub source: String,
 }
 
-/// Messages sent by clients.
 pub fn requests() -> Vec<Sample> {
     load_samples("requests")
 }

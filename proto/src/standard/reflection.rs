@@ -33,7 +33,6 @@ struct File {
 }
 
 impl Schema {
-    /// Reads a serialized `google.protobuf.FileDescriptorSet`.
     pub fn from_descriptors(descriptors: &[u8]) -> Result<Self, DecodeError> {
         let mut schema = Self::default();
         for descriptor in FileSet::decode(descriptors)?.file {

@@ -12,7 +12,6 @@ mod naming {
     tonic::include_proto!("nacre.naming.v1");
 }
 
-/// Delay before a failed stream is reopened.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Keeps the instance registered by reopening the stream whenever it ends.
