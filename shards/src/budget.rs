@@ -50,7 +50,6 @@ const PEER_PERCENT: u64 = 85;
 /// Kernel memory of an idle TCP socket.
 const SOCKET_BYTES: u64 = 4_608;
 
-/// The limit that prevents state from growing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BudgetRejection {
     Memory,
@@ -257,7 +256,6 @@ impl Budget {
         percent_of(self.limit, HISTORY_PERCENT)
     }
 
-    /// Counts a rejection, and returns it.
     pub fn count_rejection(&self, rejection: BudgetRejection) -> BudgetRejection {
         self.rejections[rejection as usize].fetch_add(1, Relaxed);
         rejection

@@ -43,7 +43,6 @@ pub struct Closes {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Deliveries {
     pub sent: u64,
-    /// Acknowledged with success.
     pub acknowledged: u64,
     /// Deliveries that timed out or got a negative acknowledgement.
     pub failed: u64,
@@ -60,7 +59,6 @@ pub struct ConfigCounters {
     /// Publishes and removals that were proposed.
     pub publishes: u64,
     pub removes: u64,
-    /// Batch listen requests.
     pub listens: u64,
     pub notifications: Deliveries,
     /// Connections closed because a notification failed too often.
@@ -98,7 +96,6 @@ pub struct Counters {
     pub modules: [u64; 5],
     /// Pushes of services.
     pub pushes: Deliveries,
-    /// Pushes with an empty list.
     pub pushes_empty: u64,
     /// Milliseconds from sending a push to its acknowledgement: the sum and the maximum.
     pub push_ack_ms_sum: u64,
@@ -108,7 +105,6 @@ pub struct Counters {
     /// Pushes and notifications withheld because of a missing permission, and fuzzy watches ended
     /// for it.
     pub withheld: u64,
-    /// Fuzzy watch messages sent.
     pub fuzzy_pushes: u64,
     /// Detection requests sent to idle clients.
     pub detections: u64,
@@ -125,7 +121,6 @@ pub struct ServiceCounts {
     pub publications: usize,
     /// Instances in these publications.
     pub instances: usize,
-    /// Persistent instances.
     pub persistent: usize,
     /// Linked services that clients use, and those of them that are falling back to a source.
     pub linked: usize,
@@ -159,7 +154,6 @@ pub struct ShardMetrics {
     pub connections: usize,
     /// Distinct client profiles among the connections.
     pub profiles: usize,
-    /// Subscriptions of this core's connections.
     pub subscriptions: usize,
     /// Services that have subscribers on this core.
     pub watched: usize,
@@ -168,11 +162,9 @@ pub struct ShardMetrics {
     /// Listeners (one per connection and config), and the distinct configs that they listen to.
     pub listeners: usize,
     pub listened_configs: usize,
-    /// Long polls held open.
     pub polls: usize,
     /// Poll receipts evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
     pub poll_receipts_evicted: u64,
-    /// Fuzzy-watch patterns for configs.
     pub config_patterns: usize,
     /// Notifications waiting to be sent: single ones, and configs whose fan-out is in progress.
     pub notifications_waiting: usize,
@@ -180,9 +172,7 @@ pub struct ShardMetrics {
     pub pushes_waiting: usize,
     /// Trace events overwritten since the start.
     pub trace_lost: u64,
-    /// Requests to other cores that await a reply.
     pub requests_in_flight: usize,
-    /// Requests to other cores that wait for queue capacity.
     pub requests_queued: usize,
     /// Counters since the start, and connections by module.
     pub home: Counters,

@@ -69,7 +69,6 @@ pub enum Request {
     Link(LinkRequest),
 }
 
-/// Which of another node's instances to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PurgeScope {
     /// Instances that clients of other nodes also publish, meaning that they have moved.
@@ -78,8 +77,8 @@ pub enum PurgeScope {
     Idle {
         idle_ms: u64,
     },
-    /// Like [`PurgeScope::ExceptSlowRedo`], but skips services that would exceed the sudden-loss limit
-    /// (`nacre.naming.sudden-loss`).
+    /// Like [`PurgeScope::ExceptSlowRedo`], but skips services that would exceed the sudden-loss
+    /// limit (`nacre.naming.sudden-loss`).
     WithinLossLimit,
     /// All instances except those with [`crate::naming::version::Flags::SLOW_REDO`].
     ExceptSlowRedo,
@@ -88,7 +87,6 @@ pub enum PurgeScope {
     All,
 }
 
-/// The response to a [`Request`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
     /// The items, the digests after them if a comparison is due, and calls to forward.
@@ -121,15 +119,12 @@ pub enum Reply {
         kept: u32,
     },
     Conditions(Conditions),
-    /// The response to a call that another node forwarded.
     Executed {
         response: Bytes,
     },
-    /// Another node's response to a query.
     QueryResponse {
         response: Bytes,
     },
-    /// An acknowledgement without data.
     Done,
 }
 
@@ -147,13 +142,11 @@ pub struct ForwardedCall {
 /// Placeholder slot that marks a node-wide query.
 pub const QUERY_SLOT: u16 = u16::MAX;
 impl ForwardedCall {
-    /// The call as it is sent to another node.
     pub fn encode(&self) -> Bytes {
         [&self.slot.to_le_bytes()[..], &self.bytes].concat().into()
     }
 }
 
-/// Digests of successive slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digests {
     pub first: u16,
@@ -163,7 +156,6 @@ pub struct Digests {
 /// Maximum bytes of items in one reply, unless a single item is larger.
 pub const REPLY_BYTES: usize = 256 << 10;
 
-/// One encoded item and its slot.
 pub type Item = (u16, Bytes);
 
 /// The reachable nodes, including this one.
@@ -194,7 +186,7 @@ pub struct Reachability {
     /// This node is excluded from health checking: nodes with a complete view now receive the
     /// heartbeats of all live HTTP clients.
     pub is_excluded: bool,
-    /// Many clients of a departed node are returning, and others may be waiting behind them.
+    /// Many clients of a departed node are reconnecting, which may delay other clients.
     pub awaits_clients: bool,
     /// This node must not propose to delete the settings of absent instances and services.
     pub blocks_cleanup: bool,

@@ -39,24 +39,20 @@ use bytes::Bytes;
 #[repr(u8)]
 pub enum Table {
     Config = 1,
-    /// Gray (beta, tag) variants of configs.
     Gray = 2,
     /// Rows of config history, without contents.
     History = 3,
     Namespace = 4,
-    /// Quotas of namespaces and groups.
     Capacity = 5,
     /// Persistent instances.
     Instance = 6,
     /// Metadata of services, clusters and instances.
     Metadata = 7,
-    /// Users, roles and permissions.
     Identity = 8,
     /// Switches and counters of the whole state.
     Global = 9,
     /// Contents of config history.
     HistoryRow = 10,
-    /// The cluster version.
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
@@ -65,12 +61,10 @@ pub enum Table {
     /// Config changes and approval policies.
     Change = 14,
     ApiToken = 15,
-    /// Exports and links.
     Sharing = 16,
 }
 
 impl Table {
-    /// All tables, in the order of their numbers.
     pub const ALL: [Table; 16] = [
         Table::Config,
         Table::Gray,
@@ -104,7 +98,6 @@ pub struct Record {
     pub value: Option<Bytes>,
 }
 
-/// A record cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a record of {table:?}: {reason}")]
 pub struct RecordError {

@@ -234,7 +234,6 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Converts a running time to Unix time.
     fn to_unix_ms(self, at_ms: u64) -> u64 {
         (self.now.unix_ms + at_ms).saturating_sub(self.run_time_ms)
     }

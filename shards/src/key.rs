@@ -52,7 +52,6 @@ impl ClientKey {
     /// Marks a remote heartbeat client in the `core` field; free, as there are at most 128 cores.
     pub const HEARTBEATS: u8 = 0x80;
 
-    /// Returns true if the client belongs to the peer `node`.
     pub fn is_from(self, node: Peer) -> bool {
         matches!(self, Self::Remote { peer, .. } if peer == node)
     }
@@ -180,7 +179,6 @@ impl ConfigName<'_> {
         hash_parts([self.data_id, "+", self.group, "+", self.namespace])
     }
 
-    /// The name's slot in the config tables.
     pub fn slot(&self) -> u32 {
         slot_of_hash(self.hash())
     }
@@ -257,7 +255,6 @@ pub fn slot_of(text: &str) -> u32 {
     slot_of_hash(hash_parts([text]))
 }
 
-/// The slot of a service and the hash that it is taken from.
 pub fn slot_and_hash(service: &ServiceKey) -> (u32, u64) {
     let hash = hash_parts([service.text()]);
     (slot_of_hash(hash), hash)
@@ -285,7 +282,6 @@ pub fn slot_of_hash(hash: u64) -> u32 {
     ((hash ^ (hash >> 32)) % u64::from(SLOTS)) as u32
 }
 
-/// How slots map to the cores of this node.
 #[derive(Debug, Clone, Copy)]
 pub struct CoreMap {
     pub cores: u16,

@@ -77,12 +77,12 @@ pub const STORM_WINDOWS: u64 = 20;
 /// need three minutes to reconnect.
 pub const STORM_AFTER_START_MS: u64 = 600_000;
 
-/// Milliseconds by which a storm delays a change, to send it together with others: the interval of
-/// a Java client's redo task, within which the clients of a service register again.
+/// How long a change is delayed for batching during a reconnect storm. Equals the interval of the
+/// Java SDK's redo task, within which a service's clients re-register.
 pub const STORM_HOLD_MS: u32 = 3_000;
 
-/// Milliseconds after a service's first state during which a storm delays its changes. By then its
-/// clients have connected and registered again.
+/// How long a reconnect storm delays a service's changes, counted from its first state. By then its
+/// clients have reconnected and re-registered.
 pub const STORM_SERVICE_MS: u32 = 5_000;
 
 /// Milliseconds from the response to a first subscription to the push that repeats it: Nacos'
@@ -229,12 +229,12 @@ const _: () = assert!(FAN_OUT_SLICE <= PUSHES_PER_TURN_MAX, "a turn reaches seve
 /// receive a list of this size. Instances beyond it are left out of views, but stay published.
 pub const VIEW_BYTES_MAX: usize = 1 << 30;
 
-/// Bytes of the `clusters` text of a query or subscription, which is stored with the subscription.
-/// Enough for a hundred names of full length. Longer ones are refused.
+/// Maximum size of the `clusters` filter, which is stored with each subscription. Enough for a
+/// hundred full-length names. Longer filters are rejected.
 pub const CLUSTERS_BYTES_MAX: usize = 8_192;
 
-/// Bytes of a fuzzy watch pattern: the longest names with three bytes a character, and the stars.
-/// Longer ones are refused.
+/// Maximum size of a fuzzy watch pattern: the longest names at three bytes per character, plus
+/// wildcards. Longer patterns are rejected.
 pub const FUZZY_PATTERN_BYTES_MAX: usize = 4_096;
 
 /// Maximum size of a `ServiceListResponse`, equal to the SDKs' gRPC message limit. Larger pages are
@@ -266,12 +266,12 @@ pub const UNSAVED_CHANGES_MIN: usize = 4_096;
 /// latency. An acknowledgement whose change was evicted is counted, not measured.
 pub const CHANGE_TIMES_MAX: usize = 16_384;
 
-/// Instances of one core that are kept alive by heartbeats: some 150 bytes each besides the
-/// instance itself. Beyond it: refused with 503.
+/// Maximum heartbeat-based instances per core, each with about 150 bytes of overhead. Further
+/// registrations are rejected with 503.
 pub const HEARTBEATS_PER_CORE_MAX: usize = 4_194_304;
 
-/// Instances of one core with health checks: some 150 bytes each besides the instance itself.
-/// Further ones are not checked and keep their health.
+/// Maximum health-checked instances per core, each with about 150 bytes of overhead. Further
+/// instances are not checked and keep their health status.
 pub const CHECKED_PER_CORE_MAX: usize = 1_048_576;
 
 /// Services with changed health checks that one tick processes: some microseconds each.
@@ -307,8 +307,8 @@ pub const HEALTH_CHANGES_MAX: usize = 1_024;
 /// Instance overrides that one command removes. The next scan removes the rest.
 pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 
-/// Bytes of one service's own metadata and selector. A map of 1,024 characters fits many times.
-/// Longer ones are refused with 400.
+/// Maximum size of a service's metadata and selector, ample for a map of 1,024 characters. Larger
+/// values are rejected with 400.
 pub const SERVICE_TEXT_BYTES_MAX: usize = 16_384;
 
 /// Maximum UDP subscriptions (1.x client, service) per core. Further clients get no pushes and rely
@@ -462,8 +462,8 @@ pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
 /// connection within 5 s and retries registrations every 30 s, so this covers three attempts.
 pub const SLOW_REDO_MS: u64 = 120_000;
 
-/// Milliseconds after the Python SDK has registered again in which its disconnect does not remove
-/// the instance. Several of its tasks reconnect after a failure, each replacing the connection.
+/// Grace period after the Python SDK re-registers, in which a disconnect does not remove the
+/// instance. Several of its tasks reconnect after a failure, each replacing the connection.
 pub const SLOW_RECONNECT_MS: u64 = 5_000;
 
 /// Milliseconds after which a reconnected peer counts as synchronized even if slots still differ.
@@ -493,14 +493,14 @@ pub const LOCK_OWNER_BYTES_MAX: usize = 256;
 pub const LOCK_LEASE_MS_DEFAULT: u32 = 30_000;
 pub const LOCK_LEASE_MS_MAX: u32 = 1_800_000;
 
-/// Holders and waiters of all locks of the cluster. Listing and disconnects scan at most this many.
+/// Maximum lock holders and waiters per cluster. Bounds the scans for listings and disconnects.
 pub const LOCK_CLAIMS_MAX: u32 = 100_000;
 
 /// Maximum number of waiters per lock. Each acquisition scans all of them.
 pub const LOCK_WAITERS_MAX: u32 = 1_024;
 
-/// Milliseconds of a stall of this process after which clients may have failed over: SDK requests
-/// time out after 3 s, and one may have been in flight when the stall began.
+/// Length of a process stall after which clients may have failed over: SDK requests time out after
+/// 3 s, and one may have been in flight when the stall began.
 pub const FAILOVER_STALL_MS: u64 = 2_500;
 
 /// For this long after the node stalls for [`FAILOVER_STALL_MS`], a disconnect is a failover.

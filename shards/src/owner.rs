@@ -97,13 +97,11 @@ pub struct SendCredit {
 }
 
 impl SendCredit {
-    /// Unlimited credit, for a node of this many cores.
     pub fn unbounded(cores: usize) -> Self {
         Self { replies: vec![usize::MAX; cores], requests: vec![usize::MAX; cores] }
     }
 }
 
-/// The services this core owns, and the names it keeps as a directory core.
 #[derive(Debug)]
 pub struct OwnerState {
     env: Environment,
@@ -151,7 +149,6 @@ impl OwnerState {
         self.env.tables = tables;
     }
 
-    /// Enables replication, for a node that has peers.
     pub fn enable_replication(&mut self) {
         self.distro = Some(Distro::new(self.env.core));
         self.env.members = Some(Members::default());
@@ -164,12 +161,10 @@ impl OwnerState {
         self.health.watch_checks(&mut self.services);
     }
 
-    /// Makes all further revisions higher than this one.
     pub fn set_revision_floor(&mut self, revision: u64) {
         self.services.set_revision_floor(revision);
     }
 
-    /// The highest revision that was served.
     pub fn highest_revision(&self) -> u64 {
         self.services.highest_revision()
     }
@@ -320,7 +315,6 @@ impl OwnerState {
         self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
     }
 
-    /// Executes a call that another node has forwarded.
     fn execute_forwarded(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
         let result = match forwarding::decode(call) {
             Ok(checked) => self.execute_via(now, checked, Route::via(from)),
@@ -480,7 +474,6 @@ impl OwnerState {
         self.heartbeats.table()
     }
 
-    /// The record of an instance that is kept alive by heartbeats to this node.
     pub(crate) fn heartbeat_record(
         &self,
         key: &ServiceKey,

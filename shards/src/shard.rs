@@ -117,12 +117,10 @@ impl Shard {
         self.home.cx.latency.delivery.take()
     }
 
-    /// The highest revision that this shard has served to any client.
     pub fn highest_revision(&self) -> u64 {
         self.owner.highest_revision()
     }
 
-    /// Handles one message and appends the resulting effects to `effects`.
     pub fn handle(&mut self, now: Now, message: Message<'_>, effects: &mut Effects) {
         match message {
             Message::CoreRequest { from, core_request } => {
@@ -182,7 +180,6 @@ impl Shard {
         }
     }
 
-    /// Handles a request of another core.
     fn handle_request(
         &mut self,
         now: Now,
@@ -209,7 +206,7 @@ impl Shard {
         if self.links.has_work() {
             let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
             let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
-            self.links.notify_batch(&mut self.home, &turn);
+            self.links.notify_some(&mut self.home, &turn);
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
@@ -232,7 +229,6 @@ impl Shard {
         self.turn(now, effects, |home, _, turn| home.tick(turn));
     }
 
-    /// Returns true if the last [`Shard::tick`] left due timers for the next one.
     pub fn has_overdue_timers(&self, now: Now) -> bool {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
         self.home.is_late(run_time_ms) || self.owner.has_due_timers(now)
@@ -262,7 +258,6 @@ impl Shard {
             || (self.has_owner_output() && self.blocked_at.is_none())
     }
 
-    /// Returns true if more than `count` pushes and notifications are waiting to be sent.
     pub fn has_more_pushes_than(&self, count: usize) -> bool {
         self.home.pushes_waiting(count) > count
     }
@@ -281,7 +276,6 @@ impl Shard {
         self.home.cx.env.phase == Phase::Serving
     }
 
-    /// The modules that this node serves.
     pub fn function_mode(&self) -> FunctionMode {
         self.home.cx.env.config_tables.modules().local()
     }
@@ -296,7 +290,6 @@ impl Shard {
         stage == Some(crate::home::conns::connection::Stage::Registered)
     }
 
-    /// The id of a connection, as operators see it.
     pub fn connection_id(&self, conn: ConnKey) -> Option<String> {
         self.home.cx.conns.get(conn).map(|connection| connection.id())
     }

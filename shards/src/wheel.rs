@@ -28,7 +28,6 @@ pub enum Timer {
     Poller(u32),
     /// The config listener with this index: ack, coalescing, retry.
     Listener(u32),
-    /// The watched service with this index.
     Watched(u32),
     /// The held long poll with this index.
     Poll(u32),
@@ -125,7 +124,6 @@ impl Wheel {
         }
     }
 
-    /// The expiry time of the next entry.
     pub fn next_ms(&self) -> Option<u64> {
         let open = (!self.current.as_slice().is_empty()).then_some(self.current_tick);
         open.or_else(|| self.next_occupied()).map(|tick| tick * BUCKET_MS)

@@ -14,7 +14,6 @@ pub const USER_PREFIX: &str = "api-token:";
 /// Maximum tokens per cluster, including expired ones.
 pub const TOKENS_MAX: usize = 1_024;
 
-/// The tokens by name.
 pub type ApiTokens = BTreeMap<String, ApiToken>;
 
 encoded! {

@@ -20,7 +20,6 @@ impl Fingerprint {
     }
 }
 
-/// A stored password hash with its fingerprint, which is computed once.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordHash {
     text: Box<str>,

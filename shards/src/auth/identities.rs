@@ -99,7 +99,6 @@ pub struct Identities {
     /// Increases with every published change. Results derived from an older table are invalid.
     epoch: u64,
     pub(crate) users: BTreeMap<Arc<str>, Arc<User>>,
-    /// Permissions by role name.
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
     /// The index of each role in `permissions`; filled in only in the published table.
     indexes: BTreeMap<Arc<str>, Arc<RoleIndex>>,
@@ -142,7 +141,6 @@ impl Identities {
         self.users.get(name)
     }
 
-    /// The fingerprint of a user's stored credential.
     pub fn fingerprint(&self, name: &str) -> Fingerprint {
         self.api_token(name)
             .map_or_else(|| fingerprint(self.users.get(name)), ApiToken::fingerprint)
@@ -152,7 +150,6 @@ impl Identities {
         &self.api_tokens
     }
 
-    /// The API token that acts under this user name.
     pub fn api_token(&self, user: &str) -> Option<&ApiToken> {
         self.api_tokens.get(user.strip_prefix(USER_PREFIX)?)
     }
@@ -290,7 +287,6 @@ pub struct UserPermissions {
 }
 
 impl UserPermissions {
-    /// The epoch of the table that these permissions were derived from.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -317,12 +313,10 @@ impl UserPermissions {
         self.is_administrator
     }
 
-    /// Returns true if some permission could allow a read in this namespace.
     pub fn may_read_in(&self, namespace: &str) -> bool {
         self.may_act_in(Action::Read, namespace)
     }
 
-    /// Returns true if some permission could allow `action` in this namespace.
     pub fn may_act_in(&self, action: Action, namespace: &str) -> bool {
         self.is_administrator
             || self.in_namespace(namespace).any(|(_, granted)| granted.includes(action))
@@ -369,14 +363,12 @@ impl SharedIdentities {
         self.0.store(Arc::new(next.with_indexes(&current)));
     }
 
-    /// Publishes the API tokens with the next epoch.
     pub(crate) fn set_api_tokens(&self, tokens: ApiTokens) {
         let current = Identities::clone(&self.load_full());
         let (epoch, api_tokens) = (current.epoch + 1, Arc::new(tokens));
         self.0.store(Arc::new(Identities { epoch, api_tokens, ..current }));
     }
 
-    /// Publishes the configs of private resources with the next epoch.
     pub(crate) fn set_private(&self, private: PrivateConfigs) {
         let current = Identities::clone(&self.load_full());
         let (epoch, private) = (current.epoch + 1, Arc::new(private));

@@ -47,7 +47,6 @@ type Claims = BTreeMap<Arc<str>, Vec<Arc<Claim>>>;
 pub struct PrivateConfigs(BTreeMap<Box<str>, Arc<Claims>>);
 
 impl PrivateConfigs {
-    /// Replaces the claims of a namespace.
     pub fn set<'a>(&mut self, namespace: &str, claims: impl Iterator<Item = &'a Arc<Claim>>) {
         let mut by_group = Claims::new();
         for claim in claims {
@@ -93,7 +92,7 @@ pub fn is_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey)
     all.hidden_items(user, service.namespace()).is_some_and(|it| it.has_service(service))
 }
 
-/// The privacy rule, which all reads, lists, watches and DNS apply.
+/// Whether an item is hidden as private. Applies to all reads, lists, watches and DNS.
 fn hides(
     claims: &Claims,
     (kind, group, name): (ResourceKind, &str, &str),

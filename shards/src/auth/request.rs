@@ -3,7 +3,6 @@
 use super::resource::{Action, Resource, ResourceKind};
 use nacre_proto::text::Text;
 
-/// Separates the parts of a fuzzy watch's pattern.
 const PATTERN_SEPARATOR: &str = ">>";
 
 /// Returns the permission required for a service; an absent name means the whole group.

@@ -8,7 +8,6 @@ pub enum Action {
     Write,
 }
 
-/// The module of a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ResourceKind {
     Config,
@@ -40,7 +39,7 @@ pub enum Resource<'a> {
 /// Resources with this prefix are for administrators only, regardless of permissions.
 const CONSOLE_PREFIX: &str = "console/";
 
-/// Stands for all groups or names.
+/// The wildcard for all groups or names.
 const ALL: &str = "*";
 
 impl Resource<'_> {
@@ -74,7 +73,6 @@ impl Pattern {
         Self { text: text.into(), colons, has_empty_namespace: legacy }
     }
 
-    /// The text as it was stored.
     pub fn stored(&self) -> &str {
         if self.has_empty_namespace { &self.text[PUBLIC.len()..] } else { &self.text }
     }
@@ -106,7 +104,6 @@ impl Pattern {
         }
     }
 
-    /// Returns true if the pattern could cover any resource in this namespace.
     pub fn may_cover_namespace(&self, namespace: &str) -> bool {
         let (pattern, parts) = (self.text.as_bytes(), [or_if_blank(namespace, PUBLIC), ":"]);
         match self.colons {
@@ -120,7 +117,7 @@ impl Pattern {
         }
     }
 
-    /// The texts with which the [parts](Resource::parts) of every covered item start.
+    /// The literal prefixes that the [parts](Resource::parts) of every matching resource must have.
     pub(super) fn literal_prefixes(&self) -> [&str; 3] {
         let Some((first, second)) = self.colons else { return [""; 3] };
         let parts = [&self.text[..first], &self.text[first + 1..second], &self.text[second + 1..]];
@@ -216,7 +213,6 @@ pub fn matches_wildcards(pattern: &str, name: &str) -> bool {
     glob(pattern.as_bytes(), &Segments::new(&[name]))
 }
 
-/// Returns the authorization resource of a service.
 pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());
     Resource::Item { namespace, group, kind: ResourceKind::Naming, name }
@@ -227,12 +223,10 @@ pub fn for_lock(name: &str) -> Resource<'_> {
     Resource::Item { namespace: PUBLIC, group: DEFAULT_GROUP, kind: ResourceKind::Lock, name }
 }
 
-/// Returns the authorization resource of an AI registry entry.
 pub fn for_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group: DEFAULT_GROUP, kind: ResourceKind::Ai, name }
 }
 
-/// Returns the authorization resource of a config.
 pub fn for_config(key: &ConfigKey) -> Resource<'_> {
     let config = key.name();
     let (namespace, group, name) = (config.namespace, config.group, config.data_id);

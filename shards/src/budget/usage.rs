@@ -140,7 +140,6 @@ impl Usage {
         all
     }
 
-    /// The estimated memory of all namespaces.
     pub fn total_bytes(&self) -> u64 {
         self.total_bytes.load(Relaxed).try_into().unwrap_or(0)
     }

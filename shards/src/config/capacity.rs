@@ -14,7 +14,6 @@ pub enum Scope {
 pub struct CapacityLimits {
     /// Maximum number of configs.
     pub quota: u32,
-    /// Maximum size of one config's content.
     pub content_bytes: u32,
     pub aggregate_count: u32,
     pub aggregate_bytes: u32,
@@ -28,7 +27,6 @@ pub struct Capacity {
     pub modified_ms: u64,
 }
 
-/// The capacity records of all namespaces and groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Capacities(BTreeMap<(Scope, Box<str>), Capacity>);
 
@@ -42,7 +40,6 @@ impl Capacities {
         self.0.iter().map(|((scope, id), capacity)| (*scope, &**id, capacity))
     }
 
-    /// Sets a capacity record, or removes it if `capacity` is `None`.
     pub(crate) fn set(&mut self, scope: Scope, id: Box<str>, capacity: Option<Capacity>) {
         match capacity {
             Some(capacity) => _ = self.0.insert((scope, id), capacity),

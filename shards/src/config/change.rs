@@ -201,7 +201,6 @@ impl Change {
         self.items.iter().map(|item| self.name(item))
     }
 
-    /// The revision of the latest transition.
     pub fn revision(&self) -> u64 {
         self.events.last().map_or(0, |event| event.revision)
     }

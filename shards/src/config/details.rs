@@ -67,7 +67,6 @@ impl<'a> Details<'a> {
         }
     }
 
-    /// The total length of all fields.
     pub fn bytes(&self) -> usize {
         self.fields().iter().map(|text| text.len()).sum()
     }
@@ -93,7 +92,6 @@ impl<'a> Details<'a> {
     }
 }
 
-/// The encoded fields, in one allocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackedDetails(Box<[u8]>);
 

@@ -62,7 +62,6 @@ pub struct Gray {
     pub variant: Variant,
 }
 
-/// The input for a [`Variant`].
 #[derive(Debug, Clone, Copy)]
 pub struct VariantDraft<'a> {
     pub content: &'a str,
@@ -130,7 +129,6 @@ impl Variant {
         out
     }
 
-    /// The content as published.
     pub fn content(&self) -> Cow<'_, str> {
         json::unescape(std::str::from_utf8(&self.escaped).expect("written from text"))
     }
@@ -151,7 +149,6 @@ impl Gray {
         }
     }
 
-    /// Returns the rule that selects the clients for this variant.
     pub fn rule(&self) -> Rule<'_> {
         let Self { kind, expression, priority, .. } = self;
         Rule { kind: *kind, expression, priority: *priority }
@@ -194,7 +191,6 @@ pub(crate) fn sort_grays(grays: &mut [Gray]) {
     grays.sort_by(|a, b| rank(b).cmp(&rank(a)).then_with(|| a.name.cmp(&b.name)));
 }
 
-/// URL-encodes a tag for a response.
 pub fn url_encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     long_poll::write_encoded(&mut out, text);

@@ -5,7 +5,6 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A module that a function mode can disable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Module {
@@ -14,7 +13,6 @@ pub enum Module {
 }
 
 impl Module {
-    /// The message for a request to this module on a node that does not serve it.
     pub const fn disabled_message(self) -> &'static str {
         match self {
             Self::Naming => "the naming module is disabled: nacos.functionMode is config",
@@ -23,7 +21,6 @@ impl Module {
     }
 }
 
-/// The modules that a node serves.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum FunctionMode {
     #[default]
@@ -37,7 +34,6 @@ impl FunctionMode {
         self.bits() & module as u8 != 0
     }
 
-    /// The module that this mode leaves out.
     pub const fn disabled_module(self) -> Option<Module> {
         match self {
             Self::All => None,
@@ -78,7 +74,6 @@ impl FunctionMode {
     }
 }
 
-/// The function modes of this node and of the other members.
 #[derive(Debug, Default)]
 pub struct Modules {
     local: FunctionMode,
@@ -95,7 +90,6 @@ impl Modules {
         self.local
     }
 
-    /// Records the modes of the other members.
     pub fn set_peers(&self, modes: impl IntoIterator<Item = FunctionMode>) {
         let bits = modes.into_iter().fold(0, |bits, mode| bits | mode.bits());
         self.peers.store(bits, Ordering::Relaxed);

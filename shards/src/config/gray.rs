@@ -42,7 +42,6 @@ impl RuleKind {
     /// The kinds of gray releases, which users publish.
     const RELEASES: [Self; 4] = [Self::Beta, Self::Tag, Self::SingleLabel, Self::MultiLabel];
 
-    /// The kind with this `type` and `version`.
     pub fn from_name(name: &str, version: &str) -> Option<Self> {
         Self::RELEASES.into_iter().find(|kind| kind.name() == name && kind.version() == version)
     }
@@ -74,7 +73,6 @@ impl RuleKind {
         }
     }
 
-    /// Checks the syntax of an expression.
     pub fn validate(self, expression: &str) -> Result<(), ExpressionError> {
         match self {
             RuleKind::Beta | RuleKind::Tag | RuleKind::Rollout => Ok(()),
@@ -83,7 +81,6 @@ impl RuleKind {
         }
     }
 
-    /// The priority of a rule that specifies none.
     pub const fn default_priority(self) -> i32 {
         match self {
             RuleKind::Beta => i32::MAX,
@@ -94,7 +91,6 @@ impl RuleKind {
     }
 }
 
-/// Decides which clients receive a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule<'a> {
     pub kind: RuleKind,
@@ -113,7 +109,6 @@ pub struct Labels<'a> {
     pub connection: Option<ConnectionLabels<'a>>,
 }
 
-/// The labels that an SDK sent in its connection setup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLabels<'a> {
     pub app_name: &'a str,
@@ -145,7 +140,6 @@ impl<'a> Labels<'a> {
 }
 
 impl Rule<'_> {
-    /// Whether a client receives the variant.
     pub fn matches(&self, labels: Labels<'_>) -> bool {
         match self.kind {
             RuleKind::Beta => addresses::contains(self.expression, labels.client_ip),

@@ -4,13 +4,11 @@ use crate::codec::fields::Field;
 use crate::codec::{DecodeError, Reader, Writer};
 use md5::{Digest, Md5 as Hasher};
 
-/// MD5 of content in UTF-8.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Md5(pub [u8; 16]);
 
 pub type Md5Hex = [u8; 32];
 
-/// Computes an [`Md5`] in steps.
 #[derive(Debug, Default)]
 pub struct Md5Hasher(Hasher);
 

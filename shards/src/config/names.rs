@@ -157,12 +157,10 @@ impl Names {
     }
 }
 
-/// Writes blocks one after the other.
 #[derive(Debug, Default)]
 struct BlockWriter {
     blocks: Vec<Block>,
     open: Packer,
-    /// Target number of names; the open block is closed when it is reached.
     target_items: usize,
 }
 
@@ -238,7 +236,6 @@ fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
     cursor.and_then(|mut cursor| cursor.step().then_some(cursor))
 }
 
-/// An iterator over the names.
 #[derive(Debug)]
 pub struct Scan<'a> {
     cursor: Option<Cursor<'a>>,

@@ -67,11 +67,9 @@ impl ConfigSettings {
 /// between nodes, but a command must have the same result on each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Maximum gray variants per config.
     pub grays_max: u32,
     /// Maximum history rows per config, or [`Limits::NO_HISTORY`].
     pub history_entries_max: u32,
-    /// Maximum total size of the history.
     pub history_bytes_max: u64,
     /// `None`: capacity is not enforced.
     pub quotas: Option<Quotas>,
@@ -80,11 +78,8 @@ pub struct Limits {
 /// The default limits of capacity, for namespaces and groups without a quota (`config.md` 12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quotas {
-    /// Maximum configs in the cluster.
     pub cluster: u32,
-    /// Maximum configs per namespace.
     pub namespace: u32,
-    /// Maximum size of one config's content.
     pub content_bytes: u32,
 }
 

@@ -44,7 +44,6 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Returns this filter with ASCII case-insensitive patterns.
     #[must_use]
     pub fn ignoring_case(self) -> Self {
         Self {
@@ -66,7 +65,6 @@ impl Filter {
         self.hidden.as_ref().is_some_and(|hidden| hidden.has_config(text(group), text(data_id)))
     }
 
-    /// Whether the filter compares only the parts of the name.
     fn is_name_only(&self) -> bool {
         let Self { app_name, tags, types, content, ids, .. } = self;
         let by_details = !app_name.is_any() || !tags.is_empty() || !types.is_empty();
@@ -93,7 +91,6 @@ impl Filter {
     }
 }
 
-/// The matches of a scan of all configs.
 #[derive(Debug)]
 pub struct FullScan {
     limit: usize,
@@ -102,7 +99,6 @@ pub struct FullScan {
     matches: BinaryHeap<Row>,
 }
 
-/// An entry, ordered by its row id.
 #[derive(Debug)]
 struct Row(u64, Arc<Entry>);
 

@@ -14,7 +14,6 @@ pub const SWITCHES_CONFIG: ConfigName<'static> = ConfigName {
 /// Maximum content size; a larger switches config is ignored, because every long poll parses it.
 const BYTES_MAX: usize = 4_096;
 
-/// The switches for long polls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PollSwitches {
     /// `fixedDelayTime`: how long before the client's timeout a poll completes, ms.

@@ -6,7 +6,6 @@ use crate::containers::slab::Slab;
 use ahash::RandomState;
 use std::hash::Hash;
 
-/// Maps each distinct value to a record number.
 #[derive(Debug)]
 pub struct Interner<T> {
     records: Slab<(T, u32)>,
@@ -38,7 +37,6 @@ impl<T: Hash + Eq> Interner<T> {
         }
     }
 
-    /// The value for a number that [`Interner::intern`] returned.
     pub fn get(&self, number: u32) -> &T {
         &self.records[number].0
     }

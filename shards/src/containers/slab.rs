@@ -88,7 +88,6 @@ impl<T> Slab<T> {
         self.used == 0
     }
 
-    /// All records in the order of their numbers.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
         self.entries.iter().enumerate().filter_map(|(index, entry)| match entry {
             Entry::Used(record) => Some((index as u32, record)),

@@ -24,7 +24,6 @@ pub enum Inbound {
     ShutDown,
 }
 
-/// The state of a node's instance lists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ListState {
     /// The node is not ready, has no leader, or has just lost contact with a member.
@@ -41,7 +40,6 @@ pub enum ListState {
     Stale,
 }
 
-/// The assessment summary that a node reports to its peers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssessmentReport {
     pub lists: ListState,
@@ -53,7 +51,6 @@ pub struct AssessmentReport {
     pub sources: Vec<u64>,
 }
 
-/// A voter's response to this node's last probe.
 #[derive(Debug, Clone, Copy)]
 pub struct ProbeResponse<'a> {
     /// The voter has finished starting, so it may have clients.
@@ -70,11 +67,9 @@ pub struct Voter<'a> {
     pub response: Option<ProbeResponse<'a>>,
 }
 
-/// Everything that an assessment is based on.
 #[derive(Debug, Clone, Copy)]
 pub struct AssessmentInputs<'a> {
     pub node: u64,
-    /// This node has finished starting.
     pub is_serving: bool,
     /// This node is not shutting down.
     pub is_running: bool,
@@ -99,7 +94,6 @@ enum VoterPresence {
     Lost,
 }
 
-/// One node's view of the cluster's health.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Assessment {
     /// This node exchanges messages in both directions with a leader that has a quorum.

@@ -24,7 +24,6 @@ pub enum RetentionStage {
     SlowRedo,
 }
 
-/// When a departed node's publications expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Expiry {
     pub stage: RetentionStage,

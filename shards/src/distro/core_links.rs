@@ -25,7 +25,6 @@ pub struct CoreLinks<W> {
     orphans: Vec<W>,
     /// True if a waiting task may have a reply, so [`Self::take_replies`] should run.
     is_ready: bool,
-    /// Digests are to be sent with the next changes.
     wants_digests: bool,
     is_stopping: bool,
     /// The core's total stall time at the last check.
@@ -100,7 +99,6 @@ impl<W> CoreLinks<W> {
         self.wants_digests = true;
     }
 
-    /// Removes an outgoing link and its queue.
     pub fn close(&mut self, link: u32, is_overflow: bool) {
         let Some(outgoing) = self.outgoing.remove(&link) else { return };
         self.orphans.extend(outgoing.waiter);
@@ -148,7 +146,6 @@ impl<W> CoreLinks<W> {
         self.outgoing.is_empty() || self.outgoing.values().any(|link| link.waiter.is_some())
     }
 
-    /// Whether digests were requested since the last call.
     pub fn take_digest_request(&mut self) -> bool {
         std::mem::take(&mut self.wants_digests)
     }
@@ -223,7 +220,6 @@ impl<W> CoreLinks<W> {
         self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
 
-    /// Records the items that have arrived on a connection.
     pub fn on_received(&mut self, connection: u64, items: &Items) {
         if let Some(link) = self.incoming.get_mut(&connection) {
             let heads = items.iter().filter(|(_, item)| item::is_full_slot(item));

@@ -4,7 +4,6 @@ use super::Digests;
 use super::item::Origin;
 use crate::key::{Core, CoreMap, SLOTS, ServiceKey, mix, slot_and_hash};
 
-/// The digests of one owner core's slots.
 #[derive(Debug, Clone, Default)]
 pub struct SlotDigests {
     first_slot: u32,

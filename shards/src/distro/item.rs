@@ -7,7 +7,6 @@ use crate::key::{ClientKey, ConnKey, Core, Home, NameError, SLOTS, ServiceKey};
 use crate::naming::host::{Host, Publication};
 use bytes::{Buf, Bytes};
 
-/// Encoded items, each with its slot.
 pub type Items = Vec<Item>;
 
 /// A client's id on the node that is responsible for it. Unique while that node runs.
@@ -48,7 +47,6 @@ pub struct Run {
     pub incarnation: u64,
 }
 
-/// A decoded item.
 #[derive(Debug, PartialEq)]
 pub enum ReplicatedChange {
     Put {
@@ -61,7 +59,7 @@ pub enum ReplicatedChange {
         service: ServiceKey,
         client: Origin,
     },
-    /// Earlier registrations of this address have ended. Only for HTTP clients.
+    /// Invalidates the earlier registrations of an HTTP client's address.
     Ended {
         service: ServiceKey,
         ip: Box<str>,
@@ -98,7 +96,6 @@ const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
 const RELEASED: u8 = 13;
 
-/// Encodes a client's publication as a [`ReplicatedChange::Put`].
 pub fn put(
     service: &ServiceKey,
     client: Origin,
@@ -117,7 +114,6 @@ pub fn put(
     writer.finish()
 }
 
-/// Encodes the removal of a client's publication.
 pub fn removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
     write_header(REMOVED, service, client).finish()
 }
@@ -143,7 +139,6 @@ pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
     writer.finish()
 }
 
-/// Encodes the header of a full slot.
 pub fn full_slot(items: u32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(8);
     writer.u8(FULL_SLOT);
@@ -155,7 +150,6 @@ pub fn is_full_slot(item: &[u8]) -> bool {
     item.first() == Some(&FULL_SLOT)
 }
 
-/// Encodes the highest revision that was served to clients.
 pub fn served_revision(revision: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);
     writer.u8(SERVED_REVISION);
@@ -163,7 +157,6 @@ pub fn served_revision(revision: u64) -> Vec<u8> {
     writer.finish()
 }
 
-/// Encodes the sender's time.
 pub fn clock(unix_ms: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);
     writer.u8(CLOCK);

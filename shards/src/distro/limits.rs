@@ -28,7 +28,7 @@ pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 pub const RECONNECT_MS_PER_CLIENT: u64 = 1;
 
 /// Retention is extended for reconnecting clients only if this many publications are retained.
-pub const RECONNECTING_PUBLICATIONS_MIN: u32 = 100;
+pub const RECONNECTING_MIN: u32 = 100;
 
 /// Milliseconds after which reconnecting clients no longer extend the retention.
 pub const RETURN_WAIT_MS_MAX: u64 = 900_000;

@@ -34,7 +34,6 @@ impl SlotRange {
         ranges
     }
 
-    /// The core that owns all of these slots, if there is one.
     pub fn owner(self, map: CoreMap) -> Option<Core> {
         let core = map.core_of_slot(self.first.into());
         (core == map.core_of_slot(u32::from(self.end) - 1)).then_some(core)
@@ -90,18 +89,11 @@ pub enum LinkRequest {
     Revoke { peer: Peer },
 }
 
-/// The reply to a [`LinkRequest`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkReply {
-    Opened {
-        link: u32,
-    },
-    Admitted {
-        connection: u64,
-    },
-    /// A message or a response, to be sent to the peer.
+    Opened { link: u32 },
+    Admitted { connection: u64 },
     Send(Bytes),
-    /// The connection must be closed.
     Closed,
     Done,
 }
@@ -122,7 +114,6 @@ pub enum LinkReport {
 /// The first byte of the response to `Control::CoreLinks`. `Differences` start with 0 or 1.
 const CORE_COUNT_TAG: u8 = 2;
 
-/// Encodes the response to `Control::CoreLinks`: the receiver's number of cores.
 pub fn encode_cores(map: CoreMap) -> Bytes {
     [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes()].concat().into()
 }

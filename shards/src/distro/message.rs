@@ -7,7 +7,6 @@ use bytes::{Buf, BufMut, Bytes};
 
 const DIGEST_BYTES: usize = size_of::<u64>();
 
-/// Digests of consecutive slots in wire format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedDigests {
     pub first: u16,
@@ -89,7 +88,6 @@ pub fn split(
 /// The response to a message.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Differences {
-    /// The message had digests.
     pub has_compared: bool,
     /// The slots in which the receiver's copy differs from the sender's publications.
     pub slots: Vec<u16>,

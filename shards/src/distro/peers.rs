@@ -67,7 +67,6 @@ pub enum PeerAction {
     Dropped { node: u64, services: u32 },
 }
 
-/// The sender of a message.
 #[derive(Debug, Clone)]
 pub struct Caller {
     pub run: Run,
@@ -85,7 +84,6 @@ pub enum InstanceSync {
     Partial,
 }
 
-/// The state of replication with all other nodes.
 #[derive(Debug)]
 pub struct Peers {
     local_node: u64,
@@ -337,7 +335,6 @@ impl Peers {
         self.feeds.values_mut().find(|feed| feed.number == number)
     }
 
-    /// Starts the handshakes that are due with unreachable nodes.
     fn send_hellos(&mut self, now_ms: u64) {
         for (address, feed) in &mut self.feeds {
             if feed.start_handshake(now_ms) {
@@ -385,7 +382,6 @@ impl Peers {
         }
     }
 
-    /// Resumes jobs that waited for queue capacity.
     fn resume(&mut self, jobs: Vec<u32>) {
         for job in jobs {
             self.next_step(self.last_tick_ms, job);
@@ -411,7 +407,6 @@ impl Peers {
         }
     }
 
-    /// Notifies the cores if the set of reachable nodes has changed.
     fn update_members(&mut self, now_ms: u64) {
         let is_reachable = |sender: &&Sender| {
             let feed = self.feeds.get(&sender.address);
@@ -652,7 +647,6 @@ impl Peers {
         }
     }
 
-    /// Completes a job after all cores have replied.
     fn finish_job(&mut self, now_ms: u64, kind: JobKind) {
         match kind {
             JobKind::CollectChanges | JobKind::Notify | JobKind::Execute { .. } => {}

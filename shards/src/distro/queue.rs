@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 pub enum QueueEntry {
     /// Changes of a core's local clients, followed by its digests.
     Changes { core: Core, items: Bytes, digests: Option<EncodedDigests> },
-    /// A page of full slots. Sent alone, because whatever the message lacks counts as removed.
+    /// A page of complete slots. Sent alone, because the receiver removes what the message omits.
     Page(Bytes),
 }
 
@@ -31,19 +31,16 @@ impl QueueEntry {
     }
 }
 
-/// A message, and the digests that its response refers to.
 #[derive(Debug)]
 pub struct Message {
     pub bytes: Bytes,
     pub compared_slots: Option<DigestSlots>,
 }
 
-/// The slot range covered by a message's digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DigestSlots {
     pub first: u16,
     pub end: u16,
-    /// The digests' sequence number in the queue.
     sequence: u64,
 }
 
@@ -68,7 +65,6 @@ impl RepairRate {
 
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// Each entry with its sequence number.
     entries: VecDeque<(u64, QueueEntry)>,
     bytes: usize,
     last_sequence: u64,

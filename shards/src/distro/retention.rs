@@ -9,7 +9,7 @@ use crate::key::ClientKey;
 use crate::limits::{DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
 use crate::naming::version::Flags;
 
-/// How much of the cluster a node can see. A missing client may be on a member that it cannot.
+/// How much of the cluster this node can reach. A missing client may be on an unreachable member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Visibility {
     /// No member may have clients that this node does not know of.
@@ -25,7 +25,6 @@ pub enum Visibility {
     Isolated,
 }
 
-/// Why a publication's client is out of contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// The client was redirected and has disconnected.
@@ -53,7 +52,6 @@ pub struct Retained {
     pub elapsed_ms: u64,
 }
 
-/// The inputs of [`decide`] that describe the deciding node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conditions {
     pub visibility: Visibility,
@@ -70,7 +68,6 @@ pub enum Decision {
     Expire,
 }
 
-/// Decides whether a publication stays listed or expires.
 pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
     let Retained { cause, is_slow_sdk, reconnect_until_ms, elapsed_ms } = retained;
     let for_cause_ms = match cause {
@@ -81,7 +78,7 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::Handover { .. } => HANDOVER_MS,
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
-        // An isolated node rejects heartbeats, so their clients turn to the quorum.
+        // An isolated node rejects heartbeats, so its HTTP clients fail over to the majority.
         (Visibility::Complete, _)
         | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
         (Visibility::MemberUnreachable, Cause::Handover { timeout_ms }) => timeout_ms,
@@ -114,7 +111,6 @@ impl Retained {
 pub struct Departure {
     /// The publications that are still listed.
     stage: RetentionStage,
-    /// True if the [`Cause::SuddenLoss`] rule applies.
     guards_loss: bool,
     /// Progress of the clients that register again; `None` until the publications were counted.
     returns: Option<ReconnectProgress>,
@@ -125,7 +121,6 @@ pub struct Departure {
 }
 
 impl Departure {
-    /// The schedule for another node.
     pub const NODE: Self = Self {
         stage: RetentionStage::All,
         guards_loss: true,
@@ -135,7 +130,6 @@ impl Departure {
         idle_sweep_ms: Some(0),
     };
 
-    /// The schedule for this node's last run.
     pub const LAST_RUN: Self = Self { guards_loss: false, ..Self::NODE };
 
     /// Continues the schedule of the peer that has relayed the publications.
@@ -174,7 +168,6 @@ impl Departure {
         }
     }
 
-    /// Whether many clients have yet to register again.
     pub fn awaits_clients(&self) -> bool {
         self.returns.is_some_and(ReconnectProgress::has_many_outstanding)
     }

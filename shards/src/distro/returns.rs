@@ -3,7 +3,7 @@
 //! A few clients register again within seconds, but hundreds of thousands take minutes, because the
 //! remaining nodes accept only thousands per second.
 
-use super::limits::{RECONNECT_MS_PER_CLIENT, RECONNECTING_PUBLICATIONS_MIN, RETURN_WAIT_MS_MAX};
+use super::limits::{RECONNECT_MS_PER_CLIENT, RECONNECTING_MIN, RETURN_WAIT_MS_MAX};
 
 /// Re-registration progress of a departed node's clients, or of this node's before it restarted.
 #[derive(Debug, Clone, Copy, Default)]
@@ -17,12 +17,11 @@ impl ReconnectProgress {
     /// Initial state for a wait relayed by another node. Any first count is treated as progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
-    /// Starts from a first count. Waits only if at least [`RECONNECTING_PUBLICATIONS_MIN`] publications remain.
+    /// Starts from a first count. Waits only if at least [`RECONNECTING_MIN`] publications remain.
     pub fn new(outstanding: u32) -> Self {
-        Self { outstanding, is_waiting: outstanding >= RECONNECTING_PUBLICATIONS_MIN }
+        Self { outstanding, is_waiting: outstanding >= RECONNECTING_MIN }
     }
 
-    /// Restarts the wait from the last count.
     pub fn resume(&mut self) {
         *self = Self::new(self.outstanding);
     }
@@ -32,9 +31,8 @@ impl ReconnectProgress {
         self.is_waiting
     }
 
-    /// Whether the wait continues with at least [`RECONNECTING_PUBLICATIONS_MIN`] publications outstanding.
     pub fn has_many_outstanding(self) -> bool {
-        self.is_waiting && self.outstanding >= RECONNECTING_PUBLICATIONS_MIN
+        self.is_waiting && self.outstanding >= RECONNECTING_MIN
     }
 
     /// Records the count at the end of an interval. Returns true to wait another interval: a client

@@ -52,7 +52,6 @@ pub struct Reservation {
     temporary_bytes: u64,
 }
 
-/// The effect of a command on memory.
 enum Impact<'a> {
     /// The command changes a namespace's usage, and moves `replaced_bytes` of content to the
     /// history.
@@ -307,7 +306,7 @@ fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> Impact<'a>
             (ChangeAction::Revert, stored) => write(&stored.undo),
             _ => return Impact::Essential,
         },
-        // The start of the rollout was charged for the contents.
+        // The contents were already counted against the budget when the rollout started.
         ChangeOperation::Step { id, step: Step::StartStage { .. } | Step::Complete, .. } => {
             (Amount::default(), store::content_bytes(&find(id)))
         }

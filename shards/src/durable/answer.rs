@@ -36,32 +36,24 @@ impl CommandReply {
 pub enum CommitError {
     /// The node is replaying its log.
     Starting,
-    /// The queue of writes is full.
     Full,
-    /// The memory budget or a quota rejected the command.
     Rejected(BudgetRejection),
-    /// The command is larger than the limit.
     TooLarge,
     /// The disk is full or read-only.
     ReadOnly,
     /// A write failed, and only a restart can clear the error.
     Latched,
-    /// The Raft group has no leader.
     NoLeader,
     /// The external database is unreachable.
     Database,
-    /// The external database is read-only.
     DatabaseReadOnly,
-    /// The command needs a higher cluster version.
     ClusterVersion,
-    /// The node is stopping.
     Stopping,
     /// The command was accepted, but the store stopped before the result was known.
     Unknown,
 }
 
 impl CommitError {
-    /// The error text for the client.
     pub const fn message(self) -> &'static str {
         match self {
             CommitError::Starting => Denial::Starting.text(),

@@ -26,14 +26,12 @@ pub struct Baseline {
 /// The baselines of one namespace by config, each list oldest first.
 pub type NamespaceBaselines = BTreeMap<ConfigKey, Arc<[Baseline]>>;
 
-/// The baselines and apply logs of one namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sources {
     pub baselines: Arc<NamespaceBaselines>,
     pub applies: Arc<NamespaceApplies>,
 }
 
-/// Why a store keeps no baselines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BaselinesUnsupported {
     /// Nacos' schema cannot store them.

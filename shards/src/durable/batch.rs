@@ -207,7 +207,6 @@ impl BatchBuilder {
         self.0.u8(kind);
     }
 
-    /// Returns the encoded batch command.
     pub fn finish(self, namespace: &str, source: &str, apply: Option<Apply<&str>>) -> Bytes {
         Command::Batch(Batch { namespace, source, apply, items: &self.0.finish() }).encode()
     }

@@ -61,7 +61,6 @@ pub enum Command<'a> {
     Remove(Remove<'a>),
     Batch(Batch<'a>),
     CreateNamespace(NamespaceDraft<'a>),
-    /// Sets the name and description of an existing namespace.
     UpdateNamespace(NamespaceDraft<'a>),
     DeleteNamespace {
         id: &'a str,
@@ -71,16 +70,13 @@ pub enum Command<'a> {
         before_ms: u64,
     },
     SetCapacity(CapacityDraft<'a>),
-    /// Changes users, roles or permissions.
     Identity(IdentityChange<'a>),
-    /// Changes services, persistent instances or instance overrides.
     Naming(naming::NamingChange<'a>),
     /// Sets a switch of the naming module for all nodes.
     SetSwitch {
         entry: &'a str,
         value: &'a str,
     },
-    /// Raises the cluster version.
     RaiseVersion {
         version: u16,
     },
@@ -103,7 +99,6 @@ pub enum Command<'a> {
     },
 }
 
-/// Publishes the formal config or a gray variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Publish<'a> {
     /// Unix milliseconds by the proposer's clock.
@@ -124,7 +119,6 @@ pub struct Publish<'a> {
     pub is_author_verified: bool,
 }
 
-/// The gray variant, and the rule that selects its clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GrayDraft<'a> {
     pub name: &'a str,
@@ -156,7 +150,6 @@ pub struct NamespaceDraft<'a> {
 pub struct CapacityDraft<'a> {
     pub at_ms: u64,
     pub scope: Scope,
-    /// The id of the namespace or group.
     pub id: &'a str,
     pub sizes: CapacityLimits,
 }

@@ -61,7 +61,6 @@ pub(super) struct DirtyConfig {
     pub notifies: bool,
 }
 
-/// Numbers of formal configs, in total and by namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct NamespaceCounts {
     pub total: usize,
@@ -109,10 +108,8 @@ pub(super) struct Configs {
     pub applies: Applies,
     pub changes: ChangeStore,
     pub capacities: Capacities,
-    /// Whether readers see the current `capacities`.
     pub capacities_published: bool,
     pub dirty: Vec<DirtyConfig>,
-    /// The removals of the current batch.
     pub removals: Vec<Removal>,
     /// Loaded history rows that are not sorted yet: (number, time, size, config).
     unsorted: Vec<(u64, u64, RowSize, ConfigKey)>,
@@ -302,7 +299,6 @@ impl ResourceKind for Configs {
 }
 
 impl Command<'_> {
-    /// Returns true if the content that this command replaces is kept in history.
     pub fn keeps_history(&self) -> bool {
         let limits = match self {
             Self::Publish(publish) => publish.limits,
@@ -370,7 +366,6 @@ impl Configs {
         if is_empty { self.entries.remove(name) } else { self.entries.put(Arc::new(entry)) }
     }
 
-    /// Marks as dirty every config that differs from the published tables.
     fn mark_differences(&mut self, tables: &Tables) {
         for slot in 0..SLOTS {
             for old in tables.slot(slot).entries() {

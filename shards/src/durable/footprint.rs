@@ -10,7 +10,6 @@ use crate::naming::replicated::{self, Cluster, Override};
 /// Added to the string lengths of each object, for its records and indexes.
 pub const OBJECT_BYTES: usize = 256;
 
-/// Footprint of a config without its variants.
 pub fn config_name(name: ConfigName<'_>) -> Amount {
     let bytes = name.data_id.len() + name.group.len() + name.namespace.len();
     Amount { configs: 1, ..Amount::stored(bytes) }

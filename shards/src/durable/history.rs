@@ -78,7 +78,6 @@ pub struct Row<'a> {
     pub draft: VariantDraft<'a>,
 }
 
-/// Where the content of a row is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContentLocation {
     /// In the row itself. Only rows of the first format version.
@@ -105,7 +104,6 @@ impl RowSize {
         Self(NonZeroU32::new(bits).unwrap_or(NonZeroU32::MIN))
     }
 
-    /// Total size of the row's records.
     pub fn bytes(self) -> u32 {
         self.0.get() & !Self::OWN_RECORD_BIT
     }
@@ -145,10 +143,8 @@ pub struct History {
     base: u64,
     holes: usize,
     chains: crate::containers::slab::Slab<Chain>,
-    /// Maps a config key to its chain number.
     by_key: Index,
     bytes: u64,
-    /// The memory of the index.
     index_bytes: i64,
     ledger: Ledger,
 }
@@ -183,7 +179,6 @@ impl History {
         self.len() == 0
     }
 
-    /// Total size of all rows' records.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -192,7 +187,6 @@ impl History {
         self.find(key).map_or(0, |config| self.chains[config].rows)
     }
 
-    /// Returns a config's chain number, or `None` if it has no rows.
     fn find(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.chains[at].key == *key)
     }
@@ -293,7 +287,6 @@ impl History {
         }
     }
 
-    /// Removes all rows of a config.
     pub fn remove_all(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
         while let Some(config) = self.find(key) {
             self.drop_first(config, records);
@@ -311,7 +304,6 @@ impl History {
         }
     }
 
-    /// Time of the oldest row.
     pub fn oldest_ms(&self) -> Option<u64> {
         self.items.front().map(|item| item.at_ms)
     }

@@ -25,7 +25,6 @@ use std::sync::Arc;
 /// be the same on all nodes.
 pub const USERS_MAX: usize = 16_384;
 
-/// Maximum roles per user.
 pub const ROLES_PER_USER_MAX: usize = 256;
 
 /// Maximum permissions per role. Each request by a user with the role may compare all of them.
@@ -38,7 +37,6 @@ pub const ROLES_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct IdentityState {
     pub(super) working: Identities,
-    /// True if there are changes not yet published to readers.
     pub(super) is_dirty: bool,
 }
 

@@ -86,23 +86,19 @@ impl StateScope {
 /// The state that all kinds share.
 #[derive(Debug)]
 pub(super) struct ApplyContext {
-    /// The tables that readers see.
     pub tables: Arc<Tables>,
     pub scope: StateScope,
-    /// The log index of the current command.
     pub index: u64,
     /// Memory use by namespace.
     pub ledger: Ledger,
     /// Counts all changes. Ids of configs and numbers of history rows are taken from it.
     pub revision: u64,
-    /// The cluster version under which the current command is applied.
     pub cluster_version: u16,
     /// The records that the current command has changed.
     pub records: Vec<Record>,
 }
 
 impl ApplyContext {
-    /// The reply to a successful command.
     pub fn done(&self) -> CommandReply {
         CommandReply::Done { revision: self.revision }
     }

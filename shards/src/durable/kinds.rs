@@ -9,7 +9,6 @@ use crate::durable::{
     api_tokens, configs, identity, locks, namespace, services, sharing, switches, version,
 };
 
-/// Describes one kind to the tests that cover all of them.
 #[cfg(any(test, feature = "sim"))]
 #[derive(Debug, Clone, Copy)]
 pub struct Descriptor {
@@ -24,7 +23,6 @@ pub struct Descriptor {
 
 macro_rules! kinds {
     ($($name:ident: $kind:ty,)+) => {
-        /// The working copies of all kinds.
         #[derive(Debug, Default)]
         pub(super) struct Kinds {
             $(pub $name: $kind,)+
@@ -82,7 +80,6 @@ macro_rules! kinds {
         }
 
         impl Command<'_> {
-            /// The lowest cluster version at which this command may be proposed.
             pub fn required_version(&self) -> u16 {
                 $(if <$kind>::OPCODES.contains(&self.opcode()) {
                     return <$kind>::required_version(self);

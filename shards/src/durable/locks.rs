@@ -31,7 +31,6 @@ const HEADER_KEY: &[u8] = &[0];
 /// Cap on the clock value that raises fencing tokens, so that they stay exact as JSON numbers.
 const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
-/// State shared by all locks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockHeader {
     /// The highest fencing token, waiter number or version so far.
@@ -69,7 +68,6 @@ impl Locks {
     }
 }
 
-/// The context for applying one lock command.
 struct Transaction<'a> {
     locks: &'a mut Locks,
     records: &'a mut Vec<Record>,
@@ -184,7 +182,7 @@ impl Transaction<'_> {
         };
         let hold_count = if api == Api::Nacos { holder.hold_count - 1 } else { 0 };
         if hold_count > 0 {
-            // The version stays, so the lease does not restart.
+            // Keep the claim's version, so that the lease does not restart.
             self.locks.table.put(&key, Claim { hold_count, ..holder }, self.records);
         }
         self.advance(&key);

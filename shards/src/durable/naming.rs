@@ -28,7 +28,6 @@ pub enum NamingChange<'a> {
     RemoveOverrides { service: ServiceRef<'a>, instances: InstanceRefs<'a> },
 }
 
-/// The name of a service, borrowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServiceRef<'a> {
     pub namespace: &'a str,
@@ -61,15 +60,12 @@ pub struct ClusterDraft<'a> {
     pub metadata: &'a str,
 }
 
-/// How an edit changes an existing override.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum EditMode {
-    /// Replaces the whole override.
     Replace = 1,
     /// Replaces the given fields; metadata as a whole.
     Patch = 2,
-    /// Adds the given keys to the metadata.
     Merge = 3,
     /// Removes the given keys from the metadata, whatever their values.
     RemoveKeys = 4,
@@ -86,11 +82,9 @@ pub struct EditDraft<'a> {
     pub metadata: Option<&'a str>,
 }
 
-/// An encoded list of health changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HealthChanges<'a>(&'a [u8]);
 
-/// An encoded list of [`InstanceRef`]s.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceRefs<'a>(&'a [u8]);
 
@@ -154,7 +148,6 @@ impl HealthChange<'_> {
         Ok(HealthChange { service, ip, port, healthy: read_bool(reader)?, revision: reader.u64()? })
     }
 
-    /// Encodes a list for [`HealthChanges::new`].
     pub fn encode_list<'a>(changes: impl ExactSizeIterator<Item = HealthChange<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(changes.len() * ENTRY_BYTES);
         writer.u64(changes.len() as u64);
@@ -180,7 +173,6 @@ impl InstanceRef<'_> {
         Ok(InstanceRef { ip, port, cluster: reader.text()?, revision: reader.u64()? })
     }
 
-    /// Encodes a list for [`InstanceRefs::new`].
     pub fn encode_list<'a>(instances: impl ExactSizeIterator<Item = InstanceRef<'a>>) -> Vec<u8> {
         let mut writer = Writer::with_capacity(instances.len() * ENTRY_BYTES);
         writer.u64(instances.len() as u64);
@@ -309,7 +301,6 @@ const HAS_ENABLED: u8 = 2;
 const ENABLED: u8 = 4;
 const HAS_METADATA: u8 = 8;
 
-/// Encodes the fields of an edit or override.
 pub(crate) fn write_override_values(
     weight_bits: Option<u64>,
     enabled: Option<bool>,

@@ -54,7 +54,6 @@ pub enum StateQuery {
     /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database. Only the
     /// listed configs have to be current; `None` stands for all.
     SyncConfigs(Option<Vec<ConfigKey>>),
-    /// The quota of a namespace or group.
     Capacity {
         scope: Scope,
         id: Box<str>,
@@ -126,11 +125,9 @@ pub struct HistoryRow {
     pub details: PackedDetails,
     /// Where the row's content is stored: the new content for an insert, otherwise the old one.
     pub location: ContentLocation,
-    /// The content, if it was requested and found.
     pub content: Option<String>,
 }
 
-/// The gray variant that a row belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryGray {
     pub name: Box<str>,
@@ -213,17 +210,14 @@ pub struct RowsToRead {
     pub total: usize,
     /// Rows to read, newest first. For [`StateQuery::Row`]: all newer rows, then the requested one.
     pub numbers: Vec<u64>,
-    /// The current config, if it exists.
     pub entry: Option<Arc<Entry>>,
     /// Whether older rows remain; only used for [`StateQuery::Recent`].
     pub rest: OlderRows,
 }
 
-/// The result of a look-up in memory.
 #[derive(Debug, PartialEq)]
 pub enum Lookup {
     StateReply(StateReply),
-    /// These rows must be read from disk.
     Rows(RowsToRead),
 }
 
@@ -259,7 +253,7 @@ impl ReplicatedState {
                 self.rows(key, numbers)
             }
             StateQuery::Previous { key, .. } => self.rows(key, newest_first(key)),
-            // Only a replica can lag, and it handles these queries itself.
+            // Always current here: only a replica can lag, and it handles these queries itself.
             StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
                 Lookup::StateReply(StateReply::Current)
             }

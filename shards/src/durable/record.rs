@@ -31,7 +31,6 @@ pub fn value(bytes: usize) -> Writer {
     writer
 }
 
-/// Checks the version of a value and returns a reader for the rest.
 pub fn read_value(bytes: &[u8]) -> Result<Reader<'_>, DecodeError> {
     let mut reader = Reader::new(bytes);
     match reader.u8()? {
@@ -78,7 +77,6 @@ pub fn read_gray_key(key: &[u8]) -> Result<(ConfigName<'_>, &str), DecodeError> 
     Ok((name, gray))
 }
 
-/// Writes everything except the content.
 fn write_header(draft: &VariantDraft<'_>, writer: &mut Writer) {
     writer.u64(draft.id);
     writer.u64(draft.created_ms);
@@ -92,7 +90,6 @@ fn write_draft(draft: &VariantDraft<'_>, writer: &mut Writer) {
     writer.text(draft.content);
 }
 
-/// Reads everything except the content, which is left empty.
 fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeError> {
     Ok(VariantDraft {
         id: reader.u64()?,
@@ -190,7 +187,6 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) 
     (row, content_record, weight)
 }
 
-/// Total size of a history row's records.
 fn row_size(row: &[u8], content_bytes: Option<usize>) -> RowSize {
     const KEY_BYTES: usize = size_of::<u64>();
     let content_size = content_bytes.map_or(0, |content| KEY_BYTES + 1 + content);
@@ -245,7 +241,6 @@ pub fn read_content(value: &[u8]) -> Result<&str, DecodeError> {
     std::str::from_utf8(reader.rest()).map_err(|_| "invalid UTF-8")
 }
 
-/// The record of the revision, which counts all changes.
 pub fn revision(revision: u64) -> Record {
     let mut writer = value(10);
     writer.u64(revision);

@@ -83,7 +83,6 @@ impl Default for Services {
     }
 }
 
-/// The new state of a service that the current batch changes.
 #[derive(Debug, Default)]
 struct Draft {
     explicit: Option<Arc<ExplicitSettings>>,

@@ -69,7 +69,6 @@ impl StoredRow {
     }
 }
 
-/// Sorts gray variants into the order in which their rules are tried.
 pub fn sorted_grays(mut grays: Vec<Gray>) -> Box<[Gray]> {
     entry::sort_grays(&mut grays);
     grays.into()
@@ -117,7 +116,6 @@ impl ReplicatedState {
         }
     }
 
-    /// Copies the token signing key from the Raft log's state.
     pub fn copy_signing_key(&mut self, log: &Identities) {
         if self.kinds.identity.working.signing_key != log.signing_key {
             self.kinds.identity.working.signing_key.clone_from(&log.signing_key);
@@ -160,13 +158,11 @@ impl Configs {
     }
 }
 
-/// The result of evaluating a command against database rows.
 #[derive(Debug, PartialEq)]
 pub struct Evaluation {
     pub reply: CommandReply,
     /// The rows that change. The database assigns the ids and times of new ones.
     pub rows: Vec<StoredRow>,
-    /// The history rows to insert, with their contents.
     pub history: Vec<HistoryRow>,
 }
 

@@ -13,11 +13,9 @@ use nacre_proto::code::Code;
 /// The record's key in [`Table::Global`].
 const KEY: &[u8] = b"switches";
 
-/// The switches that commands have set.
 #[derive(Debug, Default)]
 pub(super) struct SwitchState {
     values: SwitchValues,
-    /// True if there are changes that have not been published to readers.
     dirty: bool,
 }
 

@@ -36,7 +36,6 @@ pub const SHARING: u16 = 5;
 
 const KEY: &[u8] = b"version";
 
-/// The reason this binary cannot apply a committed command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedError {
     /// The command, or a part of it, has an unknown encoding.

@@ -3,7 +3,6 @@
 use crate::health::probe::Probe;
 use std::net::SocketAddr;
 
-/// Identifies a probe in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ProbeId {
     pub slot: u32,
@@ -33,7 +32,6 @@ pub enum ProbeOutcome {
     /// The probe queried `read_only`, and the database is read-only.
     ReadOnly,
     Refused,
-    /// Any other error.
     Failed,
     /// The peer has no gRPC health service, so the instance's health is unknown.
     Unimplemented,
@@ -45,11 +43,9 @@ pub enum ProbeOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum SkipReason {
-    /// The policy forbids the instance's address.
     Forbidden,
     /// Host names are not resolved, because a name's owner could direct probes to any address.
     HostName,
-    /// The instance's cluster has an unusable health checker setting or port.
     InvalidChecker,
 }
 

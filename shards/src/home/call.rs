@@ -180,7 +180,6 @@ impl HomeState {
         Ok(None)
     }
 
-    /// The core that has the data of this call.
     pub(crate) fn target_core(&self, call: &CheckedCall) -> Owner {
         match call {
             CheckedCall::Names { namespace, .. }

@@ -29,7 +29,6 @@ use crate::key::{ConfigKey, ConnKey};
 use crate::wheel::Tick;
 use ahash::RandomState;
 
-/// The config listeners and long polls of one home core.
 pub struct ConfigListeners {
     listeners: Subscriptions<Configs>,
     polls: Polls,

@@ -134,7 +134,6 @@ impl Connections {
         self.respond_after(waiter, body, 0, turn);
     }
 
-    /// Like [`Self::respond`], after `delay_ms`.
     pub(crate) fn respond_after(
         &mut self,
         Waiter { conn, stream }: Waiter,
@@ -151,7 +150,6 @@ impl Connections {
         }
     }
 
-    /// The client's setup, if it has sent one.
     pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
     }

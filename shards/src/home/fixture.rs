@@ -114,7 +114,6 @@ impl Fixture {
         self.handle(Message::CoreReply { from: OWNER, core_reply })
     }
 
-    /// Delivers the owner core's response to a subscribe request.
     pub fn confirm_subscribe(
         &mut self,
         conn: ConnKey,

@@ -26,7 +26,6 @@ pub struct CoreQueues {
     limits: QueueLimits,
     in_flight: Vec<u32>,
     waiting: Vec<VecDeque<QueuedRequest>>,
-    /// The number of requests in all queues.
     queued: usize,
     /// For each queue, how many of the waiting requests are optional.
     optional: Vec<u32>,
@@ -98,7 +97,6 @@ impl CoreQueues {
         turn.effects.push(Effect::CoreRequest { to, core_request });
     }
 
-    /// Sends a mandatory request, or queues it until there is capacity.
     pub fn send_or_queue(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         if to.0 != self.core {
@@ -112,7 +110,6 @@ impl CoreQueues {
         self.send_now(to, core_request, turn);
     }
 
-    /// Counts a response from `from`.
     pub fn on_reply(&mut self, from: Core) {
         if from != self.core {
             let in_flight = &mut self.in_flight[usize::from(from.0)];
@@ -137,7 +134,6 @@ impl CoreQueues {
         self.in_flight.iter().zip(&self.waiting).map(credit)
     }
 
-    /// Sends queued requests for which there is capacity now.
     pub fn flush(&mut self, turn: &mut Turn<'_>) {
         if self.queued == 0 {
             return;
@@ -152,7 +148,6 @@ impl CoreQueues {
         self.queued
     }
 
-    /// The number of requests to other cores that await a reply.
     pub fn in_flight(&self) -> usize {
         self.in_flight.iter().map(|count| *count as usize).sum()
     }

@@ -45,7 +45,6 @@ pub(crate) trait UnaryRequest {
     /// The required permission (`grpc-protocol.md` 9.1, 11), if any.
     fn permission(&self) -> Option<(Action, Resource<'_>)>;
 
-    /// Returns true if the request subscribes the connection to pushes.
     fn creates_subscription(&self) -> bool;
 
     /// Executes the request, or sends it to the core that can. The permission was checked before.

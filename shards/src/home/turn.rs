@@ -25,7 +25,6 @@ pub struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Sends the response to a call of the HTTP API.
     pub(crate) fn reply(&mut self, ticket: u32, result: CallResult) {
         self.effects.push(Effect::ApiReply { ticket, result });
     }

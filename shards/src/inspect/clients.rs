@@ -23,7 +23,6 @@ use crate::naming::host::{Host, Publication};
 use crate::owner::OwnerState;
 use crate::owner::heartbeat::HeartbeatTable;
 
-/// The application name shown for clients that sent none.
 const NO_APP: &str = "unknown";
 
 impl Connections {

@@ -9,7 +9,6 @@ use crate::message::effect::Effect;
 use crate::message::inspection::Inspection;
 use crate::settings::Settings;
 
-/// A service that the other core owns.
 fn other_core_service(name: &str) -> ServiceKey {
     let names =
         (0..).map(|number| ServiceKey::from_valid("public", "G", &format!("{name}{number}")));
@@ -39,7 +38,6 @@ fn trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
     }
 }
 
-/// A client that is subscribed and has acknowledged the first push.
 fn subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
     let conn = bench.client(slot);
     bench.subscribe(conn, key, true);
@@ -175,7 +173,6 @@ fn clients_are_listed_in_bounded_steps() {
     let unmatched = RowFilter { text: "no such".to_owned(), ..filter.clone() };
     let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, 0, &unmatched);
     assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.is_empty()));
-    // The filter selects only congested clients.
     let congested = RowFilter { congested: true, ..filter };
     let conn = bench.client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
@@ -312,7 +309,6 @@ fn targets_are_paginated_without_duplicates() {
     assert_eq!(walk(Some("absent"), None), (0, 0, 1));
 }
 
-/// Runs an inspection query on a single-core shard.
 fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> InspectionReply {
     use crate::message::call::Call;
     use crate::message::result::CallResult;

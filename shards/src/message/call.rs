@@ -48,11 +48,11 @@ pub struct Poller {
 pub enum MustExist {
     /// A client's read: it includes active sources, and an unknown service is listed as empty.
     Nothing,
-    /// No requirement, and only the service's own instances.
+    /// Lists only the service's own instances; an unknown service is listed as empty.
     OwnOrEmpty,
-    /// The service, and one of the clusters if it has instances.
+    /// The service must exist and, if it has instances, so must one of the requested clusters.
     Service,
-    /// The cluster, with instances or explicit settings.
+    /// The cluster must exist: it has instances or explicit settings.
     Cluster,
 }
 
@@ -168,7 +168,7 @@ pub enum Call {
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     CancelWatch,
-    /// A page of the service names that clients see, including linked ones, without the `hidden`.
+    /// Lists a page of service names, including linked ones and excluding those in `hidden`.
     Names {
         name: Name,
         page_no: i64,
@@ -192,7 +192,6 @@ pub enum Call {
         settings: Settings,
         ephemeral: bool,
     },
-    /// Update a service's settings.
     Update {
         name: Name,
         settings: Settings,

@@ -31,7 +31,6 @@ pub enum Call {
         request: Box<ConfigRemoveRequest<'static>>,
         source: WriteSource,
     },
-    /// Publishes a named gray release.
     PublishGray {
         request: Box<ConfigPublishRequest<'static>>,
         gray: Box<NamedGray>,
@@ -115,7 +114,6 @@ impl BatchItem {
         ConfigName { data_id, group, namespace }
     }
 
-    /// Adds the item's name to an error.
     pub fn annotate(&self, error: CallError) -> CallError {
         let ConfigName { data_id, group, .. } = self.name();
         let text = format!("{group:.128}/{data_id:.256}: {}", error.text);
@@ -150,7 +148,6 @@ pub enum ListenerFilter {
     Client(Box<str>),
 }
 
-/// A config that differs from the copy of a polling client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangedConfig {
     pub key: ConfigKey,

@@ -11,7 +11,6 @@ use crate::message::checked_call::InstanceAddr;
 use crate::message::event::{EventPage, EventRead};
 use crate::naming::host::Host;
 
-/// An inspection query to one core.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Inspection {
     Counts,
@@ -123,10 +122,8 @@ pub enum Inspection {
     CancelListChange,
 }
 
-/// Filter and page size of a list.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RowFilter {
-    /// Only rows of this namespace.
     pub namespace: Option<String>,
     /// Only rows whose name contains this text. For a client, its id, address and application are
     /// searched, ignoring case.
@@ -225,13 +222,11 @@ pub enum InspectionReply {
     },
 }
 
-/// One service on its owner core.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceRow {
     pub service: ServiceKey,
     pub instances: u32,
     pub healthy: u32,
-    /// At least one instance is enabled.
     pub any_enabled: bool,
     /// At least one instance is healthy and enabled, with a weight above 0.
     pub any_available: bool,
@@ -247,7 +242,6 @@ pub struct ServiceRow {
     pub protect_threshold: f32,
 }
 
-/// One client on its home core.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClientRow {
     pub id: String,
@@ -260,7 +254,6 @@ pub struct ClientRow {
     pub publishes: u32,
     pub subscribes: u32,
     pub listens: u32,
-    /// Time since the client's last activity.
     pub idle_ms: u64,
     /// True if the client's unread output exceeds the limit, so that nothing is pushed.
     pub congested: bool,
@@ -282,7 +275,6 @@ pub struct TopicTrace {
     pub overwritten: u64,
 }
 
-/// One subscriber or listener with its recent pushes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SubscriberTrace {
     pub id: String,
@@ -318,11 +310,9 @@ pub struct PollReceipt {
     pub returned: u32,
     /// Polls that are held with the current content. Zero, except for the latest change.
     pub held: u32,
-    /// True if a poll arrived with outdated content.
     pub has_outdated_poll: bool,
 }
 
-/// The push state of a subscriber.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushStage {
     /// The subscribe request is waiting for the owner core's response.

@@ -2,7 +2,6 @@
 
 use crate::key::ConnKey;
 
-/// A request to redirect some connections of one home core to another server.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reset {
     pub clients: ResetScope,

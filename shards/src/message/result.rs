@@ -25,18 +25,15 @@ pub enum CallResult {
         view: Arc<View>,
         filter: Box<Filter>,
     },
-    /// The result of `Call::Detail`.
+    /// The instance that `Call::GetInstance` requested.
     Instance {
         service: ServiceKey,
         host: Box<Host>,
     },
-    /// The result of `Call::Service`.
     Service(Box<ServiceDetail>),
-    /// The result of `Call::Sources`.
     Sources(Box<ServiceSources>),
     /// The result of `Call::Watch`.
     View(Arc<View>),
-    /// The number of matching services, and one page of them.
     Services {
         count: usize,
         services: Vec<ServiceKey>,
@@ -65,7 +62,6 @@ pub enum CallResult {
     Metrics(Vec<Bytes>),
     StateReply(Box<StateReply>),
     Lock(Box<message::lock::LockReply>),
-    /// The outcome of a proposed command.
     Proposed(Result<crate::durable::answer::CommandReply, CommitError>),
     InspectionReply(Box<InspectionReply>),
     Distro(Box<distro::Reply>),
@@ -79,7 +75,6 @@ pub enum CallResult {
 #[repr(u16)]
 pub enum ErrorKind {
     Invalid = 400,
-    /// The user has no permission.
     Forbidden = 403,
     NotFound = 404,
     /// The resource exists, but does not support the operation.
@@ -89,7 +84,6 @@ pub enum ErrorKind {
     TooLarge = 413,
     /// An error of this server.
     Failed = 500,
-    /// This server does not implement the feature.
     NotImplemented = 501,
     /// A limit is reached, or the node cannot serve yet. A later attempt may succeed.
     Busy = 503,

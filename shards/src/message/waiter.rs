@@ -20,7 +20,6 @@ pub enum Purpose {
     Http,
     /// One of several writes of an HTTP API call, such as an import or a removal by ids.
     HttpBulk,
-    /// A typed API call.
     TypedApi,
 }
 

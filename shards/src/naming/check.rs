@@ -24,7 +24,6 @@ pub struct Params<'a> {
     pub group: Option<&'a str>,
     /// Comma-separated cluster names.
     pub clusters: Option<&'a str>,
-    /// A single cluster name.
     pub cluster: Option<&'a str>,
     pub ip: Option<&'a str>,
     pub port: Option<i64>,
@@ -108,13 +107,12 @@ pub fn is_blank(text: &str) -> bool {
         && text.chars().all(char::is_whitespace)
 }
 
-/// Returns true if `text` has more than `units_max` UTF-16 units.
 pub fn is_longer(text: &str, units_max: usize) -> bool {
     // A UTF-16 unit is at least one byte of UTF-8.
     text.len() > units_max && text.encode_utf16().count() > units_max
 }
 
-/// `[\w-]+`
+/// Whether the text matches `[\w-]+`, the syntax of a namespace ID.
 fn is_namespace(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
 }
@@ -125,7 +123,7 @@ fn is_group(text: &str) -> bool {
     text.bytes().all(|byte: u8| byte.is_ascii_alphanumeric() || extra(byte))
 }
 
-/// `[0-9a-zA-Z-_]+`
+/// Whether the text matches `[0-9a-zA-Z-_]+`, the syntax of a cluster name.
 fn is_cluster(text: &str) -> bool {
     is_namespace(text)
 }

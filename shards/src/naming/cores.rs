@@ -21,7 +21,6 @@ impl CoreSet {
         new
     }
 
-    /// Removes a core. Returns true if it was in the set.
     pub fn remove(&mut self, core: Core) -> bool {
         let Some((word, bit)) = self.locate(core, false) else { return false };
         let was_present = *word & bit != 0;

@@ -11,9 +11,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceDetail {
     pub key: ServiceKey,
-    /// True if the service is for persistent instances.
     pub persistent: bool,
-    /// The explicit settings, if any were set.
     pub settings: Option<ServiceSettings>,
     /// The clusters, sorted by name, each with its own or the default settings.
     pub clusters: Vec<Cluster>,

@@ -34,9 +34,9 @@ pub struct Pattern {
 /// One part of a pattern. A star is a wildcard only at the ends; inner stars are then ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
-    /// `*`
+    /// The pattern `*`, which matches any name.
     All,
-    /// No star.
+    /// A pattern without wildcards.
     Exact(Box<str>),
     /// `x*`
     Prefix(Box<str>),
@@ -116,7 +116,6 @@ pub enum NameChange {
     Deleted,
 }
 
-/// A client's request for a fuzzy watch.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Watch {
     /// `namespace>>groupPattern>>servicePattern`.

@@ -12,7 +12,6 @@ use ahash::RandomState;
 use std::cell::RefCell;
 use std::hash::{Hash, Hasher};
 
-/// The maximum length of a DNS label.
 pub const LABEL_BYTES_MAX: usize = 63;
 
 /// Names returned for one label: two are enough to detect that it is ambiguous.

@@ -33,10 +33,10 @@ pub struct Selection {
     /// `None` merges all sources.
     pub fallback: Option<Fallback>,
     included: usize,
-    /// How many sources clients were served. Only those wait for stability, so the order in which a
-    /// starting node loads its instances causes no fallback.
+    /// The number of sources that clients have received. Only their removal is delayed, so the
+    /// order in which a starting node loads its instances causes no fallback.
     served: usize,
-    /// While fewer sources suffice than were served: how many, and since which tick time.
+    /// A pending recovery: the lower number of sources that suffices, and the time since when.
     recovery: Option<(usize, u64)>,
 }
 
@@ -68,7 +68,7 @@ impl Selection {
         self.served = last.map_or(0, |at| at + 1);
     }
 
-    /// The number of sources that complete `own` to enough available addresses.
+    /// The number of sources that must be added to `own` to have enough available addresses.
     pub fn needed<'a>(&self, own: impl Iterator<Item = Cow<'a, Host>>) -> usize {
         let Some(Fallback { min_available, .. }) = self.fallback else { return self.sources.len() };
         let mut addresses = BTreeSet::new();

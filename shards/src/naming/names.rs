@@ -28,7 +28,6 @@ pub struct ServiceNames {
 #[derive(Debug, Default)]
 struct Block {
     keys: Vec<ServiceKey>,
-    /// The cached search text of the block's names.
     search_text: Option<BlockText>,
 }
 
@@ -55,9 +54,7 @@ struct BlockText {
 #[derive(Debug, Clone, Copy)]
 struct NameEnd {
     end: u32,
-    /// Length of the common prefix, bytes.
     prefix_len: u16,
-    /// Length of the common suffix, bytes.
     suffix_len: u16,
 }
 
@@ -74,7 +71,7 @@ impl BlockText {
             let suffix_len = last.iter().rev().zip(name.iter().rev()).take_while(is_equal).count();
             last = name;
             text.extend_from_slice(name);
-            // A smaller value than the real one is also correct, only slower to search.
+            // Saturating is safe: a length that is too small only slows down the search.
             let count = |bytes| u16::try_from(bytes).unwrap_or(u16::MAX);
             NameEnd {
                 end: text.len() as u32,
@@ -134,7 +131,6 @@ impl ServiceNames {
         (at, block.keys.binary_search_by(|key| key.service().cmp(service)))
     }
 
-    /// Returns true if the name is new.
     pub fn insert(&mut self, key: ServiceKey) -> bool {
         let (at, position) = self.locate(key.service());
         let Err(position) = position else { return false };
@@ -152,7 +148,6 @@ impl ServiceNames {
         true
     }
 
-    /// Returns true if the name was present.
     pub fn remove(&mut self, service: &str) -> bool {
         let (at, Ok(position)) = self.locate(service) else { return false };
         self.count -= 1;
@@ -178,7 +173,6 @@ impl ServiceNames {
         self.blocks[left].keys_mut().append(right.keys_mut());
     }
 
-    /// Iterates over the names from position `start` on.
     pub fn iter_from(&self, start: usize) -> impl Iterator<Item = &ServiceKey> {
         let mut left = start;
         let mut at = 0;

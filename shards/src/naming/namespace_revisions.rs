@@ -4,7 +4,7 @@
 use crate::key::slot_of;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Namespaces with the same hash share a counter, which only causes needless rebuilds.
+/// Number of hashed counters. A collision between namespaces only causes needless rebuilds.
 const COUNTERS: usize = 256;
 
 #[derive(Debug)]

@@ -58,7 +58,6 @@ impl Publishers {
         self.retained as usize
     }
 
-    /// All publications with their clients and versions, in order.
     pub fn versions(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
         let entries = self.entries.iter();
         entries

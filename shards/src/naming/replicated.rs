@@ -30,9 +30,7 @@ pub struct Entry {
 /// Explicit settings of a service, made through the API or the console.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExplicitSettings {
-    /// The revision of the replicated state at this entry's last change.
     pub revision: u64,
-    /// True if the service was created for ephemeral instances.
     pub ephemeral: bool,
     pub settings: ServiceSettings,
     /// Sorted by name.
@@ -109,7 +107,6 @@ pub struct Override {
     pub ip: Box<str>,
     pub port: i32,
     pub cluster: Box<str>,
-    /// The revision of the replicated state at this instance's last change.
     pub revision: u64,
     pub weight: Option<f64>,
     pub enabled: Option<bool>,
@@ -120,7 +117,6 @@ pub struct Override {
 const DEFAULT_CHECK_PORT: i32 = 80;
 pub const DEFAULT_CHECKER_JSON: &str = r#"{"type":"TCP"}"#;
 
-/// How the instances of a cluster are health-checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Checker {
     /// An instance is healthy if it accepts a TCP connection.

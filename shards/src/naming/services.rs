@@ -52,7 +52,6 @@ pub struct ReplicatedPart {
     pub claimed_until_ms: u64,
     /// Overrides whose instance is not registered, each with the tick time when it went missing.
     pub expired_overrides: Vec<(Arc<Override>, u64)>,
-    /// True while the service is in the queue of services with overrides.
     pub sweep_queued: bool,
     /// True while the service is queued for the removal of its explicit settings.
     pub expiry_queued: bool,
@@ -72,7 +71,7 @@ impl ReplicatedPart {
 #[derive(Debug, Default)]
 pub struct LinkedPart {
     pub selection: Selection,
-    /// The tick time until which it is kept without subscribers.
+    /// The monotonic time until which this state is kept without subscribers.
     pub used_until_ms: u64,
     /// True while the metrics count it as an active fallback.
     pub is_counted: bool,
@@ -102,13 +101,10 @@ pub struct Service {
     /// True if the service appears in service lists: it had a publisher or was created, and the
     /// cleaner has not removed it.
     pub listed: bool,
-    /// True while a report to the directory core is queued.
     pub name_queued: bool,
-    /// True while the service is in the cleaner's queue.
     pub clean_queued: bool,
     /// True if the service is for persistent instances; fixed at its creation.
     pub persistent: bool,
-    /// True while a notification of the service's pollers is queued.
     pub pollers_queued: bool,
     /// The replicated state; `None` for nearly all services.
     pub replicated: Option<Box<ReplicatedPart>>,
@@ -126,11 +122,9 @@ pub struct Service {
 pub struct InstanceCounts {
     pub instances: u32,
     pub healthy: u32,
-    /// At least one instance is enabled.
     pub any_enabled: bool,
 }
 
-/// The settings needed to build a view.
 #[derive(Debug, Clone, Copy)]
 pub struct ViewContext<'a> {
     pub cache_ms: u64,
@@ -208,7 +202,6 @@ impl Service {
         })
     }
 
-    /// An instance with the administrators' override, if there is one.
     pub fn with_override<'a>(&'a self, host: &'a Host) -> Cow<'a, Host> {
         let over = self
             .entry()
@@ -217,7 +210,6 @@ impl Service {
         over.map_or(Cow::Borrowed(host), |over| Cow::Owned(over.apply(host)))
     }
 
-    /// Whether a home core or a polling client subscribes to the service.
     pub fn is_watched(&self) -> bool {
         !self.subscribed_cores.is_empty() || self.pollers.is_some()
     }
@@ -303,7 +295,6 @@ impl Service {
         Some(self.view(context))
     }
 
-    /// Filtered bodies of the current view.
     pub fn bodies(&mut self) -> &mut BodyCache {
         self.bodies.get_or_insert_default()
     }
@@ -328,10 +319,8 @@ impl Service {
     }
 }
 
-/// All services this core owns.
 #[derive(Debug)]
 pub struct Services {
-    /// Slots, by key.
     by_key: Index,
     slots: Vec<Slot>,
     free: Vec<u32>,
@@ -399,7 +388,6 @@ impl Services {
         Some(self.id_at(slot))
     }
 
-    /// The id of the service in an occupied slot.
     pub fn id_at(&self, slot: u32) -> ServiceId {
         ServiceId { slot, generation: self.slots[slot as usize].generation }
     }
@@ -454,5 +442,5 @@ impl Services {
     }
 }
 
-/// The selector of a service without one.
+/// The selector JSON that is reported for a service without a selector.
 pub const NO_SELECTOR: &str = r#"{"type":"none","contextType":"NONE"}"#;

@@ -28,7 +28,6 @@ pub fn find(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
     entries.binary_search_by(|entry| entry.key.cmp(key))
 }
 
-/// The tables that all cores read.
 #[derive(Debug)]
 pub struct ServiceTables {
     /// Number of batches that changed any service.
@@ -55,7 +54,6 @@ impl ServiceTables {
         self.version.load(Ordering::Acquire)
     }
 
-    /// Returns true if the slot changed after `version`.
     pub fn is_newer(&self, slot: u32, version: u64) -> bool {
         self.versions[slot as usize].load(Ordering::Acquire) > version
     }

@@ -7,7 +7,7 @@ use crate::naming::host::Host;
 use crate::naming::view::ServiceMetadata;
 use std::sync::Arc;
 
-/// A change copies the list of buckets and one bucket.
+/// Number of hash buckets. A change copies only the bucket list and one bucket.
 const BUCKETS: usize = 128;
 
 /// The instances of an exported service, with administrators' overrides. Never empty.

@@ -35,7 +35,6 @@ impl Flags {
         }
     }
 
-    /// Returns true if `version` has all of these flags.
     pub fn are_set_in(self, version: u32) -> bool {
         Self::from_version(version).contains(self)
     }

@@ -19,7 +19,6 @@ mod diff;
 
 pub use diff::Diff;
 
-/// Selects the instances of a service by cluster and health.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
     /// Comma-separated cluster names; `None` and blank select all. The response echoes the value,
@@ -67,7 +66,6 @@ pub struct View {
     clusters: Box<[Box<str>]>,
 }
 
-/// The position of one instance in the text.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct HostSpan {
     start: u32,
@@ -145,10 +143,10 @@ impl View {
         view
     }
 
-    /// The same revision as a reader sees it from whom the service is hidden.
+    /// An empty view at the same revision, for readers who may not see the service.
     pub fn without_instances(&self) -> Self {
         let Self { revision, cache_ms, ref service, .. } = *self;
-        // Nothing is hashed.
+        // The seed is irrelevant, because an empty view hashes nothing.
         let hasher = &RandomState::with_seeds(0, 0, 0, 0);
         Self::build(&Frame { service, revision, cache_ms, metadata: None, hasher }, [].iter())
     }
@@ -240,7 +238,6 @@ impl View {
     }
 }
 
-/// Builds the text of a view.
 struct Writer<'a> {
     grouped: GroupedName,
     text: Vec<u8>,

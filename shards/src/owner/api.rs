@@ -21,7 +21,6 @@ use nacre_proto::code::Code;
 type Outcome = Result<CallResult, CallError>;
 
 impl OwnerState {
-    /// Updates the fuzzy watches after a change of exported services, exports or links.
     pub(crate) fn update_linked_names(&mut self) {
         self.directory.set_sharing(self.services.sharing());
     }
@@ -30,7 +29,6 @@ impl OwnerState {
         self.execute_via(now, call, Route::DIRECT)
     }
 
-    /// Executes a call that reached this node by the route `via`.
     pub(super) fn execute_via(&mut self, now: Now, call: CheckedCall, via: Route) -> CallResult {
         let cx = &mut context!(self, now);
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);

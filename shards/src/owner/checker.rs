@@ -78,11 +78,9 @@ pub struct CheckContext<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Waiting until the next check is due.
     Idle,
     /// Due, and waiting for a free probe slot.
     Due,
-    /// Has a probe in flight.
     RunningProbe,
     Unchecked(SkipReason),
 }
@@ -155,7 +153,6 @@ pub struct ClientCheckResult {
     pub status: CheckStatus,
 }
 
-/// All checked instances of one owner core.
 #[derive(Debug)]
 pub struct Checks {
     records: Slab<Record>,
@@ -593,7 +590,6 @@ impl Checks {
         updates
     }
 
-    /// Stops all probes and health changes, for shutdown.
     pub fn stop(&mut self) {
         self.stopped = true;
         self.queue.clear();

@@ -63,7 +63,7 @@ struct PatternState {
     pattern: Pattern,
     /// The matching names, sorted so that notifications have a deterministic order.
     matched: BTreeSet<ServiceKey>,
-    /// The matching names that exist in a source.
+    /// The matching names of linked services, which exist in a source namespace.
     linked: BTreeSet<ServiceKey>,
     watchers: HashSet<ConnKey, RandomState>,
     /// Number of watchers per home core.
@@ -229,7 +229,6 @@ impl Directory {
         }
     }
 
-    /// Adds a name to the label index, or removes it.
     fn update_label(&mut self, key: impl FnOnce() -> ServiceKey, is_present: bool) {
         match &mut self.labels {
             Some(labels) if is_present => labels.insert(key()),
@@ -288,7 +287,6 @@ impl Directory {
         }
     }
 
-    /// Queues the change for every home core that has a watcher of any of these patterns.
     fn notify_watchers(&mut self, service: ServiceKey, change: NameChange, patterns: &[usize]) {
         for home in 0..self.queues.len() {
             if !patterns.iter().any(|at| self.patterns[*at].home_cores[home] > 0) {
@@ -367,7 +365,6 @@ impl Directory {
         }
     }
 
-    /// Removes patterns that have had no watcher for a while.
     pub fn tick(&mut self, now: Now) {
         self.patterns.retain(|watched| {
             !watched.watchers.is_empty() || now.tick_ms < watched.idle_since_ms + PATTERN_IDLE_MS

@@ -39,7 +39,6 @@ pub struct Distro {
     uses_links: bool,
 }
 
-/// A caller that waits for the response of another node.
 #[derive(Debug)]
 struct PendingCall {
     from: Core,
@@ -99,7 +98,6 @@ impl Distro {
         true
     }
 
-    /// Passes on the response to a forwarded call.
     pub fn on_call_response(&mut self, call: u32, response: Option<Bytes>, out: &mut Vec<Effect>) {
         let pending = self.pending_calls.remove(&call);
         let Some(PendingCall { from, waiter, is_query }) = pending else { return };
@@ -153,7 +151,6 @@ impl Distro {
         Some((from, waiter, Reply::Changes { items, digests, calls }))
     }
 
-    /// Replies to the request for changes, if there are some.
     pub(super) fn drain_distro(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         self.drain_links(cx, out);
 
@@ -165,7 +162,6 @@ impl Distro {
     }
 }
 
-/// Encodes a page of all local publications in these slots.
 pub(super) fn full_slots_page(
     core: Core,
     services: &ServiceTable,
@@ -214,7 +210,6 @@ pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
     page_from(services, from, unsaved::snapshot)
 }
 
-/// Encodes a page of the publications of one peer's clients.
 pub fn remote_page(services: &ServiceTable, peer: Peer, from: u32) -> Reply {
     page_from(services, from, |service, items, bytes| put_remote(peer, service, items, bytes))
 }
@@ -237,7 +232,6 @@ fn page_from(
     Reply::Slots { items, next: (at < services.slots()).then_some(at) }
 }
 
-/// Appends the local publications of a service.
 fn put_local(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
     let slot = service.key.slot() as u16;
     for (_, client, _) in service.publishers.iter_from(0) {

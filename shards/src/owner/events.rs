@@ -95,7 +95,6 @@ impl EventRecorder {
         self.journal.take_if(|journal| !journal.tick(now_ms));
     }
 
-    /// Records the events of a change to one client's publication.
     pub(super) fn record_publication(
         &mut self,
         now: Now,
@@ -212,7 +211,6 @@ impl EventRecorder {
         }
     }
 
-    /// Replies to readers that were waiting for an event.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_due()) else {
             return;

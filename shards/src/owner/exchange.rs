@@ -21,13 +21,10 @@ pub struct Exchange {
     dirty: VecDeque<(ServiceKey, ClientKey)>,
     /// Items that a later change must not replace. They are sent before those in `dirty`.
     encoded: VecDeque<Item>,
-    /// The last version given to a publication.
     version: u32,
     local: SlotDigests,
-    /// The digests of the publications received from each peer.
     peers: HashMap<Peer, SlotDigests>,
 
-    /// Tick time of the next digest comparison.
     compare_at_ms: u64,
     is_comparison_due: bool,
 
@@ -118,7 +115,6 @@ impl Exchange {
         }
     }
 
-    /// The slots whose digests differ from the peer's.
     pub fn mismatched_slots(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
         self.peers.entry(peer).or_insert_with(fresh).diff(digests)
@@ -144,7 +140,6 @@ impl Exchange {
         self.is_comparison_due = true;
     }
 
-    /// Checks whether it is time to compare digests.
     pub fn tick(&mut self, now_ms: u64) {
         self.is_comparison_due |= now_ms >= self.compare_at_ms;
     }

@@ -24,7 +24,7 @@ pub fn client_of(call: &CheckedCall) -> Option<(&str, i32)> {
 const REGISTER: u8 = 1;
 const DEREGISTER: u8 = 2;
 const HEARTBEAT: u8 = 3;
-/// Older nodes reject this call, and the mirror expires instead.
+/// Older nodes reject this opcode, in which case the mirrored instance expires instead.
 const DEREGISTER_MIRROR: u8 = 4;
 
 /// Encodes a call for which [`client_of`] returns a client.

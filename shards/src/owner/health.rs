@@ -138,7 +138,6 @@ impl HealthChecks {
         !updates.is_empty() && proposals.propose_health(&updates)
     }
 
-    /// The next tick time at which [`Self::check`] has work.
     pub fn next_check(&self, env: &Environment) -> Option<u64> {
         if self.checks.can_start() || self.changed.as_ref().is_some_and(|all| !all.is_empty()) {
             return Some(0);

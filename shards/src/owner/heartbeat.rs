@@ -62,7 +62,6 @@ pub enum TimeoutAction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedHeartbeats {
     pub service: ServiceId,
-    /// The instance's key in the service's publishers.
     pub publisher: ClientKey,
     pub action: TimeoutAction,
 }
@@ -72,7 +71,6 @@ struct Record {
     service: ServiceId,
     ip: Box<str>,
     port: i32,
-    /// Time of the last heartbeat, ms.
     last_ms: u64,
     times: Timeouts,
     /// `name` is the registration that identifies the instance to other nodes; `registered` is the
@@ -100,13 +98,11 @@ pub struct HeartbeatRow<'a> {
     pub service: ServiceId,
     pub ip: &'a str,
     pub port: i32,
-    /// Time of the last heartbeat, ms.
     pub last_ms: u64,
     /// The time at which missed heartbeats made the instance unhealthy.
     pub unhealthy_ms: Option<u64>,
 }
 
-/// All instances of one owner core that are kept alive by heartbeats.
 #[derive(Debug)]
 pub struct HeartbeatTable {
     records: Slab<Record>,
@@ -174,7 +170,6 @@ impl HeartbeatTable {
         Some(HeartbeatRow { service, ip, port, last_ms, unhealthy_ms })
     }
 
-    /// The instance's key in the service's publishers.
     pub fn publisher(&self, at: u32) -> ClientKey {
         self.records[at].name.client()
     }

@@ -22,7 +22,6 @@ pub struct Journal {
     /// Number of the oldest event.
     first: u64,
     bytes: usize,
-    /// Readers that wait for an event.
     pending_reads: Vec<PendingRead>,
     /// True if a pending read may be ready to complete.
     is_due: bool,

@@ -18,12 +18,10 @@ pub struct Listing {
     map: CoreMap,
     /// Per directory core, the services whose listing state must be reported. No duplicates.
     names: Vec<VecDeque<ServiceId>>,
-    /// The number of services in `names`.
     queued_names: usize,
     /// Services without publishers, queued for the cleaner. No duplicates.
     empty_services: VecDeque<ServiceId>,
     next_scan_ms: u64,
-    /// How many of `empty_services` the current scan still has to visit.
     scan_left: usize,
 }
 
@@ -48,7 +46,6 @@ impl Listing {
         }
     }
 
-    /// Queues a service without publishers for the cleaner.
     pub fn queue_cleaning(&mut self, id: ServiceId, service: &mut Service) {
         if !std::mem::replace(&mut service.clean_queued, true) {
             self.empty_services.push_back(id);

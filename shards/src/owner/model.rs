@@ -26,7 +26,6 @@ enum Step {
     NoSubscribers(u16, usize),
     Query(usize),
     Wait(u64),
-    /// Drains the owner's output, with this many messages of send credit per core.
     Drain([usize; 3]),
 }
 
@@ -59,7 +58,6 @@ struct Harness {
     published: Vec<Vec<(ConnKey, Vec<i64>)>>,
     /// The latest revision and ports that were sent, keyed by (home core, service).
     sent: BTreeMap<(u16, usize), (u64, Vec<i64>)>,
-    /// The highest revision that was served for each service.
     highest: Vec<u64>,
     /// The (listed, published) state of each service that was last sent to the directory core.
     directory: BTreeMap<usize, (bool, bool)>,
@@ -190,7 +188,6 @@ impl Harness {
         self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
     }
 
-    /// Asserts that a service's revision never decreases, for any reader.
     fn observe_revision(&mut self, service: usize, revision: u64) {
         assert!(revision >= self.highest[service]);
         self.highest[service] = revision;
@@ -235,7 +232,6 @@ impl Harness {
         }
     }
 
-    /// Drains all pending messages, then checks that every home core has the latest state.
     fn drain_and_verify(&mut self) {
         while self.state.pending() {
             self.drain([1, 2, 3]);

@@ -24,10 +24,8 @@ use std::sync::Arc;
 /// normal commit latency; if a commit is slower, a service may end up with both kinds.
 const CLAIM_MS: u64 = 5_000;
 
-/// The owner core's view of the replicated state.
 #[derive(Debug)]
 pub struct ReplicatedView {
-    /// The version of the tables that was last applied.
     applied_version: u64,
     /// This core's first slot, and its slots as they were last applied.
     first_slot: u32,

@@ -28,16 +28,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 /// client that keeps registering on nodes that then stop would exhaust memory.
 pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_PER_CORE_MAX };
 
-/// The deadlines of retained publications on one owner core.
 #[derive(Debug, Default)]
 pub struct Retention {
-    /// Departed nodes whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// Retained publications, keyed by their deadline in running time and a sequence number.
     deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
-    /// Publications of slow SDKs that superseded a retained one, each with the time until which a
-    /// disconnect counts as part of the same move.
+    /// Publications that slow SDKs have just re-registered, each with the time until which a
+    /// disconnect is treated as part of the same reconnect.
     resumed: HashMap<(ServiceId, ClientKey), u64>,
 }
 
@@ -46,7 +44,6 @@ pub struct Retention {
 struct MovingPublication {
     id: ServiceId,
     client: ClientKey,
-    /// The running time at which the publication was retained.
     since_ms: u64,
     cause: retention::Cause,
 }
@@ -163,7 +160,7 @@ impl Retention {
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
         let Some(service) = cx.services.peek(id) else { return false };
-        // In a larger service, the client's next registration would not find the copy.
+        // Skip large services: they are not searched, so the copy would never be replaced.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
@@ -176,7 +173,7 @@ impl Retention {
         is_copied
     }
 
-    /// A new key for a publication that no node replicates.
+    /// Allocates a client key for a publication that no node replicates.
     fn add_orphan(&mut self, cx: &mut Context<'_>, id: ServiceId, grace_ms: u64) -> ClientKey {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
@@ -315,7 +312,6 @@ impl Retention {
         }
     }
 
-    /// Drops the retained publications of an address. Returns whether there were any.
     pub(super) fn release(
         &mut self,
         cx: &mut Context<'_>,
@@ -375,7 +371,6 @@ impl Retention {
         true
     }
 
-    /// Purges a peer's publications within `scope`, in one page of services.
     pub(super) fn purge_page(
         &mut self,
         cx: &mut Context<'_>,

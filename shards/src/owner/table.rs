@@ -60,7 +60,6 @@ pub struct ServiceTable {
     scope_pass: (u64, Range<u32>),
 }
 
-/// Read-only lookups.
 impl Deref for ServiceTable {
     type Target = Services;
 
@@ -74,7 +73,6 @@ impl Deref for ServiceTable {
 struct ChangeQueues {
     /// Per home core, the services whose latest state is still to be sent. No duplicates.
     dirty: Vec<VecDeque<ServiceId>>,
-    /// The number of entries in `dirty`.
     dirty_count: usize,
     /// Services whose polling clients have not been sent the latest state. No duplicates.
     polled_services: VecDeque<ServiceId>,
@@ -211,7 +209,6 @@ impl ServiceTable {
         self.services.raise_floor(revision);
     }
 
-    /// The highest revision that was served.
     pub fn highest_revision(&self) -> u64 {
         self.changes
             .revision
@@ -246,8 +243,8 @@ impl ServiceTable {
         }
     }
 
-    /// Gives the services of MCP servers a new revision after scopes or users have changed. A
-    /// subscriber may have lost or regained their endpoints, and ignores a revision that it has.
+    /// Bumps the revision of MCP services after scopes or users have changed. A subscriber may have
+    /// lost or regained access to their endpoints, and would ignore an unchanged revision.
     pub fn announce_scopes(&mut self, now: Now, env: &Environment) {
         let epoch = env.tables.identities().load().epoch();
         if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
@@ -483,7 +480,6 @@ impl ServiceTable {
         (id, old)
     }
 
-    /// Removes an empty service from the lists.
     pub fn remove_from_lists(&mut self, now: Now, id: ServiceId) {
         let service = self.services.get(id).expect("indexed services exist");
         service.listed = false;
@@ -575,7 +571,6 @@ impl ServiceTable {
         paced
     }
 
-    /// Returns true if [`Self::drain`] or the journal has work.
     pub fn pending(&self, env: &Environment) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()

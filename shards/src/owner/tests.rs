@@ -100,7 +100,7 @@ fn subscribed_view(core_reply: CoreReply) -> Arc<View> {
     }
 }
 
-/// (core, service, view)
+/// A change notification: (receiving core, service, view).
 type Change = (u16, String, Arc<View>);
 
 /// Returns all messages that are due: service changes and directory updates.

@@ -42,7 +42,6 @@ impl Tombstones {
         self.ended.get(&hash).map(|(last, _)| *last)
     }
 
-    /// Drops expired tombstones.
     pub fn expire(&mut self, now_ms: u64) {
         while let Some((until_ms, hash)) = self.queue.front()
             && *until_ms <= now_ms

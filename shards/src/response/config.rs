@@ -37,7 +37,6 @@ pub fn not_found(tag: Option<&str>) -> Body {
     Body { kind: "ConfigQueryResponse", json: Json::Owned(out), error_code }
 }
 
-/// Builds the response to a config write from the outcome of its Raft proposal.
 pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     let kind = match purpose {
         Purpose::Publish => Kind::ConfigPublish,

@@ -44,7 +44,6 @@ pub fn server_check(connection_id: &str) -> Body {
     Body::new("ServerCheckResponse", Json::Owned(out))
 }
 
-/// `InstanceResponse` of a registration.
 pub fn registered() -> Body {
     static_body(
         "InstanceResponse",
@@ -101,13 +100,11 @@ pub fn service_list<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> B
     Body::new("ServiceListResponse", Json::Owned(out))
 }
 
-/// The error for a page that is larger than clients can receive.
 fn list_too_long() -> Body {
     let message = format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
     typed_error(Kind::ServiceList, Code::InvalidParam.number(), &message)
 }
 
-/// `NamingFuzzyWatchResponse`, success (watch and cancel).
 pub fn fuzzy_watch_ok() -> Body {
     static_body("NamingFuzzyWatchResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
@@ -313,7 +310,6 @@ pub fn error(code: i32, message: &str) -> Body {
     failure(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
 }
 
-/// An error of the given response type.
 pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
     failure(response, "", RESULT_FAIL, code, message)
 }

@@ -61,7 +61,6 @@ impl Instance {
 }
 
 impl Op {
-    /// The request as the server receives it.
     pub fn request(&self) -> Request<'static> {
         if let Some(request) = configs::request(self) {
             return request;
@@ -197,7 +196,6 @@ pub enum Reaction {
     Responded(u32),
     /// Acknowledges the push, unless an injected fault prevents that, and sends requests.
     AckAndSend(u64, Vec<Op>),
-    /// Sends requests after a delay.
     SendLater(Vec<Op>),
 }
 

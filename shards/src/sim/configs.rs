@@ -416,7 +416,6 @@ pub fn message(input: &Input) -> Option<Message<'static>> {
     }
 }
 
-/// Picks a client's next config request at random.
 pub fn next(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
     let data_id = format!("c{}", random.below(4));
     let listened: Vec<_> = online.configs.configs.iter().collect();

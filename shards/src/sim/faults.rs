@@ -27,7 +27,6 @@ pub struct Faults {
     pub no_ack_percent: u64,
     pub nack_percent: u64,
     pub ack_ms_max: u64,
-    /// Share of requests that are about configs.
     pub config_percent: u64,
     /// Maximum delay from a proposal to its batch, and the probability that it is rejected.
     pub log_ms_max: u64,
@@ -100,7 +99,6 @@ impl Faults {
         faults
     }
 
-    /// Configures many clients, few services, few cores, and few pushes per iteration.
     fn use_many_clients(&mut self, random: &mut Random) {
         self.cores = random.between(1, 2) as u16;
         self.clients = random.between(16, 30);

@@ -127,7 +127,6 @@ impl Net {
         self.queues_to(to).iter().filter_map(first).min()
     }
 
-    /// Number of messages that have not been taken yet.
     pub fn in_flight(&self) -> usize {
         self.queues.iter().map(|queue| queue.messages.len()).sum()
     }

@@ -141,7 +141,6 @@ fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> 
     Ok(())
 }
 
-/// Number of publications on all owner cores.
 pub fn publications(world: &World) -> usize {
     world.servers.iter().map(|server| server.shard.counts().owner.publications).sum()
 }

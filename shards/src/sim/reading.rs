@@ -4,7 +4,6 @@ use crate::message::body::Body;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The list of a service as a client received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct List {
     /// `group@@service`. The message does not contain the namespace.
@@ -37,7 +36,6 @@ impl DecodedMessage {
         self.json["errorCode"].as_i64().unwrap_or(0)
     }
 
-    /// The id of a request from the server.
     pub fn request_id(&self) -> Option<u64> {
         self.json["requestId"].as_str()?.parse().ok()
     }

@@ -135,7 +135,6 @@ pub struct Server {
     pub inbox: VecDeque<Input>,
     /// Time of the core's next event loop iteration.
     pub turn_ms: Option<u64>,
-    /// The core is stalled until this time.
     pub stalled_until_ms: u64,
     /// Duration of a stall that was not yet reported to the shard, in milliseconds.
     pub gap_ms: u64,
@@ -181,7 +180,6 @@ impl Server {
         slot.client.filter(|_| slot.generation == conn.generation)
     }
 
-    /// Frees the slot of a closed transport for reuse.
     pub fn release(&mut self, conn: ConnKey) {
         if self.client_of(conn).is_some() {
             self.slots[conn.slot as usize].client = None;

@@ -16,7 +16,6 @@ pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*
 #[derive(Debug)]
 pub enum Action {
     Call(Op),
-    /// Stops or starts reading.
     SetReading(bool),
     /// Does nothing for this many milliseconds.
     Freeze(u64),

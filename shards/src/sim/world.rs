@@ -31,25 +31,20 @@ const QUIESCE_MS_MAX: u64 = 240_000;
 pub enum Event {
     Turn(Core),
     MessageArrival(Core, Input),
-    /// A client performs its next random action.
     ClientStep(usize),
     /// A client performs this action, if it still has the connection.
     ClientAction(usize, ConnKey, Action),
-    /// A client sends a health check.
     Health(usize, ConnKey),
     /// A frozen or non-reading client continues.
     ResumeClient(usize, ConnKey),
-    /// A message arrives at a client.
     Deliver(usize, ConnKey, ServerMessage),
     /// The log applies a batch.
     Commit,
     /// The log was replayed, or the store was reopened.
     Load,
-    /// A delayed response is sent.
     DelayedReply(ConnKey, u32, Box<DecodedMessage>),
 }
 
-/// A simulated node with its clients.
 pub struct World {
     pub random: Random,
     pub faults: Faults,
@@ -234,7 +229,6 @@ impl World {
         }
     }
 
-    /// Adds a line to the trace of a replay.
     pub(super) fn log(&mut self, line: impl FnOnce(&Self) -> String) {
         if self.verbose {
             let line = format!("{:>7} {}", self.clock.now_ms, line(self));

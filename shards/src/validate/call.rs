@@ -246,7 +246,6 @@ fn checked_weight(value: f64) -> Result<f64, CallError> {
     Ok(if value > 0.0 && value < WEIGHT_MIN { WEIGHT_MIN } else { value })
 }
 
-/// Validates a registration, and builds the stored form of its instance.
 fn checked_host(
     service: &ServiceKey,
     mut instance: Instance<'static>,

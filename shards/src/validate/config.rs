@@ -30,7 +30,6 @@ use nacre_proto::config::{
 use nacre_proto::text::Text;
 use std::borrow::Cow;
 
-/// Maximal length of a tag, in UTF-16 units.
 const TAG_UNITS_MAX: usize = 16;
 
 /// Maximal number of tags of one config, and maximal length of each in UTF-16 units.
@@ -51,7 +50,6 @@ const MEMBER_UNITS_MAX: [(&str, usize); 9] = [
     ("encryptedDataKey", 1_024),
 ];
 
-/// Source and time of a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Caller<'a> {
     /// The address from the connection's setup, or the peer address if there was no setup.
@@ -102,7 +100,6 @@ pub struct ValidationError {
 pub enum ErrorClass {
     /// Rejected by the parameter check that all requests share.
     Param,
-    /// Rejected by the request's handler.
     Invalid,
     /// An IllegalArgumentException thrown by the handler.
     Exception,
@@ -157,7 +154,6 @@ pub fn publish(
     publish_as(Writer::Client, request, named, tables, rules, caller)
 }
 
-/// Like [`publish`], for the AI registry.
 pub fn registry_publish(
     request: &ConfigPublishRequest<'_>,
     tables: &Tables,
@@ -274,7 +270,6 @@ pub fn remove(
     Ok(remove_command(name, tag.unwrap_or(""), Writer::Client.limits(name, rules)?, caller))
 }
 
-/// Like [`remove`], for the AI registry.
 pub fn registry_remove(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
@@ -442,7 +437,6 @@ fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
     })
 }
 
-/// The name checks of the publish and remove handlers.
 fn check_handler_name([data_id, group, _]: [NamePart<'_>; 3]) -> Result<(), ValidationError> {
     let legal =
         |text: &NamePart<'_>| text.is_some_and(|text| !is_blank(text) && is_legal(text.trim()));

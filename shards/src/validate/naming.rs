@@ -13,7 +13,6 @@ use crate::response::naming::GrpcRejection;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Text;
 
-/// The three parts of a service's name as a request gives them.
 #[derive(Clone, Copy)]
 pub(crate) struct Name<'a> {
     namespace: Option<&'a str>,
@@ -84,7 +83,7 @@ impl<'a> Name<'a> {
         Ok(ServiceKey::from_valid(self.namespace(), self.group(), self.service()))
     }
 
-    /// The key of a service that will be stored, so its name must not be blank. The text is Nacos'.
+    /// Builds the key of a service to store. Rejects a blank name with Nacos' message.
     pub(crate) fn required_key(self) -> Result<ServiceKey, GrpcRejection> {
         if self.service.is_none_or(is_blank) {
             return Err(GrpcRejection::typed(

@@ -21,7 +21,6 @@ pub fn parse_items(text: &str, rules: &ConfigSettings) -> Result<Vec<PollItem>, 
     probes.into_iter().map(to_item).collect()
 }
 
-/// Returns how long to hold a poll, given the timeout that the client sent.
 pub fn hold_ms(timeout_ms: i64, switches: PollSwitches) -> u32 {
     let PollSwitches { early_ms, hold_ms_min, fixed_ms } = switches;
     let hold = fixed_ms.unwrap_or_else(|| timeout_ms.saturating_sub(early_ms)).max(hold_ms_min);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Parameters of a read; blank ones count as missing.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadParams<'a> {
-    /// dataId, group, tenant.
+    /// The config's name: data ID, group and tenant.
     pub parts: [NamePart<'a>; 3],
     /// Requests the variant of this tag and no other.
     pub tag: NamePart<'a>,
@@ -26,15 +26,12 @@ pub struct ReadParams<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReadResult {
     Formal(Arc<Entry>),
-    /// The gray variant at this index.
     Gray(Arc<Entry>, usize),
     NotFound,
-    /// A tag was requested that has no variant.
     NoSuchTag,
 }
 
 impl ReadResult {
-    /// The variant to respond with.
     pub fn variant(&self) -> Option<&Variant> {
         match self {
             ReadResult::Formal(entry) => entry.formal.as_ref(),
@@ -97,7 +94,6 @@ pub fn check_ready(tables: &Tables) -> Result<(), CallError> {
     }
 }
 
-/// Maps an error from the replicated state to the kind of error that Nacos reports.
 pub fn to_call_error(rejection: crate::durable::answer::CommandRejection) -> CallError {
     let reason = match rejection.code {
         Code::GrayOverMaxVersion | Code::NamespaceAlreadyExist | Code::IllegalNamespace => {

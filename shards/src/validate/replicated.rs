@@ -29,7 +29,6 @@ impl Approved {
 /// Estimated bytes of an instance without its metadata.
 const ENCODED_INSTANCE_BYTES: usize = 128;
 
-/// A persistent registration, which the owner core has to approve.
 pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -> CheckedCall {
     let mut encoded = Writer::with_capacity(ENCODED_INSTANCE_BYTES);
     host.encode(&mut encoded);

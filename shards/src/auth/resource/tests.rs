@@ -108,7 +108,6 @@ fn stored_text_round_trips() {
     }
 }
 
-/// A simple recursive glob matcher.
 fn reference_glob(pattern: &[u8], text: &[u8]) -> bool {
     match (pattern, text) {
         ([], []) => true,

@@ -11,14 +11,13 @@ use std::collections::BTreeMap;
 /// The share of the selected listeners that must have the new content.
 const DELIVERED_PERCENT_MIN: u64 = 95;
 
-/// How much larger the lost share of the selected addresses may be than that of the others.
+/// Tolerated excess of the selected addresses' instance loss ratio over that of the control group.
 const LOSS_MARGIN: f64 = 0.2;
 
 /// How long a loss must last to cause a rollback. A client reconnects faster.
 const LOSS_CONFIRMATION_MS: u64 = 5_000;
 
-/// Time with a loss is discounted this many times slower than it accrues, which detects a crash
-/// loop.
+/// Accumulated loss time decays this many times slower than it grows, to detect crash loops.
 const LOSS_DECAY: u64 = 10;
 
 /// How long a gate must fail before the rollout is paused.
@@ -27,7 +26,7 @@ const PAUSE_AFTER_MS: u64 = 10_000;
 /// The time that clients have to listen again after a node failure or an election.
 const RECONNECT_GRACE_MS: u64 = 15_000;
 
-/// The most time that one observation accounts for, so that a stalled leader bakes nothing.
+/// Maximum time credited per observation, so that a leader's stall does not count as bake time.
 const INTERVAL_MS_MAX: u64 = 3_000;
 
 encoded! {
@@ -45,7 +44,7 @@ encoded! {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ListenerCounts {
     pub total: u32,
-    /// Those that have the new content.
+    /// The number of listeners that have the new content.
     pub updated: u32,
 }
 
@@ -92,7 +91,7 @@ impl Observation {
 struct Loss {
     total: u64,
     confirmed: u64,
-    /// Includes the addresses whose listeners may be reconnecting.
+    /// Confirmed losses, plus those of addresses whose listeners may be reconnecting.
     possible: u64,
 }
 
@@ -102,7 +101,7 @@ impl Loss {
     }
 }
 
-/// The leader's timers for one rollout. They are not replicated, so a new leader bakes again.
+/// The leader's timers for one rollout. Not replicated: a new leader restarts the bake time.
 #[derive(Debug, Default)]
 pub struct Gate {
     stage: u32,
@@ -244,7 +243,7 @@ fn next_stage(change: &Change, observed: &Observation) -> (Step, String) {
         |ip: &&str| Sample { ip: (*ip).to_owned(), healthy: observed.healthy_at(ip).unwrap_or(0) };
     let selected = positions.partition_point(|position| *position < threshold);
     let baseline = Baseline {
-        // In reverse, so that the sample has the addresses that this stage adds.
+        // Reverse the order, so that the sample contains the addresses that this stage adds.
         selected: addresses[..selected].iter().rev().take(SAMPLE_MAX).map(sample).collect(),
         control: addresses[selected..].iter().take(SAMPLE_MAX).map(sample).collect(),
     };

@@ -32,7 +32,6 @@ pub const COMMENT_UNITS_MAX: usize = 512;
 pub const STAGES_MAX: usize = 10;
 pub const BAKE_SECONDS_MAX: u32 = 86_400;
 
-/// Maximum policies per namespace.
 pub const POLICIES_MAX: usize = 32;
 pub const REQUIRED_APPROVALS_MAX: u32 = 10;
 

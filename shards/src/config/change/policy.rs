@@ -123,7 +123,6 @@ impl<'a> Review<'a> {
         self.policies.iter().map(missing).max().unwrap_or(0)
     }
 
-    /// The state as the APIs show it.
     pub fn state_name(&self) -> &'static str {
         let is_approved = !self.change.approvals.is_empty() && self.approvals_missing() == 0;
         match self.change.state {

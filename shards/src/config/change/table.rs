@@ -7,7 +7,6 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A change with its contents.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredChange {
     pub change: Change,
@@ -62,7 +61,7 @@ impl ChangeTable {
         all.find(|it| it.state.has_rollout() && it.names().any(|it| it == name)).map(|it| it.id)
     }
 
-    /// The id of the change that has reverted this one, or is drafted to.
+    /// The id of the completed or drafted change that reverts this one.
     pub fn revert_of(&self, change: &Change) -> Option<u64> {
         let mut all = self.in_namespace(&change.namespace).map(|stored| &stored.change);
         all.find(|it| it.reverts == Some(change.id) && it.state != ChangeState::Withdrawn)
@@ -78,7 +77,6 @@ impl ChangeTable {
         revision <= self.revision
     }
 
-    /// The transitions that have this revision.
     pub fn transitions(
         &self,
         revision: u64,

@@ -34,7 +34,6 @@ impl Pattern {
         Self { text: text.to_owned(), segments: None, ignores_case: false }
     }
 
-    /// Parses text with wildcards.
     pub fn wildcard(text: &str) -> Self {
         let mut segments = text.split('*').map(str::as_bytes);
         let (first, last) = (segments.next(), segments.next_back());
@@ -55,7 +54,6 @@ impl Pattern {
         }
     }
 
-    /// Returns an ASCII case-insensitive copy of this pattern.
     pub(super) fn ignoring_case(&self) -> Self {
         let text = self.text.to_ascii_lowercase();
         let lower =
@@ -120,7 +118,6 @@ impl Pattern {
     }
 }
 
-/// A contiguous range of sorted names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameRange<'a> {
     All,

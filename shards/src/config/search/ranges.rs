@@ -9,7 +9,6 @@ use crate::key::{ConfigKey, ConfigName};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The index ranges of all matching names.
 #[derive(Debug)]
 pub struct NameRanges<'a> {
     names: Arc<Names>,

@@ -81,7 +81,6 @@ impl<'a> NameScan<'a> {
         self.remaining.is_empty()
     }
 
-    /// Number of matches so far.
     pub fn total(&self) -> usize {
         self.total
     }

@@ -70,7 +70,6 @@ fn full_scan_keys(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
     keys
 }
 
-/// Checks that a name scan finds the expected keys, all or one page of them.
 fn assert_name_scan(tables: &Tables, filter: &Filter, matches: &[ConfigKey]) {
     for (all_max, slice) in [(usize::MAX, usize::MAX), (matches.len(), 7), (7, 100)] {
         let mut scan = NameScan::new(filter, tables, all_max, 7..12).expect("names alone decide");

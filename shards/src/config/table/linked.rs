@@ -1,4 +1,4 @@
-//! Clients' reads of configs, which follow links. All other methods of [`Tables`] see own data.
+//! Config reads that follow links to other namespaces. Other [`Tables`] methods ignore links.
 
 use super::{Slot, Tables};
 use crate::config::entry::Entry;
@@ -15,7 +15,7 @@ pub fn config_name([namespace, group, data_id]: Parts<'_>) -> ConfigName<'_> {
     ConfigName { data_id, group, namespace }
 }
 
-/// The config that a client is served, without a reference count. Drop it within the turn.
+/// A short-lived reference to the config served to a client. Drop it within the loop iteration.
 pub struct ServedConfig {
     slot: Guard<Arc<Slot>>,
     entry_index: usize,
@@ -23,7 +23,7 @@ pub struct ServedConfig {
 }
 
 impl ServedConfig {
-    /// Its key may be that of a source, which must not reach the client.
+    /// The config entry. Its key may be that of a link's source, which clients must not see.
     pub fn entry(&self) -> &Arc<Entry> {
         &self.slot.entries[self.entry_index]
     }
@@ -36,8 +36,8 @@ impl ServedConfig {
 }
 
 impl Tables {
-    /// The named config if it has content for a client, or else the first source that has.
-    /// `has_gray` is called for configs without formal content.
+    /// Returns the named config if it has content for the client, else the first linked source with
+    /// content. `has_gray` is called for configs without formal content.
     pub fn resolve(
         &self,
         name: ConfigName<'_>,
@@ -83,7 +83,7 @@ impl Tables {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
-    /// The linked names that read `source`, because no config before it has formal content.
+    /// The linked names that resolve to `source`, because no preferred config has formal content.
     pub fn readers_of(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
         let source = [source.namespace, source.group, source.data_id];
         let mut names = rules.dependents(Kind::Config, source);

@@ -25,7 +25,6 @@ enum ConnectionState {
     Down {
         until_ms: u64,
     },
-    /// The handshake is in progress.
     Handshaking,
     Idle,
     /// A message awaits its response.
@@ -44,10 +43,8 @@ pub struct Feed {
     pub identity: Option<PeerIdentity>,
     /// The peer run (incarnation) that has received this node's retained publications.
     pub retained_sent_to: Option<Run>,
-    /// True while differing slots are being resent.
     pub is_repairing: bool,
     repair_rate: RepairRate,
-    /// Jobs that wait for the queue to drain.
     pub waiting_jobs: Vec<u32>,
     /// Number of slots that differed at the last comparison, by the slot range of the digests.
     mismatched: BTreeMap<(u16, u16), usize>,
@@ -106,12 +103,10 @@ impl Feed {
         matches!(self.state, ConnectionState::Down { .. } | ConnectionState::Handshaking)
     }
 
-    /// Whether no message is queued or in flight.
     pub fn is_idle(&self) -> bool {
         self.state == ConnectionState::Idle && self.queue.bytes() == 0
     }
 
-    /// Whether the node's current run has received this node's retained publications.
     pub fn has_sent_retained(&self) -> bool {
         self.retained_sent_to.is_some()
             && self.retained_sent_to == self.identity.map(|identity| identity.run)
@@ -171,7 +166,6 @@ impl Feed {
         !self.queue.is_outdated(compares)
     }
 
-    /// Records how many of these slots differ.
     pub fn set_mismatched(&mut self, slots: SlotRange, count: usize) {
         self.mismatched.retain(|(first, _), _| !slots.contains(*first));
         self.mismatched.insert((slots.first, slots.end), count);

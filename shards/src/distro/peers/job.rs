@@ -12,7 +12,6 @@ pub struct Job {
     pub steps: VecDeque<(Core, Request)>,
 }
 
-/// The purpose of a job, which determines how replies are handled.
 #[derive(Debug)]
 pub enum JobKind {
     /// Collect the changes of a core, in a loop.

@@ -19,7 +19,6 @@ use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
 use crate::key::{Core, CoreMap, Peer};
 use crate::limits::HELLO_RETRY_MS;
 
-/// A link from a core of this node.
 #[derive(Debug)]
 pub struct Link {
     feed: u32,

@@ -19,7 +19,6 @@ pub struct Sender {
     pub running_purges: u32,
     /// How long the node had already been departed when a peer relayed its publications.
     relayed_ms: u64,
-    /// Time of the node's last message.
     last_seen_ms: u64,
     pub contact_since_ms: u64,
     /// The connection on which the node's latest message arrived.
@@ -40,7 +39,6 @@ pub struct Sender {
     pub is_stopping: bool,
     /// The node's publications are being removed. Further messages count as from a new sender.
     pub is_dropped: bool,
-    /// Time at which the node announced core links.
     pub links_since_ms: Option<u64>,
     /// Start of the period in which the node has been connected without working links.
     pub links_down_ms: Option<u64>,
@@ -118,7 +116,6 @@ impl Sender {
         self.links.retain(|(other, _)| *other != connection);
     }
 
-    /// Removes all links. Returns true if there were any.
     pub fn clear_links(&mut self) -> bool {
         !std::mem::take(&mut self.links).is_empty()
     }
@@ -172,7 +169,6 @@ impl Sender {
         !self.is_departed && (self.was_synced || now_ms >= self.contact_since_ms + SYNC_MS_MAX)
     }
 
-    /// Time since the node's last message.
     pub fn elapsed_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
     }
@@ -182,7 +178,6 @@ impl Sender {
         departure.expiry(self.elapsed_ms(now_ms))
     }
 
-    /// Records which of the slots differ.
     pub fn on_compared(&mut self, digests: &Digests, mismatched: &[u16]) {
         self.record_comparison(digests.first, digests.digests.len(), mismatched);
     }

@@ -21,9 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub struct RetainedTransfer {
     pub feed: u32,
     pub to: Run,
-    /// The nodes whose publications are still to be sent.
     pub remaining: Vec<Peer>,
-    /// True if the transfer responds to a [`Control::RelayRequest`].
     pub is_relay: bool,
 }
 
@@ -64,13 +62,11 @@ impl Peers {
         (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
     }
 
-    /// Records whether all instances were received during startup.
     pub fn finish_startup(&mut self, instances: InstanceSync) {
         self.is_starting = false;
         self.is_complete = instances == InstanceSync::Complete;
     }
 
-    /// The run that is currently sending from the address of a feed.
     fn connected_sender(&self, address: &str, feed: &Feed) -> Option<&Sender> {
         let is_current = |sender: &Sender| feed.identity.is_none_or(|peer| peer.run == sender.run);
         let is_match =

@@ -17,7 +17,6 @@ use crate::durable::{Table, record, version};
 use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 
-/// The attribution and limits of a history row.
 #[derive(Clone, Copy)]
 struct WriteInfo<'a> {
     at_ms: u64,

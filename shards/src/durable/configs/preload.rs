@@ -22,7 +22,6 @@ pub(super) struct Preload {
     /// Configs with a variant that grows. Their deleted variants stay until it is replaced, or the
     /// clients of a promoted gray release would read the old formal content again.
     deferred: BTreeSet<ConfigKey>,
-    /// The configs that were replaced.
     pub dirty: Vec<DirtyConfig>,
 }
 

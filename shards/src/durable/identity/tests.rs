@@ -5,7 +5,6 @@ use crate::durable::command::Command;
 use crate::durable::state::ReplicatedState;
 use std::collections::BTreeMap;
 
-/// A state with the records it has written.
 struct Fixture {
     state: ReplicatedState,
     disk: BTreeMap<Bytes, Bytes>,

@@ -11,7 +11,6 @@ fn dump(state: &ReplicatedState, kind: &Descriptor) -> String {
     state.dump().into_iter().find(|(name, _)| *name == kind.name).unwrap().1
 }
 
-/// Applies the examples and returns the records that remain.
 fn apply_examples(state: &mut ReplicatedState, kind: &Descriptor) -> Vec<Record> {
     let mut records = Vec::new();
     for command in (kind.examples)() {

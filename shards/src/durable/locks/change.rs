@@ -28,11 +28,9 @@ pub enum LockOperation<'a> {
         token: u64,
         api: Api,
     },
-    /// Removes the owner from the queue.
     CancelWait {
         target: LockTarget<'a>,
     },
-    /// Removes all claims of a session.
     EndSession {
         session: Session,
     },
@@ -42,7 +40,6 @@ pub enum LockOperation<'a> {
     },
 }
 
-/// Identifies a lock and the owner on whose behalf a command acts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockTarget<'a> {
     pub lock_type: LockType,
@@ -66,7 +63,6 @@ pub struct Acquire<'a> {
     pub cluster: u64,
     /// Maximum holders and waiters across all locks.
     pub claims_max: u32,
-    /// Maximum waiters of this lock.
     pub waiters_max: u32,
 }
 
@@ -90,7 +86,6 @@ pub enum LockOutcome {
     },
     /// Claims were removed by a cancellation, session end or expiry.
     Removed,
-    /// The claim that the command refers to does not exist.
     NotFound,
     TooManyClaims,
     TooManyWaiters,

@@ -37,7 +37,6 @@ impl LockTable {
         self.locks.iter()
     }
 
-    /// The number of holders and waiters.
     pub fn claim_count(&self) -> usize {
         self.by_version.len()
     }

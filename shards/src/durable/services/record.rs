@@ -112,7 +112,6 @@ pub fn delete_override(service: &ServiceKey, value: &Override) -> Record {
     delete(Table::Metadata, override_key(service, value))
 }
 
-/// The content of a record of [`Table::Metadata`].
 #[derive(Debug)]
 pub enum Metadata {
     Service(ServiceKey, ExplicitSettings),

@@ -12,7 +12,6 @@ use nacre_proto::naming::Instance;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// A state with the records it has written.
 struct Fixture {
     state: ReplicatedState,
     disk: BTreeMap<(Table, Bytes), Bytes>,
@@ -82,7 +81,6 @@ impl Fixture {
         self.change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
     }
 
-    /// Builds a new state from the written records, as a restart does.
     fn reload(&self) -> ReplicatedState {
         let mut state = ReplicatedState::new(Arc::default());
         for ((table, key), value) in &self.disk {
@@ -291,7 +289,6 @@ fn reopened_store_has_the_same_state() {
     assert!(fixture.state.load(Record { table, key, value }).is_err());
 }
 
-/// One step of a random command sequence.
 #[derive(Debug, Clone)]
 enum Step {
     Register(u8, bool),

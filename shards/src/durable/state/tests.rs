@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 const LIMITS: Limits =
     Limits { grays_max: 2, history_entries_max: 1_000, history_bytes_max: 1 << 30, quotas: None };
 
-/// A state with the records it has written.
 struct Fixture {
     state: ReplicatedState,
     disk: BTreeMap<(Table, Bytes), Bytes>,
@@ -112,7 +111,6 @@ impl Fixture {
         history.map(row).collect()
     }
 
-    /// The content of a row, wherever it is stored.
     fn content_of(&self, target: &HistoryRow) -> String {
         match target.location {
             ContentLocation::Inline => target.content.clone().unwrap(),
@@ -145,7 +143,6 @@ impl Fixture {
         }
     }
 
-    /// Builds a new state from the written records, as a restart does.
     fn reload(&self) -> ReplicatedState {
         let mut state = ReplicatedState::new(Arc::default());
         for ((table, key), value) in &self.disk {

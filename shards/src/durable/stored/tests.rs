@@ -160,7 +160,7 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
     stored.load_row(config_row(Some(variant("one", 6))));
     assert!(stored.publish().is_empty(), "the same content");
     assert_eq!(tables.get(NAME).unwrap().formal.as_ref().unwrap().id, 6);
-    // The log's state has configs of an earlier run, which stay invisible.
+    // The Raft log still has configs from before the database was used; they must stay hidden.
     let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
     assert!(log.publish().is_empty());

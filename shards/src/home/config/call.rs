@@ -34,7 +34,6 @@ impl ClientLabels<'_> {
 }
 
 impl HomeState {
-    /// Sends a command to the Raft core, or rejects it if the queue is full.
     pub(crate) fn propose(
         &mut self,
         waiter: Waiter,
@@ -49,7 +48,6 @@ impl HomeState {
 }
 
 impl Connections {
-    /// Handles the Raft core's reply to a command.
     pub(crate) fn on_proposed(
         &mut self,
         env: &mut Env,
@@ -59,7 +57,7 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         if purpose == Purpose::Maintenance {
-            // The owner core checks its services periodically and proposes the change again.
+            // No retry is needed: the owner core's periodic check proposes the change again.
             return;
         }
         if let Some(ticket) = waiter.conn.ticket() {

@@ -40,7 +40,6 @@ impl ConfigFixture {
         self.state.tables().set_ready();
     }
 
-    /// Connects a config client and completes its setup.
     pub fn client(&mut self, slot: u32) -> ConnKey {
         self.client_with(slot, "192.0.2.2", &[])
     }
@@ -141,7 +140,6 @@ impl ConfigFixture {
         self.execute(&[])
     }
 
-    /// Listens to a config with the given MD5. Returns the response.
     pub fn listen(&mut self, conn: ConnKey, data_id: &str, tenant: &str, md5: &str) -> Value {
         let json = format!(
             r#"{{"configListenContexts":[{{"dataId":"{data_id}","group":"g","tenant":{tenant},
@@ -155,7 +153,6 @@ fn body_json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
-/// The only reply among the effects.
 pub fn one_reply(effects: &[Effect]) -> Value {
     let mut replies = effects.iter().filter_map(|effect| match effect {
         Effect::Reply { body, .. } => Some(body_json(body)),

@@ -15,13 +15,13 @@ use crate::naming::fuzzy::{Name, NameChange};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The names that one turn visits, about a millisecond of work.
+/// Maximum names visited per event loop iteration, about a millisecond of work.
 const NAMES_PER_TURN: usize = 2_048;
 
 #[derive(Debug)]
 enum Job {
     Source(ConfigKey),
-    /// Adopts the current rules. Queued at most once.
+    /// Switches to the current sharing rules. Queued at most once.
     Rules,
     /// Visits the listened and polled configs from this index, after a change of the rules.
     Listeners {
@@ -83,7 +83,7 @@ impl LinkNotifier {
         changes
     }
 
-    pub fn notify_batch(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
+    pub fn notify_some(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
         let (tables, mut visits) = (home.cx.env.config_tables.clone(), 0);
         while visits < NAMES_PER_TURN
             && let Some(job) = self.jobs.pop_front()
@@ -183,7 +183,7 @@ fn record_presence(home: &mut HomeState, changes: &[ConfigChange]) {
     }
 }
 
-/// The change, if it agrees with what clients are served now.
+/// Returns `change` unless it contradicts the config that clients are served now.
 fn change_if_current(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
     let exists = tables.for_most_clients(key.name()).is_some();
     (exists == (change == NameChange::Added)).then_some(change)

@@ -67,7 +67,6 @@ struct PollLink {
 const _: () = assert!(Slab::<HeldPoll>::ENTRY_BYTES <= 64, "15,000 of them a core");
 const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a core");
 
-/// A config with held polls.
 #[derive(Debug)]
 struct PolledConfig {
     key: ConfigKey,
@@ -80,7 +79,6 @@ struct PolledConfig {
     cursor: u32,
 }
 
-/// All held polls of one core.
 #[derive(Debug)]
 pub struct Polls {
     held: Slab<HeldPoll>,
@@ -126,7 +124,6 @@ impl Polls {
         self.held.len() < POLLS_PER_CORE_MAX && self.links.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
-    /// Holds a poll. Returns its index.
     fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
         let Poll { items, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
@@ -165,7 +162,6 @@ impl Polls {
         poll
     }
 
-    /// The index of a config in `configs`, if any poll waits for it.
     fn find_config(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.configs[at].key == *key)
     }
@@ -186,7 +182,6 @@ impl Polls {
         config
     }
 
-    /// Removes a poll. Returns the ticket of its HTTP call.
     fn remove_poll(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
@@ -242,7 +237,6 @@ impl Polls {
         self.configs.get(index).map(|config| &config.key)
     }
 
-    /// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }

@@ -37,7 +37,6 @@ struct DeferredResponse {
     differences: Vec<(ListenContext<'static>, Option<ConfigKey>)>,
 }
 
-/// The verification rounds of one core, and the records and responses that wait for them.
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
     /// Records queued after the latest round began.

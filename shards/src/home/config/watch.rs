@@ -34,7 +34,6 @@ impl Scans {
     }
 }
 
-/// A scan of the tables for one new watch.
 #[derive(Debug)]
 pub struct Scan {
     waiter: Waiter,

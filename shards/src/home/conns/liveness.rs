@@ -241,7 +241,6 @@ impl Connections {
         Ok(())
     }
 
-    /// Redirects some clients to another server.
     pub(crate) fn reset(&mut self, env: &mut Env, reset: &Reset, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         let is_subscriber = |it: &Connection| {

@@ -101,7 +101,6 @@ impl PublishedServices {
         self.list.iter()
     }
 
-    /// At most `len` services, starting at position `from`.
     pub fn slice(&self, from: usize, len: usize) -> &[ServiceKey] {
         let from = from.min(self.list.len());
         &self.list[from..(from + len).min(self.list.len())]

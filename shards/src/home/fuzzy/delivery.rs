@@ -13,7 +13,6 @@ use std::num::NonZeroU64;
 /// Limits and delays of a module's messages, as in Nacos.
 #[derive(Debug, Clone, Copy)]
 pub struct FuzzyTiming {
-    /// Names in one batch of a synchronisation.
     pub batch_size: usize,
     /// Delay between the watch request and the first batch.
     pub first_delay_ms: u64,
@@ -87,7 +86,6 @@ pub(super) enum Payload<N> {
     Change { name: N, change: NameChange },
 }
 
-/// One batch of a synchronisation.
 #[derive(Debug)]
 pub(super) struct SyncBatch<N> {
     kind: SyncKind,
@@ -188,7 +186,6 @@ impl<N: Name + Ord> ConnWatches<N> {
         self.deliveries.push(Delivery::new(Payload::Sync(Box::new(sync)), due_ms));
     }
 
-    /// Queues the final message of an initial synchronisation.
     fn queue_finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
         let batches = (timing.finish_batches, timing.finish_batches);
         self.queue_batch(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);

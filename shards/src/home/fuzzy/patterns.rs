@@ -8,7 +8,6 @@ use crate::naming::fuzzy::{Name, NameChange, Pattern};
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
 
-/// The patterns of one module watched on this home core.
 #[derive(Debug)]
 pub struct Patterns<N> {
     records: Slab<WatchedPattern>,
@@ -27,7 +26,6 @@ struct WatchedPattern {
     watchers: Vec<u32>,
 }
 
-/// The fan-out of one name.
 #[derive(Debug)]
 struct NameFanOut {
     change: NameChange,
@@ -53,7 +51,6 @@ impl<N: Name> Patterns<N> {
         !self.ready.is_empty() || !self.fan_out_queue.is_empty()
     }
 
-    /// Drops all pending notifications.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
         self.fan_out_queue = VecDeque::new();
@@ -163,7 +160,6 @@ impl<N: Name> Patterns<N> {
         None
     }
 
-    /// Queues a connection that may have messages to send.
     pub fn schedule(&mut self, slot: u32) {
         self.ready.push_back(slot);
     }

@@ -11,8 +11,8 @@ use crate::key::{ConnKey, ServiceKey};
 use crate::naming::fuzzy::{NameChange, Watch};
 use std::collections::BTreeSet;
 
-/// A connection that remembers this many names adds no hidden one. If such a name becomes public,
-/// the client receives it with its next watch request.
+/// Maximum names tracked per connection. Further hidden names are not tracked: if one becomes
+/// public, the client receives it with its next watch request.
 pub(crate) const SCOPED_NAMES_MAX: usize = 4_096;
 
 /// Checking this many names costs about as much as one push.

@@ -35,7 +35,7 @@ impl Subscriptions<Configs> {
             return Err(over_limit("Too many config listeners on this connection."));
         }
         let budget = cx.env.config_tables.budget();
-        // SDKs periodically listen again to all their configs, which adds nothing.
+        // Count only new listeners: SDKs periodically repeat the request for all their configs.
         let new = names
             .iter()
             .filter(|name| self.find(conn.slot, &ConfigKey::from_valid(**name)).is_none());
@@ -110,7 +110,6 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Removes all listeners of a closed connection.
     pub(crate) fn unlisten_all(&mut self, mut list: SubscriptionList) {
         while list.first != END {
             self.remove(list.first, &mut list);

@@ -48,13 +48,10 @@ impl Payload for Configs {
 
 /// A module that clients subscribe to: naming or config.
 pub trait PushModule: FuzzyModule + Payload + Sized {
-    /// The per-client state of a subscription.
     type Client;
     /// The interned filters of all subscriptions, if the module has any.
     type Filters;
-    /// The per-topic state on this core.
     type State: Default;
-    /// Whether pushes contain the revision of their topic.
     const HAS_REVISIONS: bool;
 
     fn list(connection: &Connection) -> SubscriptionList;

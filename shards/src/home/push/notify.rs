@@ -100,8 +100,8 @@ impl PushModule for Configs {
         true
     }
 
-    /// One query serves all notifications before it, so only the first is charged. Otherwise
-    /// listeners that never query would fill the window on every change and repetition.
+    /// Only the first notification counts against the push window, as one query covers them all.
+    /// Otherwise listeners that never query would fill the window on every change and repetition.
     fn is_charged(listener: &Listener) -> bool {
         listener.unconfirmed == 0
     }

@@ -1,9 +1,9 @@
 //! Service pushes: their content, and the delay between a change and its push.
 //!
 //! The owner core of a service only knows that this core has subscribers. It learns this from the
-//! first `CoreRequest::Subscribe`, and `CoreRequest::NoSubscribers` ends it when the last subscriber
-//! leaves. Both travel in one ordered queue. Invariant: a service has subscribers here exactly
-//! while its owner has this core on its list, once all requests sent so far were processed.
+//! first `CoreRequest::Subscribe`, and `CoreRequest::NoSubscribers` ends it when the last
+//! subscriber leaves. Both travel in one ordered queue. Invariant: a service has subscribers here
+//! exactly while its owner has this core on its list, once all requests sent so far were processed.
 //!
 //! With a configured push delay, each change is sent after the delay, ignoring acks, as in Nacos.
 
@@ -29,10 +29,8 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 use nacre_proto::quirks::Quirks;
 use std::sync::Arc;
 
-/// Index of a subscription's interned filter.
 pub type FilterId = u32;
 
-/// The state of a service on this core.
 #[derive(Debug)]
 pub struct ServiceState {
     /// The latest state; `None` until the owner's first reply.
@@ -123,7 +121,7 @@ impl PushModule for Services {
             cx.latency.record_ack(Module::Naming, topic, revision);
         }
         let subscription = &all.records[index];
-        // While a newer state is held back, the deadline is not that of the push.
+        // If a newer state is deferred, the deadline belongs to that state, not to the sent push.
         if !subscription.held_back {
             let sent = expand_deadline(subscription.deadline, now_ms)
                 .saturating_sub(u64::from(cx.env.settings.push_timeout_ms));
@@ -142,7 +140,6 @@ impl PushModule for Services {
 }
 
 impl Subscriptions<Services> {
-    /// Handles a new state of a service from its owner core.
     pub(crate) fn on_changed(
         &mut self,
         cx: &mut Context,
@@ -210,7 +207,6 @@ impl Subscriptions<Services> {
         service.state.timer = cx.env.wheel.insert(deadline, Timer::Service(index));
     }
 
-    /// Starts a service's fan-out when its push delay ends.
     pub(crate) fn on_push_delay_end(&mut self, cx: &mut Context, index: u32, tick: Tick) {
         if let Some(service) = self.topics.get_mut(index)
             && service.state.timer == tick

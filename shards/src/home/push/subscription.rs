@@ -11,7 +11,6 @@ use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
 use std::collections::VecDeque;
 
-/// The delivery state of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// The client's request has no response yet; nothing is pushed.
@@ -26,7 +25,6 @@ pub enum Stage {
     Withheld,
 }
 
-/// One connection's subscription to one topic.
 pub struct Subscription<M: PushModule> {
     /// The latest revision sent to the client, in a response or a push.
     pub revision: u64,
@@ -86,7 +84,6 @@ impl<M: PushModule> Subscription<M> {
 /// A service or config with subscribers on this core.
 pub struct SubscribedTopic<M: PushModule> {
     pub key: M::Name,
-    /// Hash of the key, for the trace.
     pub hash: u64,
     /// Revision of the latest known state; 0 before the first.
     pub revision: u64,
@@ -99,7 +96,6 @@ pub struct SubscribedTopic<M: PushModule> {
     pub state: M::State,
 }
 
-/// Progress of a topic's fan-out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FanOut {
     Idle,
@@ -162,14 +158,12 @@ impl<M: PushModule> Subscriptions<M> {
         !self.ready.is_empty() || !self.fan_out_queue.is_empty() || self.window.has_work()
     }
 
-    /// Drops all queued pushes.
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
         self.fan_out_queue = VecDeque::new();
         self.window = Window::default();
     }
 
-    /// The index of a topic, if it has subscribers.
     pub fn topic(&self, key: &M::Name) -> Option<u32> {
         self.by_key.find(key, |at| self.topics[at].key == *key)
     }
@@ -300,8 +294,9 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Moves a subscription of a large topic from `ready` to the window's queue. A running fan-out
-    /// takes it over instead, so that it does not overtake subscribers with an older state.
+    /// Moves a subscription of a large topic from `ready` to the window's queue. If a fan-out is
+    /// running, it joins that instead, so that it does not overtake subscribers with an older
+    /// state.
     pub fn defer(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         let topic = &mut self.topics[subscription.topic];

@@ -30,12 +30,10 @@ struct WatchedService {
     timer: Tick,
 }
 
-/// All waiting calls of one core.
 #[derive(Debug)]
 pub struct Watchers {
     services: Slab<WatchedService>,
     by_key: Index,
-    /// The service of each waiting ticket.
     by_ticket: HashMap<u32, u32, RandomState>,
 }
 

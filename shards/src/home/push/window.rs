@@ -32,7 +32,6 @@ struct Charge {
     charged_ms: u64,
 }
 
-/// The window of one module on one core.
 #[derive(Debug, Default)]
 pub struct Window {
     /// Unconfirmed pushes that count against the window, oldest first, which is roughly the order
@@ -90,7 +89,6 @@ impl Window {
         !self.is_full && self.drain_bytes < limits.drain_bytes
     }
 
-    /// Counts a push against the window. Returns true if the window is now full.
     pub fn charge(
         &mut self,
         subscription: u32,

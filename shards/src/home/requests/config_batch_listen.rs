@@ -81,7 +81,6 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
     }
 }
 
-/// Every permission that a request needs, with one entry for each context of a batch listen.
 pub fn permissions<'r>(
     request: &'r Request<'_>,
 ) -> impl Iterator<Item = (Action, Resource<'r>)> + use<'r> {

@@ -120,7 +120,6 @@ impl Connections {
         }
     }
 
-    /// Handles a response or notice of the lock service.
     pub(crate) fn on_lock_reply(
         &mut self,
         waiter: Waiter,

@@ -14,7 +14,6 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Starts after the first `rows` rows of this core.
     pub fn after_rows(rows: u32) -> Self {
         Self { skip: rows, ..Self::default() }
     }
@@ -36,7 +35,6 @@ pub struct Address {
     pub port: i32,
 }
 
-/// Selects the services whose subscribers are returned.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ServiceFilter {
     One(ServiceKey),
@@ -84,7 +82,6 @@ pub struct ConnectionRow {
     pub congested: bool,
 }
 
-/// One instance that a client publishes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PublisherRow {
     pub service: ServiceKey,
@@ -94,7 +91,6 @@ pub struct PublisherRow {
     pub cluster: Box<str>,
 }
 
-/// The client that an instance belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Client {
     Connection(ConnKey),

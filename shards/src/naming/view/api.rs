@@ -53,7 +53,6 @@ impl View {
         enabled.map(|span| &self.text[span.start as usize..][..span.bytes as usize])
     }
 
-    /// Returns true if any instance is in the filter's clusters.
     pub fn has_clusters(&self, filter: &Filter) -> bool {
         let mut selected = filter.selected_clusters().into_iter().flatten().peekable();
         let exists = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);

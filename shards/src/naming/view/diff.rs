@@ -20,7 +20,7 @@ pub struct Diff {
 /// The text of an instance around the value of `healthy`, and the value that clients see.
 type Content<'a> = (&'a [u8], bool, &'a [u8]);
 
-/// Escaped ip, port and cluster.
+/// An instance's JSON-escaped IP, port and cluster.
 type Address<'a> = (&'a [u8], &'a [u8], &'a str);
 
 impl View {

@@ -14,7 +14,7 @@ fn service() -> ServiceKey {
     ServiceKey::from_valid("public", "DEFAULT_GROUP", "j31-svc")
 }
 
-/// (ip, cluster, healthy, enabled)
+/// A test instance: (ip, cluster, healthy, enabled).
 type HostSpec = (&'static str, &'static str, bool, bool);
 
 fn host((ip, cluster, healthy, enabled): HostSpec) -> Host {

@@ -89,7 +89,6 @@ impl Fixture {
         }
     }
 
-    /// Applies a command, as the Raft core does.
     fn apply(&mut self, command: &[u8]) -> CallResult {
         let decision = self.log.apply(1, command, &mut Vec::new());
         self.log.publish();
@@ -165,7 +164,6 @@ impl Fixture {
         list["hosts"].as_array().unwrap().iter().map(show).collect()
     }
 
-    /// Advances the time in steps of one tick.
     fn advance(&mut self, ms: u64) {
         let end = self.now.tick_ms + ms;
         while self.now.tick_ms < end {

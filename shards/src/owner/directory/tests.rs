@@ -252,7 +252,6 @@ fn full_match_set_ignores_new_names_and_is_refilled() {
     assert_eq!(drain_all(&mut directory), [], "it was not in the set");
 }
 
-/// A naive model of the directory.
 #[derive(Default)]
 struct Model {
     listed: BTreeSet<String>,

@@ -22,7 +22,6 @@ fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_000 + tick_ms }
 }
 
-/// A single-core node of a cluster.
 fn node() -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CORES, 7, NamingSettings::default());
     owner.enable_replication();

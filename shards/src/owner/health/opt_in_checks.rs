@@ -16,7 +16,6 @@ use crate::owner::table::ServiceTable;
 use crate::time::Now;
 use crate::wheel::Wheel;
 
-/// The address of an instance in its service.
 pub type Address = (Box<str>, i32);
 
 /// The addresses of a local client's instances that have opted in to checks.

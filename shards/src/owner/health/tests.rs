@@ -72,7 +72,6 @@ impl Fixture {
         self.apply(&Command::SetSwitch { entry, value }.encode());
     }
 
-    /// The first probes that start within this time.
     fn next_probes(&mut self, within_ms: u64) -> Vec<Check> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
@@ -96,7 +95,6 @@ impl Fixture {
         Vec::new()
     }
 
-    /// Applies the proposed commands, and returns how many there were.
     fn apply_proposals(&mut self) -> usize {
         let mut out = Vec::new();
         self.owner.drain(self.now, &mut SendCredit::unbounded(1), &mut out);
@@ -113,7 +111,6 @@ impl Fixture {
         commands
     }
 
-    /// The replicated health of each instance.
     fn health(&mut self) -> Vec<bool> {
         let entry = self.owner.env.tables.services().get(&key()).expect("the service");
         entry.instances.iter().map(|instance| instance.host.healthy()).collect()

@@ -14,7 +14,6 @@ use crate::time::Now;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The services that one turn copies.
 const COPIES_PER_TURN: usize = 256;
 
 #[derive(Debug, Default)]
@@ -26,7 +25,6 @@ pub(super) struct Exports {
     unnotified: Vec<Core>,
 }
 
-/// Whether a service must have a copy.
 pub(super) fn needs_copy(sharing: &Sharing, service: &Service) -> bool {
     sharing.rules.epoch() > 0
         && service.is_published()
@@ -44,7 +42,7 @@ impl Exports {
         !self.queue.is_empty() || !self.unnotified.is_empty()
     }
 
-    /// Replaces outdated copies. Returns true if that of a large service has to wait.
+    /// Replaces outdated copies. Returns true if the copy of a large service was postponed.
     pub fn publish(
         &mut self,
         now: Now,
@@ -76,7 +74,7 @@ impl Exports {
         is_paced
     }
 
-    /// Returns true if a notification has to wait for credit.
+    /// Notifies the other cores. Returns true if one of their queues is full.
     pub fn notify(&mut self, credit: &mut [usize], out: &mut Vec<Effect>) -> bool {
         self.unnotified.retain(|core| {
             let Some(left) = credit[usize::from(core.0)].checked_sub(1) else { return true };

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// How long a service without subscribers keeps its sources and its view after a query.
 const IDLE_MS: u64 = 60_000;
 
-/// The services that one turn visits after a change of the rules, and that a tick visits at least.
+/// Services visited per loop iteration after a rule change, and the minimum visited per tick.
 const SERVICES_PER_TURN: usize = 4_096;
 
 /// Ticks within which every linked service is visited.
@@ -29,11 +29,10 @@ const SWEEP_TICKS_MAX: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Links {
-    /// The version of the sharing table that was last applied.
     version: u64,
     /// The linked services by source.
     dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
-    /// Exactly the services that have a [`LinkedPart`].
+    /// The sweep queue, which holds exactly the services that have a [`LinkedPart`].
     sweep: VecDeque<ServiceId>,
     /// The slots that the current pass has yet to compare with changed rules.
     rescan: std::ops::Range<u32>,
@@ -76,7 +75,7 @@ impl ServiceTable {
             Some(self.services.get_or_create(key, now.unix_ms).0)
         })?;
         self.attach_sources(now, id);
-        // Over budget, the next sweep frees the view.
+        // Extend the view's lifetime only within the memory budget; else the next sweep frees it.
         if let Some(part) = &mut self.services.get(id)?.linked
             && part.selection.is_active()
             && env.tables.budget().can_add_watches(0, 1)
@@ -86,7 +85,7 @@ impl ServiceTable {
         Some(id)
     }
 
-    /// What a client's read would return now. Changes nothing.
+    /// The instances and sources that a client's read would use now. Has no side effects.
     pub fn sources_of(&self, now: Now, key: &ServiceKey) -> ServiceSources {
         let service = self.service(key);
         let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
@@ -100,7 +99,6 @@ impl ServiceTable {
         ServiceSources { own, selection }
     }
 
-    /// Gives a service the sources that the current rules select.
     pub fn attach_sources(&mut self, now: Now, id: ServiceId) {
         let Some(service) = self.services.get(id) else { return };
         let sharing = &self.changes.sharing;
@@ -157,7 +155,7 @@ impl ServiceTable {
             let ids = self.links.dependents.get(key).into_iter().flatten().copied();
             let copy = new.copies.get(key);
             for id in ids.collect::<Vec<_>>() {
-                // No change is passed on under outdated rules.
+                // Apply the current rules first, so that outdated ones propagate no change.
                 self.attach_sources(now, id);
                 let Some(service) = self.services.get(id) else { continue };
                 let Some(LinkedPart { selection, .. }) = service.linked.as_deref_mut() else {
@@ -184,7 +182,7 @@ impl ServiceTable {
         list_readers: &mut ListReaders,
         out: &mut Vec<Effect>,
     ) -> bool {
-        self.rescan_batch(now);
+        self.rescan_some(now);
         let changes = &mut self.changes;
         let is_blocked = changes.exports.publish(now, env, &changes.sharing, &mut self.services)
             | changes.exports.notify(credit, out);
@@ -195,7 +193,7 @@ impl ServiceTable {
         is_blocked
     }
 
-    fn rescan_batch(&mut self, now: Now) {
+    fn rescan_some(&mut self, now: Now) {
         if self.links.rescan.is_empty() && std::mem::take(&mut self.links.needs_rescan) {
             self.links.rescan = 0..self.services.slots();
         }

@@ -11,7 +11,6 @@ use crate::sim::server::Input;
 use crate::sim::world::EPOCH_MS;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Interval between a client's health checks.
 const HEALTH_INTERVAL_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]

@@ -164,7 +164,6 @@ impl World {
     }
 }
 
-/// Formats a packet for the trace of a replay.
 fn describe(packet: &Packet) -> String {
     match packet {
         Packet::Message(message) => super::rpc::describe(message),

@@ -46,7 +46,6 @@ pub enum Event {
         number: u64,
         call: Call,
     },
-    /// A message of another node arrives.
     MessageArrival {
         at: NodeRun,
         from: Caller,
@@ -59,7 +58,6 @@ pub enum Event {
         connection: Connection,
         packet: Packet,
     },
-    /// A connection of another node has ended.
     PeerDisconnected {
         at: NodeRun,
         run: Run,
@@ -80,7 +78,6 @@ pub enum Event {
         host: usize,
     },
     Fault,
-    /// A client performs its next action.
     ClientStep(usize),
     /// A client without a connection looks for a node.
     Connect(usize),
@@ -88,7 +85,6 @@ pub enum Event {
     Switch(usize),
     /// A client registers and subscribes again.
     Redo(usize),
-    /// An HTTP client sends its next call.
     HttpCall(usize),
     /// A message arrives at a client, if it still has that connection.
     Deliver {

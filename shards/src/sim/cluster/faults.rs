@@ -6,7 +6,6 @@ use crate::sim::random::Random;
 /// The parameters of a run. Times in milliseconds.
 #[derive(Debug, Clone)]
 pub struct Faults {
-    /// The cores of each node.
     pub cores: Vec<u16>,
     pub clients: u64,
     /// HTTP clients, which send heartbeats to any node.

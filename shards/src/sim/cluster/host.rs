@@ -17,7 +17,6 @@ pub struct Host {
     revision: u64,
     /// How far the host's wall clock is ahead of the simulated time.
     pub ahead_ms: u64,
-    /// The node does not run until this time.
     pub stalled_until_ms: u64,
 }
 
@@ -34,7 +33,6 @@ impl Host {
         }
     }
 
-    /// The peer address of a host's node.
     pub fn address(number: usize) -> String {
         format!("host-{number}")
     }

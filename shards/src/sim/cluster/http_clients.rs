@@ -94,7 +94,6 @@ impl HttpClient {
 }
 
 impl World {
-    /// Sends an HTTP client's next call to any serving node.
     pub(super) fn send_http_call(&mut self, client: usize) {
         let now_ms = self.clock.now_ms;
         let is_clear = self.faults.clocks_agree || now_ms >= self.disrupted_until_ms;

@@ -13,7 +13,6 @@ use crate::sim::cluster::world::World;
 /// Time allowed for the nodes to start and list all providers.
 const SETUP_MS: u64 = 12_000;
 
-/// Interval between the restarts of a rolling restart.
 const RESTART_MS: u64 = 8_000;
 
 const DISRUPTIONS_PER_RUN: usize = 3;

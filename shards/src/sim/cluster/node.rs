@@ -20,13 +20,10 @@ use crate::sim::world::EPOCH_MS;
 use crate::time::Now;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Maximum number of messages that a core handles per event loop iteration.
 const TURN_INPUTS: usize = 16;
 
-/// Maximum number of pushes that a core sends per event loop iteration.
 const TURN_PUSHES: usize = 64;
 
-/// Maximum delay of a message between cores, ms.
 const QUEUE_MS_MAX: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +60,6 @@ pub struct FileTask {
     pub steps: VecDeque<(Core, Request)>,
     /// The pages read for the `instances` file.
     pub pages: Vec<Items>,
-    /// True if the task writes the file.
     pub writes: bool,
     /// Number of publications from the previous run that the sweep retained.
     kept: u32,
@@ -72,7 +68,6 @@ pub struct FileTask {
 pub struct Node {
     pub run: Run,
     began_ms: u64,
-    /// Offset of the node's wall clock.
     pub ahead_ms: u64,
     pub map: CoreMap,
     pub servers: Vec<Server>,
@@ -89,7 +84,6 @@ pub struct Node {
     pub requesters: BTreeMap<u32, Requester>,
     last_ticket: u32,
     pub file_task: Option<FileTask>,
-    /// The pending wake-ups of cores, with their times.
     pub wakeups: Vec<(Core, u64)>,
 }
 
@@ -209,7 +203,6 @@ impl Node {
         self.next_step(now_ms);
     }
 
-    /// Starts the task that writes the `instances` file.
     pub fn save(&mut self, now_ms: u64) {
         let read = |core| (Core(core), Request::Published { from: 0 });
         let steps = (0..self.map.cores).map(read).collect();

@@ -83,7 +83,7 @@ impl Oracle {
         }
     }
 
-    /// Checks a list that a node serves. With `allows_reconnect_time`, the list must not lack live instances.
+    /// Checks a served list. With `allows_reconnect_time`, it must have all live instances.
     pub fn verify_list(
         &mut self,
         (host, conn): (usize, ConnectionId),

@@ -32,7 +32,6 @@ const SAVE_MS: u64 = 1_000;
 /// How much later than the previous node a node applies a new cluster version, ms.
 const VERSION_LAG_MS: u64 = 300;
 
-/// Delay before a request to a busy core is retried, ms.
 const BUSY_RETRY_MS: u64 = 2;
 
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +41,6 @@ pub struct PendingCall {
     pub awaited_response: AwaitedResponse,
 }
 
-/// A simulated cluster with its clients.
 pub struct World {
     pub random: Random,
     pub faults: Faults,
@@ -107,7 +105,6 @@ impl World {
         }
     }
 
-    /// Adds a line to the trace of a replay.
     pub(super) fn log(&mut self, line: impl FnOnce(&Self) -> String) {
         if self.verbose {
             let line = format!("{:>7} {}", self.clock.now_ms, line(self));

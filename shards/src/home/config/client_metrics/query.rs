@@ -74,7 +74,6 @@ impl ClientQueries {
             && *connection.client_ip_text() == *query.client_ip
     }
 
-    /// Records a client's metrics response, unless it is too long or matches no pending query.
     pub(crate) fn on_client_metrics(
         &mut self,
         cx: &mut Context,
@@ -103,7 +102,6 @@ impl ClientQueries {
         }
     }
 
-    /// Ends the queries that have timed out.
     pub(crate) fn client_queries_due(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         let is_expired = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.run_time_ms;
         let expired: Vec<_> = self.0.extract_if(.., is_expired).collect();

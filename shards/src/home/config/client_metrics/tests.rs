@@ -11,7 +11,6 @@ use crate::settings::Settings;
 
 const CALLER: Waiter = Waiter::for_ticket(Home(OWNER), 7);
 
-/// A core with config clients at one address.
 fn fixture(clients: u32) -> Fixture {
     let mut bench = Fixture::new(Settings::default());
     for slot in 0..clients {

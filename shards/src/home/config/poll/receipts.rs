@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 pub(super) enum PollEvent {
     CompletedImmediately,
     Held,
-    /// `was_current`: the client's copy was current when the poll arrived.
+    /// The poll got a response. `was_current` means that the client was up to date on arrival.
     Completed {
         was_current: bool,
     },
@@ -62,7 +62,6 @@ pub struct Receipts {
     pub evicted: u64,
 }
 
-/// The variant that a client is served.
 struct ServedVariant {
     md5: Option<Md5>,
     /// The variant's modification time, which is the same on all nodes.
@@ -88,7 +87,6 @@ impl Receipts {
         Self { changes: VecDeque::new(), first_sequence: 0, latest, entries: 0, evicted: 0 }
     }
 
-    /// Starts counting the polls of a config that has changed.
     pub(crate) fn begin(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
         self.expire(turn.run_time_ms);
         self.latest.insert(key.clone(), self.first_sequence + self.changes.len());

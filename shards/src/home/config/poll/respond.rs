@@ -129,7 +129,6 @@ impl Polls {
         self.change_for(link, &candidates)
     }
 
-    /// The changes that may be reported to a poll now.
     fn changes(&self, poll: u32, tables: &Tables) -> Vec<ChangedConfig> {
         self.links(poll).into_iter().filter_map(|link| self.current_change(link, tables)).collect()
     }

@@ -38,7 +38,6 @@ fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<St
     completions(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
-/// Completed tickets, each with the dataIds in its response.
 fn completions(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
     let completion = |effect: &Effect| match effect {
         Effect::ApiReply { ticket, result: CallResult::Changed(changed) } => {

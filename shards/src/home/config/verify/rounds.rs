@@ -145,7 +145,6 @@ impl ConfigListeners {
         cx.env.queues.send_or_queue(cx.env.map.raft_core(), request, turn);
     }
 
-    /// Handles the result of the round in flight.
     pub(crate) fn on_round_result(&mut self, cx: &mut Context, result: &CallResult) {
         let verifier = &mut self.verifier;
         verifier.is_in_flight = false;
@@ -176,7 +175,6 @@ impl ConfigListeners {
     }
 }
 
-/// Adds keys until the set exceeds [`CONFIGS_PER_ROUND_MAX`].
 fn add_keys(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<Item = ConfigKey>) {
     for key in keys {
         if set.len() > CONFIGS_PER_ROUND_MAX {

@@ -20,7 +20,6 @@ use serde_json::{Value, json};
 const WAIT_MS: u64 = VERIFY_WAIT_MS as u64 + 100;
 const NONE: [&str; 0] = [];
 
-/// Creates a cluster member whose config `a` has the content `v1`, and connects a client.
 fn member_with_client() -> (ConfigFixture, ConnKey) {
     let settings = Settings { configs_may_lag: true, idle_ms: u32::MAX, ..Settings::default() };
     let mut node = ConfigFixture::new(settings);
@@ -45,7 +44,6 @@ fn advance(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
     drain_all(node, effects)
 }
 
-/// Sends a listen request for the client's (data id, content) pairs.
 fn listen(node: &mut ConfigFixture, conn: ConnKey, copies: &[(&str, &str)]) -> Vec<Effect> {
     let context =
         |(name, copy): &(&str, &str)| json!({"dataId": name, "group": "g", "md5": md5(copy)});

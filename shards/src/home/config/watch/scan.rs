@@ -52,7 +52,7 @@ impl FuzzyModule for Configs {
         Timer::ConfigFuzzy(slot)
     }
 
-    /// No other core holds state for the watch.
+    /// Nothing to clean up, because no other core holds state for a config watch.
     fn on_watch_ended(_: &mut Context, _: ConnKey, _: Box<str>, _: &mut Turn<'_>) {}
 
     fn may_be_hidden(cx: &Context, slot: u32, key: &ConfigKey) -> bool {
@@ -93,7 +93,7 @@ impl Scans {
             }
             FuzzyOp::Watch(watch) => watch,
         };
-        // This watch also covers what an unfinished earlier one would have sent.
+        // The new watch replaces any unfinished scan of the same pattern.
         let is_resync = self.end_scans(cx, waiter, &watch.pattern, turn);
         watch.initializing |= is_resync;
         let pattern = Pattern::parse(&watch.pattern).expect("parsed when it was accepted");
@@ -116,7 +116,6 @@ impl Scans {
         Ok(None)
     }
 
-    /// Returns true if the pattern limits of the namespace and of the core allow this pattern.
     fn has_pattern_capacity(
         &self,
         cx: &Context,
@@ -162,7 +161,6 @@ impl Scans {
         is_resync
     }
 
-    /// Continues the scan at the head of the queue.
     pub(crate) fn scan_some(
         &mut self,
         cx: &mut Context,
@@ -293,7 +291,6 @@ impl FuzzyWatches<Configs> {
     }
 }
 
-/// The names that a client reports as known, and that match the pattern.
 fn known_names(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey> {
     let keys = watch.known.iter().filter_map(|text| parse_group_key(text));
     keys.filter(|key| pattern.matches(key)).collect()

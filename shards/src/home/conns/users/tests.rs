@@ -23,7 +23,6 @@ fn fixture() -> ConfigFixture {
     centre
 }
 
-/// Applies a change and returns the effects on the home side.
 fn apply_change(centre: &mut ConfigFixture, change: IdentityChange<'_>) -> Vec<Effect> {
     centre.state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     centre.execute(&[])

@@ -12,7 +12,6 @@ fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings { idle_ms: u32::MAX, ..Settings::default() })
 }
 
-/// Request ids of the notifications among the effects.
 fn ids(effects: &[Effect]) -> Vec<u64> {
     let pushes = pushes(effects);
     assert!(pushes.iter().all(|push| push.1 == "ConfigChangeNotifyRequest"), "{pushes:?}");

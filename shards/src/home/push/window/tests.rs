@@ -12,7 +12,6 @@ fn fixture(count: usize) -> Fixture {
     Fixture::new(Settings { push_window, idle_ms: u32::MAX, ..Settings::default() })
 }
 
-/// A subscriber whose first push is acknowledged.
 fn subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey {
     let (conn, key) = (bench.client(slot), service(service_number));
     bench.subscribe(conn, &key, true);

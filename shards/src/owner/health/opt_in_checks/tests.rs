@@ -53,7 +53,6 @@ impl Fixture {
         );
     }
 
-    /// The first checks that start within this time.
     fn next_checks(&mut self, within_ms: u64) -> Vec<Check> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
