@@ -126,7 +126,6 @@ fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
     }
 }
 
-/// Writes the cache after each change.
 pub async fn maintain(context: Rc<Context>) {
     let (mut changes, mut backoff) = (context.store.changes.subscribe(), Backoff::long());
     // Do not overwrite the file until a server has responded.

@@ -45,7 +45,6 @@ const FAILOVER_TIMEOUTS: u32 = 3;
 
 const EXPIRED_REASON: &str = "its lease could not be renewed in time";
 
-/// The command line of `nacre lock`.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Options {
     /// Name of the lock

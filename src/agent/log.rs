@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
 
-/// How long the exit waits for queued lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 enum Job {
@@ -61,7 +60,6 @@ pub fn flush() {
     }
 }
 
-/// The number of lines that were dropped since the previous call.
 pub fn take_dropped() -> u64 {
     DROPPED_LINES.swap(0, Ordering::Relaxed)
 }

@@ -57,7 +57,6 @@ pub fn is_registered(context: &Context, index: usize) -> bool {
         && state.renewed_at.get().is_some_and(|at| at.elapsed() < lease)
 }
 
-/// Reconciles one instance on the server with its desired state.
 pub async fn maintain(context: Rc<Context>, index: usize) {
     loop {
         let connection = context.client.connection().await;

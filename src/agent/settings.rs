@@ -146,7 +146,6 @@ impl Settings {
     }
 }
 
-/// Prefixes an error with a line of the settings file.
 fn with_location(options: &Options, line: Option<u64>, reason: String) -> String {
     match (&options.settings, line) {
         (Some(path), Some(line)) => format!("{}:{line}: {reason}", path.display()),

@@ -145,7 +145,6 @@ impl Store {
         }
     }
 
-    /// Stores a value from a server.
     pub fn update<T: PartialEq>(&self, slot: &Slot<T>, value: T, from: Source) {
         if source(slot) != Some(from) || get(slot).as_deref() != Some(&value) {
             slot.send_replace(Some(Entry { value: Rc::new(value), source: from }));
@@ -153,7 +152,6 @@ impl Store {
         }
     }
 
-    /// The current values of those keys that have one.
     pub fn values<'a>(
         &self,
         configs: impl IntoIterator<Item = &'a Key>,

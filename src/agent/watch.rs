@@ -70,7 +70,6 @@ impl Watch {
         }
     }
 
-    /// Records that the server has sent the current state.
     fn mark_live(&self) {
         if !self.is_live.replace(true) {
             self.context.store.live_watches.update(|count| count + 1);

@@ -9,7 +9,6 @@ use crate::settings::file::File;
 use crate::store::{self, Instance, Key, Source, Values};
 use std::io;
 
-/// The reason a file was not replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("no server has sent {0} yet")]

@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Version 6 makes Dapr choose a client that does not try RESP3.
+/// The reply to `INFO`. Reporting version 6 keeps Dapr from trying RESP3.
 const INFO: &str = "# Server\r\nredis_version:6.2.0\r\nredis_mode:standalone\r\n\r\n\
                     # Replication\r\nrole:master\r\nconnected_slaves:0\r\n";
 const CHANNEL_PREFIX: &str = "__keyspace@0__:";

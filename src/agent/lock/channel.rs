@@ -69,7 +69,6 @@ impl Sender {
     }
 }
 
-/// The watchdog's end.
 pub struct Receiver(tokio::net::UnixStream);
 
 impl Receiver {

@@ -82,7 +82,6 @@ impl ConnectionSettings {
         })
     }
 
-    /// Whether credentials would leave this host unencrypted.
     pub fn exposes_credentials(&self) -> bool {
         let mut plain = self.servers.iter().filter(|server| server.trust.is_none());
         !matches!(self.login, Login::None) && plain.any(|server| !server.endpoint.is_loopback())

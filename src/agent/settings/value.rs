@@ -283,7 +283,6 @@ pub fn parse_key_value(text: &str) -> Result<(String, String), &'static str> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-/// Parses `SOURCE=PATH`.
 pub fn parse_mapping<T: FromStr>(text: &str) -> Result<(T, PathBuf), &'static str> {
     let (source, path) = text.split_once('=').unwrap_or_default();
     let source = source.parse().ok().filter(|_| !source.is_empty() && !path.is_empty());

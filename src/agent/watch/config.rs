@@ -17,7 +17,7 @@ use std::time::Duration;
 const WATCH_CONFIG: &str = "/nacre.config.v1.ConfigService/WatchConfig";
 const GET_CONFIG: &str = "/nacre.config.v1.ConfigService/GetConfig";
 
-/// Differs from the MD5 of any content.
+/// A placeholder that matches the MD5 of no content.
 const UNKNOWN_MD5: &str = "00000000000000000000000000000000";
 
 pub(super) async fn maintain(watch: Watch) {

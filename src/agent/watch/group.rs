@@ -62,7 +62,6 @@ pub(super) async fn maintain(watch: Watch) {
 }
 
 impl Group {
-    /// How many more services can be watched.
     fn remaining_watches(&self) -> usize {
         WATCHES_MAX.saturating_sub(self.watch.context.store.watches.get())
     }

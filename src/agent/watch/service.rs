@@ -92,7 +92,6 @@ async fn is_listed(watch: &Watch, connection: &Connection) -> Result<bool, CallE
     Ok(false)
 }
 
-/// One page of the names of the services in the watch's group.
 pub(super) async fn list_names(
     watch: &Watch,
     connection: &Connection,
