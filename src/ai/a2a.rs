@@ -64,7 +64,7 @@ impl ResourceType for Agent {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
-    /// `layout::check_keys` recognizes an agent's index by its content.
+    /// Always true: `layout::check_keys` already detects foreign configs by their content.
     fn owns_index(_: &Record) -> bool {
         true
     }

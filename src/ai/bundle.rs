@@ -20,7 +20,6 @@ pub use upload::{precheck, upload_batch};
 /// Space in an upload request for the multipart framing and the other fields.
 const FORM_OVERHEAD_BYTES: usize = 64 * 1024;
 
-/// The bundle metadata declared in the main file.
 #[derive(Debug, Default)]
 pub struct Manifest {
     pub name: Option<String>,
@@ -48,7 +47,6 @@ pub trait BundleType: ResourceType<Content = Bundle> {
     /// Builds the main file from a card, whose `text` may lack the name and description.
     fn main_text(text: String, name: &str, description: &str) -> String;
 
-    /// Size of the config that stores a file.
     fn config_bytes(path: &str, bundle: &Bundle) -> usize;
 }
 
@@ -56,7 +54,6 @@ pub fn body_limit<T: BundleType>() -> usize {
     T::upload_bytes_max().saturating_add(FORM_OVERHEAD_BYTES)
 }
 
-/// The admin and console routes that skills and agent specs share.
 pub fn routes<T: BundleType>() -> Vec<Route> {
     let (name, card) = (T::NAME_FIELD, T::CARD_FIELD);
     let path = |suffix: &str| format!("{}{suffix}", T::PATH);

@@ -24,9 +24,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub struct Entry {
-    /// The pre-encoded part of a response.
     pub encoded: Bytes,
-    /// The parsed part, which requests inspect.
     pub tree: Value,
     tree_bytes: usize,
 }

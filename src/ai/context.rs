@@ -105,7 +105,6 @@ impl Context {
         &self.namespace
     }
 
-    /// A copy of this context for another namespace.
     pub fn in_namespace(&self, id: &str) -> Self {
         Self { namespace: namespace_or_default(id).to_owned(), shared: Rc::clone(&self.shared) }
     }
@@ -119,7 +118,6 @@ impl Context {
         self.subject().map_or("", |user| &user.name)
     }
 
-    /// The permission that the route or request type requires.
     pub fn action(&self) -> Action {
         self.shared.action
     }
@@ -137,12 +135,10 @@ impl Context {
         self.shared.parameters.bytes() > work::INLINE_BYTES_MAX
     }
 
-    /// A parameter that is present and not blank.
     pub fn param(&self, name: &str) -> Option<&str> {
         self.shared.parameters.get(name).map(|value| &**value)
     }
 
-    /// The non-blank values of a repeatable parameter.
     pub fn params(&self, name: &str) -> Vec<&str> {
         let values = self.shared.parameters.values.iter().filter(|(key, _)| key == name);
         values.map(|(_, value)| &**value).filter(|value| !value.trim().is_empty()).collect()
@@ -214,7 +210,6 @@ impl Context {
         Ok(Page { number: positive("pageNo", 1)?, size })
     }
 
-    /// A file from a multipart body.
     pub fn file(&self, name: &str) -> Option<&Part> {
         self.shared.parameters.files.iter().find(|part| part.name == name)
     }
@@ -273,7 +268,6 @@ impl Context {
         self.store().core().call(record).await
     }
 
-    /// Checks the caller's permission for a service of the naming module.
     pub async fn authorize_service(&self, action: Action, service: &Service) -> Result<()> {
         let key = service.to_name().required_key()?;
         self.check(action, &for_service(&key)).await

@@ -12,7 +12,6 @@ pub enum JsonType {
     Bool,
     Object(&'static [(&'static str, JsonType)]),
     List(&'static JsonType),
-    /// An object with arbitrary keys.
     Map(&'static JsonType),
 }
 
@@ -54,7 +53,6 @@ impl JsonType {
         }
     }
 
-    /// Reads and checks a JSON parameter.
     pub async fn read(self, cx: &Context, name: &'static str) -> Result<Option<Value>> {
         let Some(mut value) = cx.json::<Value>(name).await? else { return Ok(None) };
         let conform = move || self.conform(name, &mut value).map(|()| Some(value));
@@ -62,17 +60,14 @@ impl JsonType {
     }
 }
 
-/// Returns the value if it is a non-blank string.
 pub fn text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.trim().is_empty())
 }
 
-/// The items of an array; none for any other value.
 pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Removes a member of an object, and returns it or null.
 pub fn remove(object: &mut Value, name: &str) -> Value {
     object.as_object_mut().and_then(|object| object.remove(name)).unwrap_or_default()
 }
@@ -90,12 +85,10 @@ pub fn without_nulls(members: Value) -> Value {
     object
 }
 
-/// Copies the named members of `object` into a new object.
 pub fn pick(object: &Value, names: &[&str]) -> Value {
     without_nulls(names.iter().map(|name| (*name, object[name].clone())).collect())
 }
 
-/// Sets a member of an object if it is absent or empty.
 pub fn set_if_empty(object: &mut Value, name: &str, value: Value) {
     if object.is_object() && !value.is_null() && (object[name].is_null() || object[name] == "") {
         object[name] = value;
@@ -114,7 +107,6 @@ pub fn truncate(text: &str, chars_max: usize) -> String {
     }
 }
 
-/// A port, given as a number or as text.
 pub fn parse_port(path: &str, value: &Value) -> Result<u16> {
     let number = value.as_u64().or_else(|| value.as_str()?.trim().parse().ok());
     let port = number.and_then(|number| u16::try_from(number).ok()).filter(|port| *port != 0);
@@ -149,7 +141,6 @@ pub fn format_date(ms: u64) -> String {
     time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
-/// The inverse of [`format_date`].
 pub fn parse_date(value: &Value) -> Option<u64> {
     DateTime::parse_from_rfc3339(value.as_str()?).ok()?.timestamp_millis().try_into().ok()
 }

@@ -12,7 +12,6 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub struct Error {
     /// The HTTP status, and the `errorCode` on gRPC.
     pub reason: ErrorKind,
-    /// `code` in the HTTP envelope.
     pub code: Code,
     pub message: String,
     is_not_modified: bool,
@@ -82,7 +81,6 @@ impl Error {
         self.reason == ErrorKind::Busy
     }
 
-    /// The HTTP status, and the `errorCode` on gRPC.
     pub fn status(&self) -> u16 {
         if self.is_not_modified { 304 } else { self.reason.number() }
     }

@@ -35,7 +35,6 @@ pub fn serve_grpc(calls: &PayloadCalls, backend: Backend) {
     calls.set_handler(Box::new(move |call| start(&backend, &load, call)));
 }
 
-/// Counts a request and its bytes until it is dropped.
 struct Permit(Rc<Cell<(usize, usize)>>, usize);
 
 impl Permit {

@@ -28,13 +28,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-/// Maximum length of a resource name.
 const NAME_CHARS_MAX: usize = 256;
 
 /// Memory of a parsed record and its copies, as a multiple of its JSON.
 const RECORD_EXPANSION: usize = 16;
 
-/// The number of records that a list request parses before yielding.
 const RECORDS_PER_STEP: usize = 32;
 
 /// The type-specific parts of the resource lifecycle.
@@ -44,9 +42,7 @@ pub trait ResourceType: 'static {
 
     /// The prefix of the data IDs of this type's records.
     const KIND: &'static str;
-    /// The base path of this type's admin routes.
     const PATH: &'static str;
-    /// The parameter that names a resource.
     const NAME_FIELD: &'static str;
     const DEFAULT_SCOPE: Scope = Scope::Public;
     /// True if clients register in services that are named after the resource. These outlive it, so
@@ -68,7 +64,6 @@ pub trait ResourceType: 'static {
         None
     }
 
-    /// The services whose instances a version exposes.
     fn referenced_services(_: &Record, _: &Self::Content) -> Vec<Service> {
         Vec::new()
     }
@@ -115,7 +110,6 @@ pub trait ResourceType: 'static {
         Err(Error::internal(format!("version {version} of {name} has no content")))
     }
 
-    /// The `data` field of the response to a status transition.
     fn transition_data(_record: &Record, version: &str, transition: Transition) -> Value {
         if transition == Transition::Submit { version } else { "ok" }.into()
     }
@@ -196,7 +190,6 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         Ok(records)
     }
 
-    /// The visible resources, sorted by name.
     pub async fn list(&self) -> Result<Vec<Record>> {
         let records = self.all_records().await?;
         let is_all_allowed = self.is_allowed("").await?;
@@ -343,7 +336,6 @@ fn check_name<T: ResourceType>(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// The common prefix of the data IDs of a resource's record and blobs.
 fn key_prefix<T: ResourceType>(name: &str) -> String {
     format!("{}.", resource_key(T::KIND, name))
 }

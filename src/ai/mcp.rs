@@ -105,7 +105,6 @@ impl ResourceType for Mcp {
     }
 }
 
-/// The ID that names the server's configs.
 pub(crate) fn id(record: &Record) -> &str {
     record.extra.get("id").and_then(Value::as_str).unwrap_or_default()
 }
@@ -171,12 +170,11 @@ pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) ->
     Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
 }
 
-/// How a response represents unset JSON fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnsetFields {
-    /// As in Nacos' gRPC.
+    /// Unset fields are omitted, as in Nacos' gRPC API.
     Omitted,
-    /// As in Nacos' HTTP API.
+    /// Unset fields are `null`, as in Nacos' HTTP API.
     Null,
 }
 

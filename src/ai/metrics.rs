@@ -3,7 +3,6 @@
 use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use std::sync::{Arc, LazyLock};
 
-/// The values of the label `limit`.
 const LIMITS: &[&str] = &[
     "grpc_requests",
     "job_wait",

@@ -34,7 +34,6 @@ impl Parameters {
         })
     }
 
-    /// A parameter that is present and not blank.
     pub fn get(&self, name: &str) -> Option<&Arc<str>> {
         let (_, value) = self.values.iter().find(|(key, _)| key == name)?;
         (!value.trim().is_empty()).then_some(value)

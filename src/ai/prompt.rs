@@ -33,7 +33,6 @@ struct Variable {
 }
 
 impl Content {
-    /// The prompt as clients receive it.
     fn to_json(&self, record: &Record, version: &Version) -> Value {
         json!({
             "promptKey": record.name,

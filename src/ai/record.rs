@@ -16,7 +16,6 @@ pub const LATEST: &str = "latest";
 const VERSIONS_MAX: usize = 1_000;
 const LABELS_MAX: usize = 64;
 
-/// Maximum length of a version or a label.
 const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +86,6 @@ impl Transition {
         }
     }
 
-    /// The allowed source states, and the target state.
     fn states(self) -> (&'static [Status], Status) {
         use Status::{Draft, Offline, Online, Reviewed, Reviewing};
         match self {
@@ -196,10 +194,8 @@ pub struct Record {
     pub owner: String,
     pub scope: Scope,
     pub description: String,
-    /// The source from which the resource was imported.
     pub from: String,
     pub biz_tags: Vec<String>,
-    /// Label to version, including [`LATEST`].
     pub labels: BTreeMap<String, String>,
     /// Oldest first. A record without versions is the tombstone of a deleted resource.
     pub versions: Vec<Version>,
@@ -245,7 +241,6 @@ impl Record {
         widest
     }
 
-    /// Whether the resource does not exist yet.
     pub fn is_new(&self) -> bool {
         self.versions.is_empty()
     }
@@ -337,7 +332,6 @@ impl Record {
         Ok(&mut self.versions[index])
     }
 
-    /// The version of the draft, which must be `version` if that is given.
     pub fn require_draft(&self, version: Option<&str>) -> Result<String> {
         let draft = self.draft().map(|draft| draft.version.as_str());
         match (draft, version) {

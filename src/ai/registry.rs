@@ -92,7 +92,6 @@ async fn records(cx: &Context, name_filter: impl Fn(&str) -> bool) -> Result<Vec
     Ok(records)
 }
 
-/// The online versions, most recently published first.
 fn newest_first(record: &Record) -> Vec<&Version> {
     let mut versions: Vec<_> = record.online().collect();
     versions.reverse();

@@ -15,10 +15,8 @@ use serde_json::{Value, json};
 
 const JSON: &str = "application/json";
 
-/// The start of Nacos' `Result` envelope.
 pub const ENVELOPE: &[u8] = br#"{"code":0,"message":"success","data":"#;
 
-/// A JSON object made of cached members followed by per-request members.
 #[derive(Debug)]
 pub struct Document {
     cached: Bytes,
@@ -36,7 +34,6 @@ impl Document {
         Ok(Self { cached: cached.slice(..cached.len() - 1), uncached })
     }
 
-    /// A successful gRPC response with the document as `member`.
     pub fn into_message(mut self, member: &str) -> Json {
         self.uncached.extend_from_slice(br#","resultCode":200,"errorCode":0,"success":true}"#);
         let before = InlineBytes::concat(&["{\"", member, "\":"]);
@@ -65,7 +62,6 @@ impl Response {
         Self { status: head.status, headers: head.headers, body, has_failed: false }
     }
 
-    /// `data` in Nacos' `Result` envelope.
     pub fn data(data: impl Serialize) -> Self {
         Self::from_encoded(work::encode(ENVELOPE, &data, b"}"))
     }
@@ -99,7 +95,6 @@ impl Response {
         Self { has_failed: true, ..response }
     }
 
-    /// An error in Nacos' envelope.
     pub fn error(error: &Error) -> Self {
         if status(error) == StatusCode::NOT_MODIFIED {
             return Self::not_modified();
@@ -109,7 +104,6 @@ impl Response {
         Self::new(reply, body)
     }
 
-    /// An error in the format of the community registry API.
     pub fn registry_error(error: &Error) -> Self {
         let body = json!({ "error": error.message }).to_string();
         Self { status: status(error), ..Self::bytes(JSON, body) }
@@ -131,7 +125,6 @@ impl Response {
         Ok(response.header("content-encoding", "gzip").header("vary", "accept-encoding"))
     }
 
-    /// One page of `total` items.
     pub fn page(total: usize, page: Page, items: impl Serialize) -> Self {
         #[derive(Serialize)]
         #[serde(rename_all = "camelCase")]

@@ -26,7 +26,6 @@ fn boxed<T: 'static>(handler: impl HandlerFn<T>) -> Handler<T> {
     Box::new(move |cx| Box::pin(async move { handler(cx).await }))
 }
 
-/// The APIs that serve a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Surface {
     Client,
@@ -73,12 +72,10 @@ impl Route {
         }
     }
 
-    /// A route under `/v3/client/ai`.
     pub fn client(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         Self::new(&[Surface::Client], verb, path, handler)
     }
 
-    /// A route under both `/v3/admin/ai` and `/v3/console/ai`.
     pub fn admin(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         Self::new(&[Surface::Admin, Surface::Console], verb, path, handler)
     }
@@ -102,7 +99,6 @@ impl Route {
         Self { name_field, ..self }
     }
 
-    /// The parameters for the OpenAPI document.
     pub fn parameters(self, parameters: &'static str) -> Self {
         Self { parameters, ..self }
     }
@@ -122,7 +118,6 @@ impl Route {
         Self { requirement: Requirement::Authentication, ..self }
     }
 
-    /// Requires the permission for a fixed resource name.
     pub fn resource(self, name: String) -> Self {
         Self { resource: Some(name.leak()), ..self }
     }
@@ -245,19 +240,16 @@ pub fn rows(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
     (rows, registry_rows)
 }
 
-/// A Nacos gRPC request type.
 pub struct Rpc {
     pub request: &'static str,
     pub response: &'static str,
     pub action: Action,
     pub name_field: &'static str,
-    /// Whether the request changes replicated state.
     pub is_durable: bool,
     pub handler: Handler<Json>,
 }
 
 impl Rpc {
-    /// Defines a request type whose `handler` returns the members of the response.
     pub fn new(
         request: &'static str,
         response: &'static str,

@@ -35,7 +35,6 @@ fn contains_pattern(text: &str, pattern: &str) -> bool {
     parts.try_fold(text.as_str(), |rest, part| Some(rest.split_once(part)?.1)).is_some()
 }
 
-/// The visible records that match the filters of an admin list.
 pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
     let name = query_param(cx, T::NAME_FIELD)?;
     let is_exact = match cx.param("search").map(str::to_ascii_lowercase).as_deref() {
@@ -87,7 +86,6 @@ pub async fn online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<V
     Ok(records)
 }
 
-/// Responds with a page of [`online`] skills or agent specs.
 pub async fn page<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Response> {
     let (page, records) = (cx.page(100)?, online::<T>(cx, query_name).await?);
     let total = records.len();

@@ -20,7 +20,6 @@ pub struct Settings {
     pub tool_import: bool,
     /// Private addresses and networks that the tool import may connect to.
     pub tool_import_allowed: Vec<String>,
-    /// The URL of each enabled import source.
     pub import_endpoints: BTreeMap<String, String>,
 }
 
@@ -40,7 +39,6 @@ impl Default for Settings {
     }
 }
 
-/// Returns false if the settings were already set.
 pub fn set(settings: &Settings) -> bool {
     SETTINGS.set(settings.clone()).is_ok()
 }

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 /// A resource name under `console/` can be accessed only by administrators.
 const RESOURCE: &str = "console/ai-storage";
 
-/// The config types that the registry uses.
 const TYPES: [&str; 2] = ["json", "text"];
 
 pub fn routes() -> Vec<Route> {
@@ -68,7 +67,7 @@ async fn list(cx: &Context) -> Result<Response> {
     let (store, namespace) = (cx.store(), cx.namespace());
     let mut keys = store.list(namespace, group);
     if group == AI_RECORD_GROUP && cx.param("excludeDeleted") == Some("true") {
-        // The search avoids parsing the records that have versions, which may be large.
+        // Search the text first, to avoid parsing large records that have versions.
         let is_tombstone = |record: &str| {
             record.contains(r#""versions":[]"#) && Record::parse(record).is_ok_and(|it| it.is_new())
         };

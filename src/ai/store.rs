@@ -52,7 +52,6 @@ impl Key {
     }
 }
 
-/// A config to write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigFile {
     pub key: Key,
@@ -237,7 +236,6 @@ impl Store {
         range.map_while(next).collect()
     }
 
-    /// The namespaces that have configs in a group.
     pub fn namespaces(&self, group: &str) -> Vec<String> {
         let names = self.names(group);
         let (mut result, mut index) = (Vec::new(), 0);
@@ -332,7 +330,6 @@ impl Store {
         WriteSource { client_ip, user: self.user.clone(), purpose: Purpose::Http }
     }
 
-    /// Sends a call to the shard of the request's core.
     pub async fn call_shard(&self, call: Call) -> Result<CallResult> {
         let send = |session: Rc<Session>| async move {
             // Only the reads that need instances are rejected, so prompts and skills stay

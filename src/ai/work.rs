@@ -32,7 +32,6 @@ const MEMBER_BYTES: usize = 48;
 /// How long a job waits for earlier jobs of the same tenant.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A lock for each key that is in use on this thread.
 #[derive(Default)]
 pub struct KeyedLocks<T>(RefCell<HashMap<String, Weak<Mutex<T>>>>);
 
@@ -62,7 +61,6 @@ pub async fn job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -
     Ok(jobs::run("ai", work).await?)
 }
 
-/// Runs `work` in a job if it is large, and directly otherwise.
 pub async fn compute<R: Send + 'static>(
     is_large: bool,
     work: impl FnOnce() -> R + Send + 'static,
@@ -70,7 +68,6 @@ pub async fn compute<R: Send + 'static>(
     if is_large { job(work).await } else { Ok(work()) }
 }
 
-/// Reserves memory, or fails with 503.
 pub fn reserve(bytes: usize) -> Result<Reservation> {
     let retry = || cache::clear().then(|| heap::reserve(bytes))?;
     heap::reserve(bytes).or_else(retry).ok_or_else(|| {
@@ -104,7 +101,6 @@ pub fn tree_bytes(json: &[u8]) -> usize {
     bytes
 }
 
-/// The position after the string that contains `at`.
 fn string_end(json: &[u8], mut at: usize) -> usize {
     while let Some(offset) = json.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
         at += offset + 1;
@@ -116,7 +112,7 @@ fn string_end(json: &[u8], mut at: usize) -> usize {
     json.len()
 }
 
-/// Parses JSON if there is memory for [`TREE_COPIES_MAX`] of its tree. The inner error is the parser's.
+/// Parses JSON if [`TREE_COPIES_MAX`] copies fit in memory. The inner error is the parser's.
 pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
     let _reservation = reserve(tree_bytes(json).saturating_mul(TREE_COPIES_MAX))?;
     Ok(serde_json::from_slice(json))

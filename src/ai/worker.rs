@@ -40,7 +40,6 @@ pub struct Session {
 }
 
 impl Session {
-    /// Queries the policy service, if there is one.
     pub async fn check_policy(
         &self,
         action: Action,
@@ -54,7 +53,6 @@ impl Session {
     }
 }
 
-/// A handler's access to the core of its request.
 #[derive(Debug)]
 pub struct CoreHandle(mpsc::Sender<CoreCall>);
 

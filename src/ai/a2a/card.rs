@@ -143,7 +143,6 @@ impl Content {
         self.card["version"].as_str().unwrap_or_default()
     }
 
-    /// The card with its `registrationType`.
     pub fn into_json(mut self) -> Value {
         self.card["registrationType"] = json!(self.registration);
         self.card

@@ -13,7 +13,6 @@ const BATCH_MAX: usize = 1000;
 /// Memory reserved for the interfaces of one instance.
 const INSTANCE_BYTES: usize = 4_096;
 
-/// The card fields that [`inject_endpoints`] reads and replaces.
 pub const ADDRESS_MEMBERS: [&str; 5] =
     ["url", "preferredTransport", "protocolVersion", "supportedInterfaces", "additionalInterfaces"];
 

@@ -26,7 +26,6 @@ const DESCRIPTION_CHARS_MAX: usize = 2_048;
 pub struct Bundle {
     pub name: String,
     pub description: String,
-    /// All files by path, including the main file.
     pub files: BTreeMap<String, EncodedFile>,
 }
 
@@ -65,7 +64,6 @@ impl EncodedFile {
         Ok(File { bytes, executable: self.executable })
     }
 
-    /// The file as an item of a card's `resource` member.
     pub fn to_resource(&self, path: &str) -> Value {
         let (directory, name) = layout::split_path(path);
         let mut metadata = Map::new();
@@ -130,7 +128,6 @@ fn decode_text(path: &str, bytes: &[u8]) -> Result<String> {
     Ok(text.into_owned())
 }
 
-/// Parses the main file, which `files` must contain.
 pub fn read_manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
     let bytes = files.get(T::MAIN_FILE).map_or(&[][..], |file| &file.bytes);
     if bytes.len() > MAIN_BYTES_MAX {

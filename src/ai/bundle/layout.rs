@@ -5,7 +5,6 @@ pub use nacre_shards::config::layout::{data_id, version_group};
 use crate::store::Key;
 use nacre_shards::config::layout;
 
-/// The config that refers to the online versions of a resource.
 pub fn index_key(kind: &str, name: &str) -> Key {
     let (group, data_id) = layout::index_key(kind, name);
     Key { group, data_id }

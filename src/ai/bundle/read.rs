@@ -87,7 +87,6 @@ pub async fn zip<T: BundleType>(
     Ok(response.header("content-disposition", &attachment(&format!("{}.zip", record.name))))
 }
 
-/// A version as a card, with or without the contents of its resources.
 pub async fn card<T: BundleType>(
     cx: &Context,
     record: &Record,
@@ -116,7 +115,6 @@ pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
     zip::<T>(cx, &record, select_version(&record, cx.param("version"))?).await
 }
 
-/// The resource with its versions, newest first.
 pub async fn describe<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     let describe = |version: &Version| -> Result<Value> {

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct SplitArchive {
     /// The files of each bundle, keyed by its directory. A key is empty or ends with `/`.
     pub bundles: BTreeMap<String, Files>,
-    /// The paths of the files outside all bundles.
     pub other_paths: Vec<String>,
 }
 

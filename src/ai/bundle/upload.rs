@@ -60,7 +60,6 @@ fn target_version(record: &Record, requested: &[String]) -> String {
     available.or_else(|| draft.cloned()).unwrap_or_else(|| record.next_version())
 }
 
-/// Whether an upload may overwrite an existing draft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Overwrite {
     Never,
@@ -136,7 +135,6 @@ impl From<Error> for EntryError {
     }
 }
 
-/// The directories of a batch, each with its bundle.
 type Entries = Vec<(String, std::result::Result<Package, EntryError>)>;
 
 async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {

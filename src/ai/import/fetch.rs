@@ -133,7 +133,6 @@ impl Drop for Permit {
     }
 }
 
-/// The blocking client of one import.
 pub struct Client {
     pub server: Endpoint,
     trust: Option<Trust>,
@@ -191,7 +190,6 @@ pub fn parse(json: &[u8], what: &str) -> Result<Value, FetchError> {
     parsed.map_err(|_| FetchError::Protocol(format!("{what} is not JSON")))
 }
 
-/// A response body that counts against its import's size limit.
 struct LimitedBody<R> {
     body: R,
     bytes_left: Rc<Cell<usize>>,

@@ -54,7 +54,6 @@ pub async fn search(cx: &Context) -> Result<Response> {
     Ok(Response::data(without_nulls(data)))
 }
 
-/// What an import would do with one selected server.
 enum ImportAction {
     Add(Specification),
     Replace(Specification),

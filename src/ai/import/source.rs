@@ -70,7 +70,6 @@ pub fn status(entry: &Value) -> &Value {
     entry["_meta"][OFFICIAL_META_KEY].get("status").unwrap_or(&server(entry)["status"])
 }
 
-/// The `server.json` of an entry, with its status.
 fn into_server(mut entry: Value) -> Value {
     let status = status(&entry).clone();
     let mut server = entry.get_mut("server").map(Value::take).unwrap_or(entry);

@@ -39,7 +39,6 @@ pub fn list(
 
 struct Session<'a> {
     client: &'a Client,
-    /// The URL to which messages are posted.
     url: String,
     headers: Vec<(&'static str, String)>,
     /// With SSE, the stream on which all responses arrive.
@@ -118,7 +117,6 @@ impl Session<'_> {
         Ok(request.send(message.to_string())?)
     }
 
-    /// Sends a JSON-RPC request and returns its result.
     fn call(&mut self, method: &str, params: &Value) -> Result<Value, FetchError> {
         self.last_id += 1;
         let id = self.last_id;
@@ -156,7 +154,6 @@ impl EventStream {
         Self(BufReader::new(Box::new(source)))
     }
 
-    /// The data of the next event of this type.
     fn next(&mut self, expected: &str) -> Result<String, FetchError> {
         let (mut kind, mut data) = (String::new(), String::new());
         for line in (&mut self.0).lines() {

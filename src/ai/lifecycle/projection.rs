@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 /// How many configs are written or removed concurrently, so that they share a log sync.
 const BATCH_CONFIGS: usize = 32;
 
-/// A config with the MD5 of its content.
 type HashedFile = (ConfigFile, String);
 
 fn hash_files(files: Vec<ConfigFile>) -> Vec<HashedFile> {
@@ -41,7 +40,6 @@ pub(super) struct ReconcilePass<'a> {
     pub failures: Vec<(String, Error)>,
     /// The failed versions that lack a config, and that the index therefore must not list.
     incomplete: Vec<String>,
-    /// The work that is left for a later write.
     pub remaining: PendingWork,
     has_written: bool,
 }

@@ -124,7 +124,6 @@ async fn set_description<T: ResourceType>(cx: &Context) -> Result<Response> {
     update_field::<T>(cx, |record| description.clone_into(&mut record.description)).await
 }
 
-/// Parses a JSON array of strings, or a comma-separated list.
 pub fn parse_tags(text: &str) -> Result<Vec<String>> {
     if text.matches(',').count() >= TAGS_MAX {
         crate::metrics::limit_reached("tags");

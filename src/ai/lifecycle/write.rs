@@ -117,7 +117,6 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok((record, version))
     }
 
-    /// Applies the edit of a save to a copy of the record.
     fn apply_edit(
         &self,
         old: &Record,
@@ -192,7 +191,6 @@ impl<T: ResourceType> Resources<'_, T> {
         self.load(name)
     }
 
-    /// Updates the timestamps and authors of the record and its changed versions.
     fn update_timestamps(&self, old: &Record, new: &mut Record) {
         let now_ms = self.cx.now_ms();
         new.update_time = now_ms;

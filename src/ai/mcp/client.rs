@@ -92,7 +92,6 @@ async fn release_http(cx: &Context) -> Result<Response> {
     Ok(Response::data(id(&release(cx).await?)))
 }
 
-/// Parses the server and the address from an endpoint request.
 pub(super) async fn endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
     let name = cx.required("mcpName")?;
     let host = document::parse_host("address", &cx.param("address").into())?;

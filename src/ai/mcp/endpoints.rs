@@ -65,7 +65,6 @@ pub(super) fn attach(
     content.front_endpoints().iter().try_for_each(|it| FrontendSource::new(namespace, it).map(drop))
 }
 
-/// The source of a frontend endpoint's addresses.
 enum FrontendSource {
     Service(Service),
     Address(String, u16),
@@ -166,7 +165,6 @@ pub(super) fn fixed_service(
     })
 }
 
-/// Reconstructs the endpoint specification from a version's content.
 pub(super) fn specification(content: &Content) -> Value {
     match (&content.address, content.service_ref()) {
         (_, Value::Null) => Value::Null,

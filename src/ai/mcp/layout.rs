@@ -73,7 +73,6 @@ fn read_object(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value
     Ok(store.json(namespace, key)?.filter(Value::is_object))
 }
 
-/// The name in the versions file with this ID.
 pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Result<Option<String>> {
     let key = versions_key(id);
     let Some(tags) = store.tags(namespace, &key) else { return Ok(None) };
@@ -84,7 +83,6 @@ pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Result<Option<Str
     })
 }
 
-/// Whether any config is named after this ID.
 pub fn is_id_in_use(store: &Store, namespace: &str, id: &str) -> bool {
     let has_id = |group| !store.list_prefix(namespace, group, id).is_empty();
     has_id(VERSIONS_GROUP) || has_id(SERVER_GROUP)
@@ -109,7 +107,6 @@ fn scan_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
     Ok(cache::put(ids_cache_key(namespace), Entry::from_tree(ids.into())))
 }
 
-/// The names of all servers that have a versions file.
 pub fn names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
     let ids = scan_ids(store, namespace)?;
     Ok(ids.tree.as_object().into_iter().flat_map(Map::keys).cloned().collect())
@@ -147,7 +144,6 @@ pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>
     Ok(Some(summary))
 }
 
-/// The record that a versions file describes.
 pub fn read_record(
     store: &Store,
     namespace: &str,

@@ -4,14 +4,12 @@
 use crate::document::{self, items_mut};
 use serde_json::Value;
 
-/// Sets each of the space-separated `names` that the object lacks to null.
 fn add_nulls(object: &mut Value, names: &str) {
     if let Value::Object(members) = object {
         names.split(' ').for_each(|name| _ = members.entry(name).or_insert(Value::Null));
     }
 }
 
-/// Completes a `McpServerBasicInfo`.
 pub fn add_to_server(server: &mut Value) {
     add_nulls(server, "protocol frontProtocol description repository packages icons websiteUrl");
     add_nulls(server, "remoteServerConfig localServerConfig status capabilities");
@@ -34,7 +32,6 @@ pub fn add_to_detail(server: &mut Value) {
     }
 }
 
-/// Completes a `McpToolSpecification`.
 pub fn add_to_tools(tools: &mut Value) {
     items_mut(tools, "tools")
         .iter_mut()

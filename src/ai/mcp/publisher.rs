@@ -61,7 +61,6 @@ fn index_entry(server: &str, service: &Service, endpoint: &Instance) -> Instance
     entry
 }
 
-/// The server, service and endpoint of an index entry.
 fn parse_index_entry(entry: &Instance) -> Option<(String, Service, Instance)> {
     let [server, namespace, group, name]: [String; 4] =
         serde_json::from_str(entry.metadata.get("target")?).ok()?;
@@ -69,7 +68,6 @@ fn parse_index_entry(entry: &Instance) -> Option<(String, Service, Instance)> {
     Some((server, Service::new(namespace, group, name), endpoint))
 }
 
-/// The service that lists the leases on an endpoint.
 fn lease_service(service: &Service, endpoint: &Instance) -> Service {
     let key = json!([service.namespace, service.group, service.name, endpoint.ip, endpoint.port]);
     let group = format!("{LEASE_GROUP_PREFIX}{}", service.namespace);
@@ -145,7 +143,6 @@ async fn release(cx: &Context, index: &Service, entry: &Instance) -> Result<()> 
     }
 }
 
-/// A live lease of another client.
 async fn other_lease(
     cx: &Context,
     leases: &Service,

@@ -122,7 +122,6 @@ impl Content {
     }
 }
 
-/// A validated request to store one version.
 #[derive(Debug)]
 pub struct Specification {
     pub name: String,
@@ -135,7 +134,6 @@ pub struct Specification {
 }
 
 impl Specification {
-    /// Reads the four specifications of a form or gRPC request.
     pub async fn from_request(cx: &Context) -> Result<Self> {
         let server = SERVER.read(cx, "serverSpecification").await?;
         let mut server = server.ok_or_else(|| Error::missing("serverSpecification"))?;

@@ -12,7 +12,6 @@ async fn requested_record(cx: &Context) -> Result<Record> {
     Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
-/// Builds a document from a version's content, its MD5 and `members`.
 async fn document(
     cx: &Context,
     record: &Record,
@@ -63,7 +62,6 @@ fn version_summary(record: &Record, version: &Version) -> Value {
     })
 }
 
-/// Summaries of all versions, newest first.
 fn version_summaries(record: &Record) -> Vec<Value> {
     record.versions.iter().rev().map(|version| version_summary(record, version)).collect()
 }

@@ -114,7 +114,6 @@ pub async fn update_metadata(cx: &Context) -> Result<Response> {
     update(cx, |record| set_metadata(cx, record)).await
 }
 
-/// Binds `label` to a version, or removes it.
 async fn set_label(cx: &Context, version: Option<&str>) -> Result<Response> {
     let label = cx.required("label")?;
     if label == "latest" {

@@ -33,7 +33,6 @@ const RENAMED: [(&str, &str); 16] = [
     ("mime_type", "mimeType"),
 ];
 
-/// Renames members from draft schemas to their current names, and removes null members.
 pub fn rename_old_members(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(rename_old_members),
@@ -129,7 +128,6 @@ fn conform_inputs(object: &mut Value, list: &str) {
     items_mut(object, list).iter_mut().for_each(conform_input);
 }
 
-/// Converts the members of an input to the schema's types.
 fn conform_input(input: &mut Value) {
     const FORMATS: [&str; 4] = ["string", "number", "boolean", "filepath"];
     keep_if(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));

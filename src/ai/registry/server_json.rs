@@ -13,11 +13,9 @@ pub const OFFICIAL_META_KEY: &str = "io.modelcontextprotocol.registry/official";
 /// The status of a version that its publisher or a moderator has withdrawn.
 pub const DELETED: &str = "deleted";
 
-/// The members that both formats share.
 const COMMON_MEMBERS: &[&str] =
     &["$schema", "title", "description", "websiteUrl", "icons", "repository", "packages", "_meta"];
 
-/// Each transport's name in Nacos and in `server.json`.
 const TRANSPORTS: [(&str, &str); 2] = [("mcp-sse", "sse"), ("mcp-streamable", "streamable-http")];
 
 fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
@@ -29,7 +27,6 @@ pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
 
-/// A version with the registry's metadata.
 pub fn entry(
     record: &Record,
     version: &Version,

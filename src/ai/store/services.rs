@@ -133,7 +133,6 @@ impl Store {
         Ok(self.tables.services().get(&key))
     }
 
-    /// Whether a service is persistent and has this metadata key.
     fn is_fixed(&self, service: &Service, marker: &str) -> bool {
         let entry = self.replicated_entry(service).ok().flatten();
         entry.as_ref().and_then(|entry| entry.explicit.as_ref()).is_some_and(|explicit| {
@@ -142,7 +141,6 @@ impl Store {
         })
     }
 
-    /// Whether a service has a persistent instance at this address.
     pub fn has_address(&self, service: &Service, host: &str, port: u16) -> bool {
         let entry = self.replicated_entry(service).ok().flatten();
         entry.is_some_and(|entry| entry.instance(host, port.into()).is_some())
@@ -169,8 +167,9 @@ impl Store {
                 )))
             }
             Ok(CallResult::Service(detail)) => {
-                // Setting a cluster just after a removal leaves ephemeral settings, which reject
-                // registrations even if the owner core still lists the service as persistent.
+                // Check the replicated entry too: setting a cluster just after a removal leaves
+                // ephemeral settings, which reject registrations although the owner core reports a
+                // persistent service.
                 let entry = self.replicated_entry(service)?;
                 let explicit = entry.as_ref().and_then(|entry| entry.explicit.as_ref());
                 Ok(Some(detail.persistent && explicit.is_none_or(|it| !it.ephemeral)))
@@ -236,7 +235,6 @@ impl Store {
         self.commit(Call::Deregister { name: service.to_name(), address, ephemeral: false }).await
     }
 
-    /// Whether a service has this marker and no instances.
     pub fn is_unused(&self, service: &Service, marker: &str) -> bool {
         let entry = self.replicated_entry(service).ok().flatten();
         entry.is_some_and(|entry| entry.instances.is_empty()) && self.is_fixed(service, marker)
