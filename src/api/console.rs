@@ -20,14 +20,12 @@ const INDEX_PATHS: [&str; 2] = ["", "index.html"];
 /// Paths of Nacos' other consoles. They redirect to the index page, whose URLs are relative.
 const OTHER_CONSOLES: [&str; 2] = ["next", "legacy"];
 
-/// The request headers that affect the response.
 #[derive(Debug, Clone, Copy)]
 pub struct BrowserHeaders<'a> {
     pub accepts_gzip: bool,
     pub if_none_match: Option<&'a str>,
 }
 
-/// The page at `path` on a port with this `context_path`, if there is one.
 pub fn page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
     if path == "/" && !context_path.is_empty() {
         return Some(redirect(&format!("{}/", context_path.trim_start_matches('/'))));

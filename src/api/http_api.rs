@@ -112,16 +112,13 @@ const POLL_GRACE_SECONDS: u16 = 10;
 /// Delay of rejections that some clients would retry immediately.
 const REJECT_DELAY: Duration = Duration::from_millis(REJECTION_DELAY_MS as u64);
 
-/// What the metrics record about a request.
 struct RequestLabels {
-    /// The index of its route.
     number: usize,
     series: Option<Series>,
     method: Method,
     start_us: u64,
 }
 
-/// The response to a failed call.
 async fn reject(rejection: CallError, version: route::Version) -> Reply {
     if rejection.reason == ErrorKind::Busy {
         // As with gRPC, slow down clients that retry immediately.
@@ -134,7 +131,6 @@ async fn reject(rejection: CallError, version: route::Version) -> Reply {
 #[derive(Debug, Clone)]
 pub struct Api {
     info: Arc<NodeInfo>,
-    /// The tables that all cores read.
     tables: Arc<Tables>,
     routes: Rc<Routes>,
     shard_client: ShardClient,
@@ -145,9 +141,7 @@ pub struct Api {
     searches: config::Permits,
     exports: config::Permits,
     imports: config::Permits,
-    /// Whether this API serves the console port.
     is_console: bool,
-    /// Whether this API serves the AI registry port.
     is_registry: bool,
     /// The prefix of every path on this port.
     context_path: Rc<str>,
@@ -185,7 +179,6 @@ impl Api {
         }
     }
 
-    /// Makes config reads wait for this barrier.
     pub fn with_read_barrier(self, read_barrier: Option<ReadBarrier>) -> Self {
         Self { read_barrier, ..self }
     }
@@ -196,12 +189,10 @@ impl Api {
         Box::pin(async move { console_api::nodes::handle_query(&api, &query).await })
     }
 
-    /// Bytes of request bodies currently buffered.
     pub fn body_bytes(&self) -> usize {
         self.body_budget.used()
     }
 
-    /// The number of exports that are still being sent.
     pub fn active_exports(&self) -> usize {
         self.exports.in_use()
     }
@@ -263,7 +254,6 @@ impl Api {
         reply::deferred(async move { self.finish(pending.await, encodings.as_deref(), labels) })
     }
 
-    /// Adds the common headers to a response, compresses it and counts it.
     fn finish(&self, reply: Reply, encodings: Option<&str>, labels: RequestLabels) -> Reply {
         let (counters, epoch) = &self.metrics;
         let RequestLabels { number, series, method, start_us } = labels;
@@ -415,7 +405,6 @@ impl Api {
         reply
     }
 
-    /// Logs the request if the client is on the operator's list of monitored clients.
     fn log_if_watched(&self, input: &Input<'_>, reply: &Reply) {
         let watched = &self.info.limits.monitored;
         if watched.contains(|| Some(input.source)) {
@@ -519,7 +508,6 @@ impl Api {
         self.metrics.0.inc(Counter::LimitListed);
     }
 
-    /// Runs a read-only query on one core.
     async fn inspect(
         &self,
         core: Core,
@@ -626,7 +614,6 @@ fn unexpected_result(reply: &CallResult) -> CallError {
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
-/// The error for a core's reply whose type does not match the query.
 fn unexpected_reply() -> CallError {
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }

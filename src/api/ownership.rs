@@ -29,7 +29,7 @@ pub async fn commit<E>(
         return Ok(rejection);
     }
     if let IdentityChange::RemoveRole { role, user: "" } = change {
-        // The role's permissions outlive it, so its tokens would keep them.
+        // Revoke a deleted role's tokens, because its permissions are not deleted with it.
         let identities = tables.identities().load_full();
         for (name, _) in identities.api_tokens().iter().filter(|(_, token)| token.role == role) {
             put(Command::RevokeToken { name }.encode()).await?;

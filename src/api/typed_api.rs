@@ -88,7 +88,6 @@ enum Op {
 }
 
 impl Op {
-    /// Whether the response depends on the node's lists of services and instances.
     fn reads_lists(self) -> bool {
         match self {
             Op::Query | Op::List | Op::Subscribe => true,
@@ -333,7 +332,6 @@ impl TypedApi {
         if op.reads_lists() { Ok(self.readiness.check_lists()?) } else { Ok(()) }
     }
 
-    /// Whether authentication or external authorization is enabled.
     fn is_auth_enabled(&self) -> bool {
         self.authenticator.is_enabled_for(Scope::Clients)
             || self.authenticator.ext_authz().is_some()

@@ -15,14 +15,12 @@ const BUILD_INPUTS: [&str; 4] = ["index.html", "src", "tsconfig.json", "vite.con
 /// Vite's list of bundled packages. It is for the third-party notices, and is not served.
 const LICENSES: &str = "licenses.json";
 
-/// Contents by relative path.
 pub type Files = BTreeMap<String, Vec<u8>>;
 
 #[derive(Debug)]
 pub enum BuildError {
     /// Node.js, npm or the registry is not available.
     Unavailable(String),
-    /// The sources do not build.
     Vite(String),
     Io(io::Error),
 }
@@ -105,7 +103,6 @@ fn target_directory(out_dir: &Path) -> &Path {
     }
 }
 
-/// Runs `step` unless it last succeeded with the same inputs.
 fn run_if_changed(
     stamp: &Path,
     inputs: &Files,
@@ -148,7 +145,6 @@ fn run(command: &mut Command) -> Result<String, String> {
     Err(format!("`{program} {subcommand}` failed ({})\n{stdout}{stderr}", output.status))
 }
 
-/// Reads files, and directories recursively.
 fn read(root: &Path, names: &[&str]) -> io::Result<Files> {
     let mut files = Files::new();
     let mut pending: Vec<_> = names.iter().map(|name| root.join(name)).collect();

@@ -27,13 +27,11 @@ const PRODUCT_SERVICE: &str = "nacos.as.default";
 
 const DEFAULT_LIST: &str = "serverlist";
 
-/// The default port for addresses that specify none.
 const DEFAULT_PORT: u16 = 8_848;
 
 /// Maximum addresses that one request may add or remove. Each is a separate disk write.
 const ADDRESSES_MAX: usize = 256;
 
-/// The servers in a list are not health-checked.
 const NO_HEALTH_CHECK: &str = r#"{"type":"NONE"}"#;
 
 /// Nacos' default health check port. Unused, because health checks are off.
@@ -53,7 +51,6 @@ impl<'a> ListKey<'a> {
         }
     }
 
-    /// The service that stores the list.
     fn service(self) -> Name {
         let service = match self.product {
             DEFAULT_PRODUCT => PRODUCT_SERVICE.to_owned(),

@@ -6,7 +6,6 @@ use super::{Api, CallError, REJECT_DELAY, Reply, response, unsupported};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_transport::http1::{StatusCode, header, pause, reply};
 
-/// The module of a route, if the mode disables it.
 pub fn disabled_module(mode: FunctionMode, route: &Route) -> Option<Module> {
     route.operation.module.filter(|module| !mode.serves(*module))
 }

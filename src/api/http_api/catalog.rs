@@ -22,7 +22,6 @@ use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cmp::Ordering;
 
-/// Maximum services or instances of one page.
 const PAGE_SIZE_MAX: i64 = 500;
 
 /// Handles `/catalog/services` and v3's service list.
@@ -35,7 +34,6 @@ pub(super) async fn readable_services(api: &Api, input: &Input<'_>) -> Outcome {
     list_services(api, input, true).await
 }
 
-/// The number of matching services, and the requested page of them.
 async fn find_services(
     api: &Api,
     input: &Input<'_>,

@@ -168,7 +168,6 @@ fn check_compat_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError>
     }
 }
 
-/// The three parts of a config's name, as sent.
 #[derive(Debug, Clone, Copy)]
 struct NameParams<'a> {
     data_id: &'a str,
@@ -237,7 +236,6 @@ fn missing_parameter(input: &Input<'_>, name: &str) -> HandlerError {
     HandlerError::Response(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
 }
 
-/// The author information for one write of a bulk request.
 fn bulk_author(input: &Input<'_>) -> WriteSource {
     WriteSource { purpose: Purpose::HttpBulk, ..author(input) }
 }
@@ -251,12 +249,10 @@ fn author(input: &Input<'_>) -> WriteSource {
     }
 }
 
-/// The response `true`, in the envelope of the API version.
 fn true_response(version: Version) -> Reply {
     response::versioned_json(version, bytes::Bytes::from_static(b"true"))
 }
 
-/// The result of a replicated command.
 pub(super) fn commit_result(reply: CallResult) -> Result<(), CallError> {
     match reply {
         CallResult::Proposed(Ok(durable::CommandReply::Done { .. })) => Ok(()),

@@ -50,7 +50,6 @@ pub(super) async fn service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
         .await
 }
 
-/// The subscribers on this node.
 pub(super) async fn local_service_delivery(api: &Api, key: ServiceKey) -> Outcome {
     let owner = api.core_query.map().owner(&key).0;
     let query = Inspection::Service { service: key.clone() };

@@ -44,14 +44,12 @@ impl Part {
 #[derive(Default)]
 pub(super) struct Document {
     parts: VecDeque<Part>,
-    /// The estimated memory of the parts.
     held_bytes: usize,
     /// True if array elements may exceed a chunk, and so are also encoded incrementally.
     has_large_items: bool,
 }
 
 impl Document {
-    /// Appends pre-encoded JSON text.
     pub fn text(mut self, text: impl Into<Bytes>) -> Self {
         let text = text.into();
         self.held_bytes += text.len();
@@ -92,12 +90,10 @@ impl Document {
         self
     }
 
-    /// Wraps the document in a successful `Result`.
     pub fn in_envelope(self) -> Self {
         self.prepend(r#"{"code":0,"message":"success","data":"#).text("}")
     }
 
-    /// Prepends pre-encoded JSON text.
     pub fn prepend(mut self, text: &'static str) -> Self {
         self.parts.push_front(Part::Text(text.into()));
         self

@@ -184,7 +184,6 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(success_reply(input, "update user ok!"))
 }
 
-/// Rejects users whose password is managed externally.
 fn require_local_user(api: &Api, name: &str) -> Result<(), CallError> {
     let provider = match api.authenticator.is_external(name) {
         false => return Ok(()),
@@ -361,7 +360,6 @@ fn names_reply<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> R
     response::versioned_json(input.version, json!(names).to_string().into())
 }
 
-/// Wraps a success message in the envelope of the API version.
 fn success_reply(input: &Input<'_>, text: &str) -> Reply {
     response::in_envelope(input.version, &text.into())
 }

@@ -23,7 +23,6 @@ use std::rc::Rc;
 #[derive(Debug)]
 pub struct Input<'a> {
     pub form: Form<'a>,
-    /// Files of a multipart body.
     pub files: Vec<Part>,
     /// The raw body, without a byte-order mark.
     pub body: &'a [u8],
@@ -41,7 +40,6 @@ pub struct Input<'a> {
     pub accept: Option<&'a str>,
     pub method: Method,
     pub headers: &'a HeaderMap,
-    /// Whether a header indicates that a proxy has forwarded the request.
     pub forwarded: bool,
     /// The authenticated user, if the route requires one.
     pub claims: Option<Rc<Claims>>,
@@ -88,7 +86,6 @@ impl Input<'_> {
         self.source.is_loopback() && !self.forwarded
     }
 
-    /// A parameter that is present and not blank.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
     }
@@ -102,7 +99,6 @@ impl Input<'_> {
         self.get(name).unwrap_or_default().to_owned()
     }
 
-    /// A header that is present and not blank.
     pub fn header(&self, name: &str) -> Result<Option<&str>, CallError> {
         let Some(value) = self.headers.get(name) else { return Ok(None) };
         let text = value.to_str();

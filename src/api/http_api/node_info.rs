@@ -51,7 +51,6 @@ pub struct NodeInfo {
     pub hosts: Option<Vec<String>>,
     /// The cached scan for services that need attention.
     pub problems: ProblemCache,
-    /// The push counters at the last reset.
     pub push_base: ops::PushBaseline,
     pub config: ConfigSettings,
     pub plugins: Arc<Plugins>,

@@ -79,7 +79,7 @@ pub enum Target {
     /// The service in `dom`.
     Domain,
     Config,
-    /// As `Config`, or as `ImportedConfigs` with `import=true`.
+    /// Like `Config`, or like `ImportedConfigs` if the request has `import=true`.
     ConfigOrImport,
     ImportedConfigs,
     ClonedConfigs,
@@ -148,7 +148,6 @@ pub struct Operation {
     /// Set only for client requests: a latency histogram per route would take megabytes per core.
     pub histogram: Option<HttpRequest>,
     pub body_bytes_max: usize,
-    /// Whether the request body contains config content.
     pub has_content: bool,
     /// Whether another thread parses the parameters, which may then have any number of elements.
     pub parses_off_core: bool,
@@ -349,7 +348,6 @@ macro_rules! config {
     ($($handler:tt)+) => { handler!($($handler)+).config() };
 }
 
-/// The imports for a table of operations.
 pub(super) mod prelude {
     pub(in crate::http_api) use super::{
         Effect, Format, Operation, Target, config, handler, naming,

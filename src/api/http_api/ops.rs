@@ -266,7 +266,6 @@ fn is_local_peer(input: &Input<'_>, peer: &str) -> bool {
     peer == format!("{}:{raft_port}", input.local.ip())
 }
 
-/// The counters' values at the last reset.
 #[derive(Debug, Default)]
 pub struct PushBaseline {
     total: AtomicU64,

@@ -21,7 +21,6 @@ pub enum Verb {
     Put,
     Delete,
     Patch,
-    /// Any of the methods above.
     Any,
 }
 
@@ -38,7 +37,6 @@ impl Verb {
         })
     }
 
-    /// The method's text for the `Allow` header.
     pub fn allowed(self) -> &'static str {
         match self {
             Verb::Get => "GET, HEAD",
@@ -133,7 +131,6 @@ impl Route {
         self.path == PRODUCT_LIST
     }
 
-    /// The full path for a given context path.
     pub fn path_with(&self, context_path: &str) -> String {
         let before = if self.is_at_root() { "" } else { context_path };
         format!("{before}{}", self.path)
@@ -183,7 +180,6 @@ impl Route {
 /// Prefix of a segment that matches the rest of the path.
 pub const WILDCARD: &str = "{*";
 
-/// The parameter name of a segment in braces.
 fn param_name(part: &'static str) -> Option<&'static str> {
     part.strip_prefix('{')?.strip_suffix('}')
 }
@@ -216,7 +212,6 @@ pub enum RouteMatch {
     NotFound,
 }
 
-/// An index of the routes by path.
 #[derive(Debug)]
 pub struct Routes {
     rows: &'static [Route],
@@ -232,7 +227,6 @@ impl Routes {
         Self::filtered(rows, context_path, |_| true)
     }
 
-    /// The routes of the console's own port.
     pub fn for_console(rows: &'static [Route], context_path: &str) -> Self {
         Self::filtered(rows, context_path, Route::is_console_route)
     }
@@ -281,7 +275,6 @@ impl Routes {
     }
 }
 
-/// The value of the `Allow` header for a path.
 pub fn allow_header(rows: &[Route], at: &[usize]) -> String {
     let mut allowed: Vec<&str> = at.iter().map(|at| rows[*at].verb.allowed()).collect();
     allowed.dedup();

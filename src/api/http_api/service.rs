@@ -56,7 +56,6 @@ pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, json.into()))
 }
 
-/// The JSON of the service that the request names.
 pub(super) async fn fetch(
     api: &Api,
     input: &Input<'_>,
@@ -103,7 +102,6 @@ fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) ->
     Some(Checker::Mysql { user, password, command }.json())
 }
 
-/// The private resources that must be omitted from the caller's lists of the namespace.
 pub(super) fn hidden_items(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
     let user = &input.claims.as_ref()?.user;
     api.tables.identities().load().hidden_items(user, &input.text("namespaceId"))
@@ -193,7 +191,6 @@ pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::done(input.version))
 }
 
-/// The available health checkers with their default values.
 pub(super) fn checkers(input: &Input<'_>) -> Reply {
     const CHECKERS: &str = concat!(
         r#"{"TCP":{"type":"TCP"},"HTTP":{"type":"HTTP","path":"","headers":"","#,

@@ -44,7 +44,6 @@ fn put(out: &mut Vec<u8>, key: &str, value: &str) {
     json::write_string(out, value);
 }
 
-/// Writes the three JSON fields of a service's settings.
 fn write_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
     let settings = service.settings.as_ref();
     out.extend_from_slice(b",\"protectThreshold\":");
@@ -63,7 +62,6 @@ fn widen_decimal(value: f32) -> f64 {
     value.to_string().parse().unwrap_or(0.0)
 }
 
-/// Writes a cluster's checker and metadata, both JSON.
 fn write_checker(out: &mut Vec<u8>, cluster: &Cluster) {
     out.extend_from_slice(b",\"healthChecker\":");
     out.extend_from_slice(cluster.checker.as_bytes());

@@ -43,7 +43,6 @@ pub enum TargetScope {
     Service,
 }
 
-/// The target list, of all instances or of those that the path selects.
 pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Outcome {
     // An empty list before the log is replayed would remove all of Prometheus' targets.
     if api.info.readiness.get() != State::Up {

@@ -11,7 +11,6 @@ const GUARANTEED_PERCENT: u64 = 6;
 /// It is below the threshold that stops state growth, so stalled readers do not block registration.
 const OPPORTUNISTIC_PERCENT: u64 = 60;
 
-/// Bytes of the node's large responses that are not sent yet.
 static UNSENT_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// Counts a response as unsent until it is dropped.

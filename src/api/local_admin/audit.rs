@@ -42,7 +42,6 @@ pub(super) fn start_record(request: &Request, peer: Peer) -> Option<Rc<AuditRequ
     Some(audited)
 }
 
-/// Adds the description of a membership change to the current request's audit record.
 pub(super) fn describe(change: &MemberChange) {
     let (operation, address, replaces) = match change {
         MemberChange::Add { address, replaces } => ("member.add", address, replaces.as_ref()),

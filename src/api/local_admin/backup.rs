@@ -44,7 +44,6 @@ pub const LENGTH_BYTES: usize = 4;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     pub format: u32,
-    /// The version of nacre that wrote the backup.
     pub version: String,
     pub made_ms: u64,
     /// The node and cluster that the backup was taken from.
@@ -53,7 +52,6 @@ pub struct Manifest {
     /// The term and index of the last log entry in the backup.
     pub term: u64,
     pub index: u64,
-    /// The table summaries, by table number.
     pub families: BTreeMap<u8, TableSummary>,
     pub pieces: u64,
     pub bytes: u64,
@@ -195,7 +193,6 @@ pub async fn write(
     Ok(json!({ "pieces": chunk_count }))
 }
 
-/// Writes a backup directory from the node's response.
 #[derive(Debug)]
 pub struct BackupWriter {
     target: PathBuf,

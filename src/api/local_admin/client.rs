@@ -35,7 +35,6 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     }
 }
 
-/// Sends a request and passes the parts of the response to the sink.
 pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> CommandResult {
     let io_error = |error: io::Error| {
         let reason = match error.kind() {

@@ -7,7 +7,6 @@ use std::fmt::Display;
 /// Formats a time, given in Unix ms, as UTC.
 pub use nacre_transport::http1::date::plain_date as time;
 
-/// Escapes the control characters in a client's text.
 pub fn escape(text: &str) -> String {
     nacre_runtime::escape::line(text).into_owned()
 }
@@ -23,7 +22,6 @@ pub fn plain(value: &Value) -> String {
     }
 }
 
-/// Formats a count with its noun, in the singular or the plural.
 pub fn count(number: impl Display, noun: &str) -> String {
     match (number.to_string(), noun.strip_suffix('y')) {
         (one, _) if one == "1" => format!("1 {noun}"),

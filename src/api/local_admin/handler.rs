@@ -44,7 +44,6 @@ pub struct AdminContext {
     pub readiness: Readiness,
     pub members: Members,
     pub metrics: Arc<Metrics>,
-    /// The metrics of the Raft core.
     pub core_metrics: metrics::Core,
     pub node: Arc<Node>,
     pub shard_client: ShardClient,

@@ -17,7 +17,6 @@ pub fn limit(name: &str) -> &str {
     }
 }
 
-/// The display name of a table's records.
 pub fn table(name: &str) -> &str {
     match name {
         "gray" => "gray release",

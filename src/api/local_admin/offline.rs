@@ -88,7 +88,6 @@ fn open_error(error: io::Error) -> CommandError {
     CommandError::cannot_run(format!("failed to open the store: {error}"))
 }
 
-/// Opens the store, runs `work`, and closes the store properly.
 fn with_store(
     data: &Path,
     store: Arc<dyn Files>,

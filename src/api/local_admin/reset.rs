@@ -73,7 +73,6 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     ))
 }
 
-/// The encryption of a new store.
 pub(super) enum Encryption {
     Off,
     On(Kms),

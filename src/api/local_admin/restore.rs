@@ -27,7 +27,6 @@ pub const CLOCK_FILE: &str = "clock";
 /// `lost+found`, leftovers of an earlier attempt, and the clock file of the node's previous data.
 const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, STAGING_DIR, CLOCK_FILE];
 
-/// The temporary name of the store while it is being restored.
 pub(super) const STAGING_DIR: &str = "raft.new";
 
 /// Whether a restore into this data directory was interrupted. A node started there would be empty.
@@ -191,7 +190,6 @@ pub(super) fn create_draft(
     let write_error =
         |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
     let draft = data.join(STAGING_DIR);
-    // Remove the incomplete store of an earlier restore.
     match fs::remove_dir_all(&draft) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
         _ => {}

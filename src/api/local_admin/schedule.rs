@@ -30,7 +30,6 @@ const DURATION_MAX: Duration = Duration::from_secs(600);
 
 const READINESS_POLL: Duration = Duration::from_millis(200);
 
-/// The `nacre.backup.*` settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupSettings {
     pub directory: PathBuf,

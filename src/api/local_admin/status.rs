@@ -344,7 +344,6 @@ fn store_line(store: &Value) -> String {
     )
 }
 
-/// The members of the cluster as text.
 pub fn members(status: &Value) -> String {
     let lines = member_lines(status);
     let alerts = alert_lines(status);

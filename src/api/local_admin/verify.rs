@@ -45,7 +45,6 @@ pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8)
     Ok((text, manifest.exit_code()))
 }
 
-/// The output and the exit code if the files cannot be read.
 pub(super) fn unreadable_report(dir: &Path, error: &io::Error) -> (String, u8) {
     let hint = match error.kind() {
         io::ErrorKind::NotFound => "; check that --data names the data directory of a node",

@@ -98,7 +98,6 @@ impl fmt::Debug for Hash {
     }
 }
 
-/// The service or config whose notifications to show.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TraceTarget {
@@ -176,7 +175,6 @@ impl Sink for Vec<Value> {
     }
 }
 
-/// Writes response parts directly to the sink, without a socket.
 pub struct DirectWriter<'a>(pub &'a mut dyn Sink);
 
 impl ResponseWriter for DirectWriter<'_> {

@@ -65,7 +65,6 @@ impl Caller<'_> {
         Ok(WriteSource { client_ip, user: user.into(), purpose: Purpose::TypedApi })
     }
 
-    /// Waits until this node's configs are current, if reads are linearizable.
     pub(super) async fn wait_for_read_barrier(&self) -> Outcome<()> {
         match &self.api.read_barrier {
             Some(barrier) if barrier.is_active() => {
@@ -201,7 +200,6 @@ pub(super) fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem 
     BatchItem { action, base_md5: write.base_md5, request }
 }
 
-/// The approximate size of a response with this content.
 fn content_bytes(lookup: &ReadResult) -> usize {
     lookup.variant().map_or(0, |variant| variant.escaped.len())
 }

@@ -31,7 +31,6 @@ pub struct Feed {
     key: ServiceKey,
     /// `None` until the owner core has replied. An error is final.
     latest: RefCell<Option<Result<Arc<View>, CallError>>>,
-    /// The wakers of streams that wait for a newer revision.
     wakers: RefCell<Slab<Waker>>,
     /// The task that watches the service. Dropping it cancels the watch.
     task: RefCell<Option<Task<()>>>,
@@ -81,7 +80,6 @@ impl Feed {
         &self.key
     }
 
-    /// Waits for a view of the service with a revision higher than `after`.
     pub fn next_view(&self, after: u64) -> NextView<'_> {
         NextView { feed: self, after, waker_key: None }
     }

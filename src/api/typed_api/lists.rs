@@ -73,7 +73,6 @@ mod tests {
     use nacre_shards::naming::view::Frame;
     use nacre_shards::time::Now;
 
-    /// The state of a service with one instance.
     fn view(service: &str, revision: u64, ip: &str) -> View {
         let service = ServiceKey::new("public", "g", service).unwrap();
         let instance = nacre_proto::naming::Instance {

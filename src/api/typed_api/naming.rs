@@ -33,7 +33,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The same default as for HTTP clients.
+/// The default lease, which is the same as for HTTP clients.
 const LEASE_MS_DEFAULT: u32 = 30_000;
 const LEASE_RANGE_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
@@ -141,7 +141,6 @@ fn unexpected_reply(reply: &CallResult) -> RpcError {
     RpcError::new(Status::Internal, "internal error: unexpected response type")
 }
 
-/// How the shard's reply is encoded as a message.
 pub enum ReplyEncoder {
     Registered { lease_ms: u32 },
     Listed,

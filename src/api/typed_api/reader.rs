@@ -118,7 +118,6 @@ impl StreamAccess {
         Ok(std::mem::replace(&mut self.epoch, epoch) != epoch && self.is_restricted())
     }
 
-    /// Whether a service belongs to another user's private MCP server.
     pub fn is_hidden(&self, service: &ServiceKey) -> bool {
         let identities = self.authenticator.identities().load();
         self.is_restricted() && private::is_hidden(&identities, self.user.as_ref(), service)

@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-/// The application name of clients that do not send one.
 pub const NO_APP: &str = "unknown";
 
 /// Pause between steps of a table scan, so that the core can serve its clients.

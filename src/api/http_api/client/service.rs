@@ -21,7 +21,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The filter of `publishers` and `subscriber_clients`.
 struct AddressFilter<'a> {
     ip: Option<&'a str>,
     port: Option<i64>,

@@ -18,7 +18,6 @@ use nacre_shards::validate::read::check_ready;
 use nacre_transport::http1::date::iso_date;
 use serde_json::json;
 
-/// Maximum length of a name in UTF-16 units.
 const NAME_UNITS_MAX: usize = 128;
 
 /// Nacos' defaults, shown if neither a quota nor a setting exists.

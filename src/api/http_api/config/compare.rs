@@ -56,7 +56,6 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(response::result(result.to_string().as_bytes()))
 }
 
-/// A cursor over the config names of one namespace.
 struct NameCursor<'a> {
     scan: Scan<'a>,
     remaining: usize,

@@ -127,7 +127,6 @@ pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(render::gray_info(config, gray)?.into_reply(input.deadline)?)
 }
 
-/// Creates or replaces a named gray release.
 pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = publish_request(input)?;
     // Drop `tag` and `betaIps`, because only the gray rule may select the variant.

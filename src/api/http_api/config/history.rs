@@ -96,7 +96,6 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
 }
 
-/// Returns one history row with its content.
 pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let number = id_param(input, "nid")?;

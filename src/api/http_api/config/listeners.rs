@@ -113,7 +113,6 @@ pub async fn local_listeners(
     Ok(all)
 }
 
-/// Calls `visit` with the address or config, and the MD5, of each listener on this node.
 pub async fn visit_listeners(
     api: &Api,
     filter: &ListenerFilter,

@@ -21,7 +21,7 @@ const SEARCHES: Limit = Limit { per_tenant: 4, per_core: 16 };
 /// It holds its configs plus about 280 bytes each: 27 MiB for 100,000 configs.
 const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
 
-/// Each import holds up to 64 MiB until its last config is written.
+/// The import limit. Each import holds up to 64 MiB until its last config is written.
 const IMPORTS: Limit = Limit { per_tenant: 2, per_core: 4 };
 
 const SEARCHES_FULL: &str = "Too many concurrent searches, please try again later.";
@@ -44,7 +44,6 @@ pub struct Permit {
 }
 
 impl Permits {
-    /// Permits for requests that scan many configs or clients.
     pub fn for_searches(metrics: metrics::Core) -> Self {
         Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), metrics)
     }

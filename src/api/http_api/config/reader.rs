@@ -25,7 +25,6 @@ impl ReadAccess {
             && self.granted.as_ref().is_none_or(|granted| granted.may_read_in(namespace))
     }
 
-    /// Denies the request if nothing in the namespace is readable.
     pub fn require_namespace(
         &self,
         input: &Input<'_>,

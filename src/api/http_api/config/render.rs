@@ -166,7 +166,6 @@ pub fn merge_fields(mut target: Value, extra: Value) -> Value {
     target
 }
 
-/// The name and formal (non-gray) variant of a config, if it has one.
 pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
     Some((entry.key.name(), entry.formal.as_ref()?))
 }

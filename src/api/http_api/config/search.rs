@@ -360,7 +360,6 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     })
 }
 
-/// Parses a list of row ids and sorts it.
 fn parse_ids(text: &str) -> Result<Vec<u64>, CallError> {
     let number = |text: &str| {
         text.parse::<u64>().map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))

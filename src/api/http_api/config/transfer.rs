@@ -44,7 +44,6 @@ const TIMEOUT_SECONDS: u16 = 600;
 
 const CLONE_ITEMS_MAX: usize = 1_000;
 
-/// How an import or clone handles configs that already exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConflictPolicy {
     /// Stop at the first existing config.
@@ -112,7 +111,6 @@ pub async fn export_matching(
     Ok(reply)
 }
 
-/// Generates the next chunk of an archive, and returns it with the writer.
 async fn write_chunk(
     mut writer: ArchiveWriter<ExportItems>,
 ) -> Result<(Vec<u8>, ArchiveWriter<ExportItems>), CallError> {
@@ -123,7 +121,6 @@ async fn write_chunk(
     })
 }
 
-/// An archive that is generated while it is sent.
 struct ExportStream {
     /// Chunks that are generated but not yet sent.
     ready: VecDeque<Vec<u8>>,
@@ -162,7 +159,6 @@ impl ExportStream {
     }
 }
 
-/// The matching configs, converted into archive items.
 #[derive(Clone)]
 struct ExportItems {
     entries: Arc<[Arc<Entry>]>,
@@ -286,7 +282,6 @@ struct CloneItem {
     cas_md5: Option<String>,
 }
 
-/// How one config of an import or clone is published.
 #[derive(Default)]
 struct PublishOptions {
     /// The data key, if the content is ciphertext.
@@ -413,7 +408,6 @@ async fn namespace_exists(api: &Api, namespace: &str) -> Result<bool, CallError>
     }
 }
 
-/// Checks the user's permission for a config, if authentication is enabled.
 fn authorize(
     api: &Api,
     input: &Input<'_>,
@@ -589,7 +583,6 @@ fn failure_reply_with(
     reply::json(StatusCode::OK, json.to_string())
 }
 
-/// The error code and message in v1.
 fn v1_error(failure: TransferError) -> (i32, &'static str) {
     match failure {
         TransferError::NoNamespace => (100_001, "目标 namespace 不存在"),

@@ -104,7 +104,6 @@ fn is_visible(api: &Api, input: &Input<'_>, row: &Value) -> bool {
         || !tenant.is_empty() && granted.decide(Action::Read, &all_configs).is_ok()
 }
 
-/// Clients of this node, starting at a core and connection slot.
 pub async fn local_page(
     api: &Api,
     text: &str,

@@ -39,7 +39,6 @@ pub enum NodeQuery {
         from: (u16, u32),
         rows: usize,
     },
-    /// The details of one client.
     Client {
         id: String,
     },

@@ -38,7 +38,6 @@ pub fn leader(request: &Request<'_>) -> Reply {
     reply::json(StatusCode::OK, json!(address).to_string())
 }
 
-/// Whether a path belongs to Consul's API, supported or not.
 pub fn is_consul_path(path: &str) -> bool {
     let section = path.strip_prefix("/v1/").and_then(|rest| rest.split('/').next());
     SECTIONS.split(' ').any(|name| Some(name) == section)

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 /// Interval at which a blocking query compares the revision of its namespace.
 const POLL_INTERVAL_MS: u64 = 250;
 
-/// The bits of a revision that count the changes of services.
+/// The number of low bits of a revision that count service changes; the epoch is above them.
 const EPOCH_SHIFT: u32 = 40;
 
 /// Work units per instance and per byte of its metadata; see [`pace`].

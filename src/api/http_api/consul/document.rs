@@ -41,7 +41,6 @@ impl Rows {
         }
     }
 
-    /// Fails if the rows so far exceed the size limit or the memory budget.
     pub fn check_size(&mut self) -> Result<(), CallError> {
         if self.bytes > DOCUMENT_BYTES_MAX {
             return Err(CallError::busy("the response would exceed 64 MiB; narrow the query"));

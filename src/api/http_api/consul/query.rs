@@ -22,7 +22,6 @@ use std::sync::Arc;
 
 const FILTER_SERVICES_MAX: usize = 256;
 
-/// Maximum tags in one query.
 const TAGS_MAX: usize = 32;
 
 /// Interval at which a blocking query checks the node's state and the user's permissions.

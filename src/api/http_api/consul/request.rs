@@ -81,7 +81,6 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// A query parameter that is present and not empty.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.query.get(name).filter(|value| !value.is_empty())
     }

@@ -46,7 +46,6 @@ fn methods(verb: Verb) -> Vec<Method> {
     }
 }
 
-/// The group of a path, such as `/v3/admin/ns`.
 fn tag(path: &str) -> String {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let is_versioned = |part: &&&str| part.starts_with('v') && part.len() == 2;
@@ -97,7 +96,6 @@ fn operation(row: &Route, method: &Method) -> Value {
     operation
 }
 
-/// Derives a unique operation ID from the method and path.
 fn operation_id(path: &str, method: &Method) -> String {
     let mut id = method.as_str().to_ascii_lowercase();
     for part in path.split(['/', '.', '_', '-', '{', '}', '*']).filter(|part| !part.is_empty()) {
@@ -117,7 +115,6 @@ pub(super) fn scope_name(scope: Scope) -> &'static str {
     }
 }
 
-/// Name of the compatibility switch that turns a route off.
 pub(super) fn switch_name(label: Label) -> Option<&'static str> {
     match label {
         Label::Open => Some("client"),
