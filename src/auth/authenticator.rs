@@ -113,7 +113,6 @@ struct PendingWork {
     waker: Option<Waker>,
 }
 
-/// Result of identifying a request's sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Identification {
     User(Rc<Claims>),
@@ -123,7 +122,6 @@ pub enum Identification {
     NeedsKeyRefresh,
 }
 
-/// The reason that a gRPC request is denied or deferred.
 #[derive(Debug, PartialEq, Eq)]
 pub enum AuthorizeError {
     Denied(Denial),
@@ -527,7 +525,6 @@ impl Authenticator {
         Ok(subject)
     }
 
-    /// The local name of an LDAP user.
     fn ldap_user_name(&self, user: &str) -> Box<str> {
         self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.local_name(user).into())
     }
@@ -540,7 +537,6 @@ impl Authenticator {
         }
     }
 
-    /// Issues a token for these credentials.
     pub async fn login(
         &self,
         credentials: &Credentials<'_>,
@@ -574,7 +570,6 @@ impl Authenticator {
         self.begin_session(&claims.user, until_s)
     }
 
-    /// Issues a token for a user who has been authenticated.
     fn begin_session(&self, user: &Subject, until_s: u64) -> Result<Login, Denial> {
         let is_administrator = self.is_administrator(user);
         let now_s = self.now().unix_ms / 1_000;
@@ -658,7 +653,6 @@ impl Authenticator {
         self.0.policy.directory.is_some() && user.starts_with(PREFIX)
     }
 
-    /// Results of password checks, for the metrics.
     pub fn counts(&self) -> AuthCounters {
         let (baselines_full, shared) =
             (self.0.baselines_full.get(), self.0.checks.joined_count.get());
@@ -720,7 +714,6 @@ impl Authenticator {
         woken
     }
 
-    /// Whether [`Authenticator::wake_tasks`] has nothing to do.
     pub fn is_idle(&self) -> bool {
         self.0.state.borrow().client.is_idle()
     }

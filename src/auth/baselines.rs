@@ -29,7 +29,6 @@ const REVOKED: u32 = 0;
 const _: () =
     assert!(FORMAT.len() + (BASELINES_MAX * ENTRY_BYTES * 4).div_ceil(3) <= SWITCH_VALUE_BYTES_MAX);
 
-/// The policy for tokens without a credential claim.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum UnboundTokens {
     /// Accepted until their user's first password reset or deletion.

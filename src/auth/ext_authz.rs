@@ -55,12 +55,10 @@ impl ExtAuthzSettings {
     }
 }
 
-/// Per-core counters of authorization check results.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ExtAuthzCounters {
     pub allowed: u64,
     pub denied: u64,
-    /// Decisions served from the cache.
     pub cached: u64,
     /// Checks for which the service timed out or was unreachable.
     pub unavailable: u64,

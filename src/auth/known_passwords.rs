@@ -17,7 +17,6 @@ const GUESSES: [&str; 3] = ["nacos", "123456", "admin"];
 /// The hash of `nacos` in Nacos' schema. Comparing with it is cheap, so all users are checked.
 const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
 
-/// The users of a node who have a well-known password.
 #[derive(Debug, Default)]
 pub struct KnownPasswords(ArcSwap<Vec<Subject>>);
 

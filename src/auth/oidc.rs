@@ -55,7 +55,6 @@ pub struct OidcSettings {
     pub skew_s: u64,
     /// How long keys are used before they are fetched again, seconds.
     pub keys_ttl_s: u64,
-    /// Whether local users may log in as well.
     pub local_users: bool,
     /// `None` if the issuer uses plain HTTP.
     pub trust: Option<Trust>,

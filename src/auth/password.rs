@@ -37,7 +37,6 @@ pub enum PasswordError {
     Nul,
 }
 
-/// Rejects a new password that is blank or that bcrypt would truncate.
 pub fn check(password: &str) -> Result<(), PasswordError> {
     if password.trim().is_empty() {
         return Err(PasswordError::Blank);

@@ -34,7 +34,6 @@ pub struct Policy {
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     /// The token signing key from the settings. If none is set, the replicated key is used.
     pub keys: Arc<TokenKeys>,
-    /// The result of the check for well-known passwords.
     pub known_passwords: Arc<KnownPasswords>,
 }
 
@@ -57,7 +56,6 @@ impl Policy {
         self.clients || self.admin || self.console
     }
 
-    /// Whether local users may log in, besides those of an identity provider.
     pub fn has_local_users(&self) -> bool {
         self.oidc.as_ref().is_none_or(|oidc| oidc.settings.local_users)
     }

@@ -65,7 +65,6 @@ pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
     Ok(key)
 }
 
-/// Signs and verifies with one key.
 #[derive(Clone)]
 pub struct Signer(KeyedMac);
 
@@ -90,12 +89,10 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// The claims of a user whose password has just been verified.
     pub fn from_password(user: Subject) -> Self {
         Self { user, expires_s: u64::MAX }
     }
 
-    /// Verifies the text of an API token.
     pub fn from_api_token(text: &str, all: &Identities, now_s: u64) -> Result<Self, Denial> {
         let (name, token) = api_token::find(all.api_tokens(), text).ok_or(Denial::InvalidToken)?;
         let user = all.subject(&format!("{}{name}", api_token::USER_PREFIX));
@@ -103,7 +100,6 @@ impl Claims {
         if expires_s < now_s { Err(Denial::Expired) } else { Ok(Self { user, expires_s }) }
     }
 
-    /// Whether the user comes from an identity provider.
     pub fn is_oidc(&self) -> bool {
         self.user.name.starts_with(oidc::PREFIX)
     }

@@ -10,7 +10,6 @@ use std::rc::Rc;
 
 type Generation = HashMap<Box<str>, Rc<VerifiedToken>, SuffixHashState>;
 
-/// A verified token: its user, and that user's permissions.
 #[derive(Debug)]
 pub struct VerifiedToken {
     pub claims: Rc<Claims>,

@@ -148,7 +148,6 @@ pub fn run(
     });
 }
 
-/// Executes the queued jobs, and returns their number.
 #[cfg(test)]
 pub(crate) fn run_queued(inbox: &JobQueue, throttle: &Arc<Throttle>) -> usize {
     let recent = &mut RecentComparisons::default();
@@ -297,7 +296,6 @@ fn exchange(
     outcome
 }
 
-/// One core's connection to the workers.
 #[derive(Debug)]
 pub struct PasswordClient {
     jobs: JobSender,
@@ -308,7 +306,6 @@ pub struct PasswordClient {
 }
 
 impl PasswordClient {
-    /// `core_waker` wakes the core when a result has arrived.
     pub fn new(jobs: JobSender, core_waker: Arc<CoreWaker>) -> Self {
         let (sender, arrived) = sync_channel(UNFINISHED_MAX);
         let results = ResultSender { sender, finished: Arc::default(), core_waker };

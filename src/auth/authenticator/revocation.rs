@@ -67,7 +67,6 @@ impl Authenticator {
         }
     }
 
-    /// Completes when the identity table no longer has this epoch.
     pub fn identities_changed(&self, epoch: u64) -> IdentitiesChanged<'_> {
         IdentitiesChanged { authenticator: self, epoch, waker_key: None }
     }

@@ -18,7 +18,6 @@ type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
 #[derive(Default)]
 pub(super) struct PendingChecks {
     jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,
-    /// The number of checks that joined an existing job.
     pub joined_count: Cell<u64>,
 }
 

@@ -59,7 +59,6 @@ impl Address {
         Ok(Address::Tcp { host: endpoint.host, port, trust })
     }
 
-    /// The `:authority` of calls.
     pub fn authority(&self) -> String {
         match self {
             Address::Unix(_) => "localhost".to_owned(),

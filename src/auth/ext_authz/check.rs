@@ -38,7 +38,6 @@ pub struct AuthzCheck {
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
-    /// Further checks that must pass as well.
     pub(super) additional_checks: Vec<Self>,
 }
 
@@ -72,7 +71,6 @@ impl AuthzCheck {
         })
     }
 
-    /// A check for everything in a namespace.
     pub fn for_namespace(principal: &Rc<Principal>, action: Action, namespace: &str) -> Self {
         let (group, name) = (WILDCARD.into(), WILDCARD.into());
         Self {

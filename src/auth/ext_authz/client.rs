@@ -34,7 +34,6 @@ struct ClientState {
     stalled_for: Cell<Option<Duration>>,
     /// After a connection failure, checks fail immediately until this time.
     backoff_until: Cell<Option<Instant>>,
-    /// True once the current outage has been logged.
     is_failing: Cell<bool>,
 }
 

@@ -5,8 +5,8 @@ use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::key::PUBLIC;
 
-/// All sources count, also inactive ones: the caller may activate one after the check. A read of
-/// many names counts as a read of each source's whole namespace.
+/// The linked resources that a read may return. Includes inactive sources, which may be activated
+/// after the check. A read of many names covers each source's whole namespace.
 pub fn linked_resources<'a>(
     rules: &'a Rules,
     action: Action,

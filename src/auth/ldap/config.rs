@@ -14,7 +14,6 @@ const TLS_PORT: u16 = 636;
 pub struct LdapConfig {
     /// Replicas of the same directory; at least one.
     pub servers: Vec<Server>,
-    /// The servers that referrals may lead to.
     pub referral_servers: Vec<Server>,
     /// Whether connections to `ldap://` servers are upgraded with StartTLS.
     pub start_tls: bool,
@@ -35,7 +34,6 @@ pub struct LdapConfig {
 }
 
 impl LdapConfig {
-    /// The local name of a user who is called `name` in the directory.
     pub fn local_name(&self, name: &str) -> String {
         match self.case_sensitive {
             true => format!("{PREFIX}{name}"),

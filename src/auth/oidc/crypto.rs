@@ -17,7 +17,6 @@ pub fn install() {
     let _ = PROVIDER.install_default();
 }
 
-/// Signing is not supported.
 fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
     Err(ErrorKind::InvalidAlgorithm.into())
 }

@@ -2,7 +2,6 @@
 
 use nacre_runtime::panic::Panicked;
 
-/// Why the provider's discovery document, keys or UserInfo response cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderError {
     #[error("{url}: {reason}")]

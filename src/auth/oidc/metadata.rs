@@ -11,7 +11,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// The claims in a token's payload.
 pub type Payload = Map<String, Value>;
 
 /// The JWT header parameters that nacre uses. Unlike the library's header type, this one ignores

@@ -39,7 +39,6 @@ fn discovery_document() -> Value {
     })
 }
 
-/// A provider with one key.
 struct TestProvider {
     pair: EcdsaKeyPair,
     oidc: Oidc,
