@@ -54,7 +54,6 @@ Exit codes:
 Otherwise the command's exit code, or 128 plus the signal that ended the command or the wait.
 ";
 
-/// Runs the agent until it is stopped or its child exits.
 pub fn run(
     options: &Options,
     command: &Command,

@@ -10,10 +10,8 @@ use nacre_runtime::process::failure::FatalError;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-/// The report. `all` adds the defaults to the text; JSON always includes them.
-///
-/// # Errors
-/// The settings are invalid. With `as_json`, the errors are also printed to standard output.
+/// Builds the report. `all` adds the defaults to the text; JSON always includes them. Fails if the
+/// settings are invalid; with `as_json`, the errors are also printed to standard output.
 pub fn run(
     command: &Command,
     environment: Vec<(String, String)>,

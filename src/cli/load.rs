@@ -20,7 +20,6 @@ const DEFAULT_FILE: &str = "application.properties";
 /// Nacos' list of members, which is in the same directory as its properties file.
 const MEMBERS_FILE: &str = "cluster.conf";
 
-/// Reads and checks the settings of the command line, the environment and the file.
 pub fn settings(
     command: &Command,
     environment: Vec<(String, String)>,
@@ -110,7 +109,6 @@ fn read(
     Ok((sources, settings))
 }
 
-/// The data directory, according to the command line and the environment.
 pub fn data_directory(
     command: &Command,
     environment: Vec<(String, String)>,

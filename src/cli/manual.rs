@@ -15,7 +15,6 @@ pub fn completions(shell: Shell) -> String {
     String::from_utf8_lossy(&script).into_owned()
 }
 
-/// Writes man pages for the main command and each subcommand.
 pub fn write(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut command = Command::command().disable_help_subcommand(true);

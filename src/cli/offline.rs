@@ -31,7 +31,6 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// The output and exit code of a subcommand.
 type ToolResult = Result<(String, u8), CommandError>;
 
 const EXIT_OK: u8 = verify::EXIT_OK;
@@ -286,7 +285,6 @@ fn collect_response(path: &Path, request: &Request) -> Result<(Vec<Value>, Value
     Ok((parts, result))
 }
 
-/// Prints events until the node stops or standard output is closed.
 fn watch_events(path: &Path, selection: EventSelection, as_json: bool) -> ToolResult {
     let mut printer = events::Printer::new(io::stdout(), as_json);
     let result = send_request(path, &Request::Events(selection), &mut printer);

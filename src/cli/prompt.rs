@@ -75,7 +75,6 @@ fn read_without_echo(prompt: &str) -> io::Result<String> {
     Ok(typed)
 }
 
-/// Restores the terminal's settings when dropped.
 struct TermiosGuard(Termios);
 
 impl Drop for TermiosGuard {

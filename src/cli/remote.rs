@@ -14,7 +14,6 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Timeout of the format check of one file.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn run(
