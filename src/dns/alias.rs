@@ -15,7 +15,6 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::with_timeout;
 use std::net::IpAddr;
 
-/// Offset of the target name within a CNAME record.
 const TARGET_OFFSET: usize = 12;
 
 pub(super) struct Alias {

@@ -32,10 +32,8 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-/// The cached result for a name.
 #[derive(Debug)]
 pub enum NameState {
-    /// The lookup is in progress.
     Pending,
     Service(Records),
     /// No service; `has_children` if there are names below it.
@@ -135,7 +133,6 @@ impl NameCache {
         read(&NameState::Pending)
     }
 
-    /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
     pub async fn wait_resolved(&self, label: &Label) {
         let resolved = poll_fn(|cx| {
             let mut names = self.names.borrow_mut();

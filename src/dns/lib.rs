@@ -76,7 +76,6 @@ pub enum Transport {
     Tcp,
 }
 
-/// What to do with a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// The response is written and has this length.

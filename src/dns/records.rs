@@ -33,7 +33,6 @@ pub enum Target {
 }
 
 impl Target {
-    /// Writes the target's fully qualified name in wire format.
     pub fn write(&self, zone: &Zone, mut push: impl FnMut(u8)) {
         match self {
             Target::Address(ip) => {

@@ -180,7 +180,6 @@ impl<'a> ResponseWriter<'a> {
         self.len
     }
 
-    /// Writes the Extended DNS Error option, if it fits.
     fn write_reason(&mut self, length_at: usize) {
         let Some(ExtendedError { code, text }) = self.reason else { return };
         let bytes = 6 + text.len();

@@ -7,7 +7,6 @@ use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;
 
-/// Serves queries as long as the core runs.
 pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     let socket = Rc::new(Pollable::new(socket)?);
     // A longer query is truncated, and therefore malformed.
@@ -33,7 +32,6 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
     }
 }
 
-/// Responds to a query after its lookup or forwarding.
 fn respond_deferred(
     dns: &Rc<Dns>,
     socket: &Rc<Pollable<UdpSocket>>,

@@ -116,7 +116,6 @@ impl Zone {
         (wire.len() <= 128).then(|| Self { wire: wire.into(), defaults })
     }
 
-    /// Sets the group and the namespace of names that specify none.
     #[must_use]
     pub fn with_defaults(self, group: &str, namespace: &str) -> Self {
         let group = group.bytes().take(LABEL_BYTES_MAX).map(label_byte).collect();
@@ -213,7 +212,6 @@ fn parse_address(labels: [&[u8]; 4]) -> Option<IpAddr> {
     Some(Ipv6Addr::from_bits(bits).into())
 }
 
-/// Appends the labels that encode an address.
 pub fn write_address(ip: IpAddr, mut push: impl FnMut(u8)) {
     match ip {
         IpAddr::V4(ip) => {

@@ -14,10 +14,8 @@ use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
 use std::ops::ControlFlow::{Break, Continue};
 
-/// The offset of the question's name in every response.
 pub(super) const QNAME_OFFSET: usize = 12;
 
-/// Offset of the target name within an SRV record.
 const TARGET_OFFSET: usize = 18;
 
 /// SOA timers that only secondary servers use, seconds.
@@ -41,7 +39,6 @@ pub(super) fn write_ip(
 }
 
 impl Dns {
-    /// Completes a response and counts it.
     pub(super) fn complete(&self, response: &mut ResponseWriter<'_>, code: Rcode) -> Step {
         self.metrics.inc(match code {
             Rcode::NoError => Counter::DnsFound,
