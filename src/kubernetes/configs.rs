@@ -15,10 +15,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The group and the data id of a config.
 pub type ConfigId = (String, String);
 
-/// The author of changes in a config's history.
 const AUTHOR: &str = "kubernetes";
 
 /// The prefix of the groups that hold copies of values replaced or deleted in Kubernetes.

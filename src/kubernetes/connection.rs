@@ -37,7 +37,6 @@ impl Connection {
         Self { server, epoch, clients, not_before_ms: AtomicU64::new(0) }
     }
 
-    /// Sends a request and returns the body of the successful response.
     pub async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
         let fetch = |client| async move { self.read(self.send(client, request).await?).await };
         self.with_client(REQUEST_TIMEOUT, fetch).await
@@ -97,7 +96,6 @@ impl Connection {
     }
 }
 
-/// Returns the `Retry-After` delay of a 429 or 503 response.
 fn retry_after_seconds(response: &Response<Body>) -> Option<u64> {
     let statuses = [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE];
     let header =

@@ -8,7 +8,6 @@ pub struct SyncCounters {
     /// Complete lists of all objects of a kind.
     pub lists: SharedCounter,
     pub events: SharedCounter,
-    /// Failed list and watch requests.
     pub failures: SharedCounter,
     /// Services reconciled into nacre; `exported` counts those reconciled into Kubernetes.
     pub imported: SharedCounter,

@@ -16,7 +16,6 @@ const RESERVED_PREFIXES: [&str; 2] = ["sh.helm.release.v1.", baseline::SECRET_PR
 
 const NAME_BYTES_MAX: usize = 253;
 
-/// The field selector for objects that may be synced.
 pub fn field_selector(kind: Kind) -> String {
     match kind {
         Kind::Secret => EXCLUDED_TYPES.map(|excluded| format!("type!={excluded}")).join(","),

@@ -44,7 +44,6 @@ impl DeletionGuard {
         newly_paused
     }
 
-    /// Stops tracking a deletion that is complete or no longer needed.
     pub fn forget(&mut self, object: &str) {
         self.permitted.remove(object);
         self.paused.remove(object);

@@ -103,7 +103,6 @@ fn command(config: &ExecConfig) -> Command {
     command
 }
 
-/// The standard output of a plugin that exits successfully.
 async fn read_stdout(child: &mut Child) -> Result<Vec<u8>, ExecError> {
     let receiver =
         |fd: Option<OwnedFd>| pipe::Receiver::from_owned_fd(fd.ok_or(io::ErrorKind::BrokenPipe)?);

@@ -25,7 +25,6 @@ pub struct ServiceExport {
     pub source: String,
     /// The lowest port of its instances, if there is one.
     pub port: Option<u16>,
-    /// The EndpointSlices, by name.
     pub slices: BTreeMap<String, ExportedSlice>,
 }
 

@@ -44,7 +44,6 @@ pub struct Exporter {
     pub api: Api,
     /// Maps nacre namespaces to the Kubernetes namespaces that receive their services.
     pub namespaces: BTreeMap<String, String>,
-    /// The value of the owner label on exported objects.
     pub owner: String,
     /// If set, the services of private MCP servers are omitted: any pod can resolve a Service.
     pub tables: Option<Arc<Tables>>,
@@ -62,7 +61,6 @@ pub struct Exporter {
 /// The state of nacre's services in one leader term.
 #[derive(Debug, Default)]
 pub struct LocalState {
-    /// The revision of each service at the last scan.
     revisions: BTreeMap<ServiceKey, u64>,
     next_scan_ms: Option<u64>,
     /// The services that map to each Kubernetes `namespace/name`.
@@ -210,7 +208,6 @@ impl Exporter {
         self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(failures));
     }
 
-    /// Finds services that were added, changed or removed since the last scan.
     fn scan(&mut self) -> Result<(), Stopped> {
         let Some(current) = self.revisions()? else { return Ok(()) };
         let previous = std::mem::take(&mut self.local.revisions);

@@ -86,7 +86,6 @@ impl Importer {
         self.cache.is_active(&self.term)
     }
 
-    /// The time until something is due.
     fn wait_timeout(&self) -> Duration {
         let report_ms = self.discovery.as_ref().and_then(|discovered| discovered.report_ms);
         let now_ms = self.epoch.elapsed_ms();
@@ -342,7 +341,6 @@ fn log_changes(object: &str, calls: &[Call]) {
     }
 }
 
-/// The error of a call that failed.
 pub fn call_error(reply: &CallResult, is_create: bool) -> Option<String> {
     let (code, text) = match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => return None,

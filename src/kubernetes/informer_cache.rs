@@ -71,7 +71,6 @@ impl InformerCache {
         self.due.values().min().copied()
     }
 
-    /// Dequeues up to `count` objects that are due.
     pub fn take_due(&mut self, now_ms: u64, count: usize) -> Vec<String> {
         let due = self.due.extract_if(.., |_, at_ms| *at_ms <= now_ms).take(count);
         let due: Vec<String> = due.map(|(object, _)| object).collect();

@@ -6,13 +6,11 @@ use nacre_reconcile::ClusterId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The leader's position in the replicated log.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LogPosition {
     pub cluster: u128,
     /// A random number that identifies this process.
     pub session: u32,
-    /// The last log index when this node was elected.
     pub applied_at_election: u64,
     pub applied: u64,
     pub cluster_version: u16,

@@ -1,8 +1,8 @@
 //! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
 //!
 //! [`start()`] takes the [`SyncSettings`] and spawns one thread for all I/O with the API server and
-//! one per reconciler. They reach the shards through [`RaftCoreSync`], and work only while this node is
-//! the Raft leader. Each step follows from the current state of both sides.
+//! one per reconciler. They reach the shards through [`RaftCoreSync`], and work only while this
+//! node is the Raft leader. Each step follows from the current state of both sides.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
@@ -89,11 +89,9 @@ pub struct ImportSettings {
 pub struct ExportSettings {
     /// Maps nacre namespaces to Kubernetes namespaces.
     pub namespaces: BTreeMap<String, String>,
-    /// The value of the owner label on exported objects.
     pub owner: String,
 }
 
-/// The node resources that the sync threads use.
 pub struct SyncContext {
     pub tables: Arc<Tables>,
     /// Whether clients authenticate, so that the scopes of AI resources apply.
@@ -104,7 +102,6 @@ pub struct SyncContext {
     pub counts: Arc<SyncCounters>,
 }
 
-/// The part of the sync that runs on the Raft core.
 pub struct RaftCoreSync {
     pub counts: Arc<SyncCounters>,
     receivers: Vec<CallReceiver>,

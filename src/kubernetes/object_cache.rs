@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct ObjectCache {
     objects: BTreeMap<(Kind, String), Object>,
-    /// EndpointSlices may arrive before their Service.
+    /// The slices of each Service. They may arrive before the Service itself.
     slices_by_service: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -53,7 +53,6 @@ impl ObjectCache {
         })
     }
 
-    /// All objects of a kind, in one namespace or in all.
     pub fn list<'a>(
         &'a self,
         kind: Kind,

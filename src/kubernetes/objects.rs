@@ -204,7 +204,6 @@ pub struct ConfigurationStatus {
     pub phase: String,
     pub message: String,
     pub observed_generation: i64,
-    /// The status of each config, by group.
     #[serde(deserialize_with = "or_none")]
     pub sync_statuses: BTreeMap<String, Vec<SyncStatus>>,
     #[serde(deserialize_with = "or_none")]

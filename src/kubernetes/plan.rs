@@ -69,7 +69,6 @@ impl PlannedKey {
         Self { id, observed, record, action, is_in_history: false }
     }
 
-    /// The side from which the action deletes the key.
     pub fn deletes_from(&self) -> Option<Replica> {
         let Action::Write { target, .. } = self.action else { return None };
         self.observed.version(target.other()).digest.is_none().then_some(target)

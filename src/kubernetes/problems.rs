@@ -50,7 +50,6 @@ pub struct Problems {
 }
 
 impl Problems {
-    /// Replaces the problems of a job.
     pub fn report(&self, job: Job, term: u64, problems: impl Iterator<Item = Problem>) {
         self.reports[job as usize].store(Arc::new((term, problems.collect())));
     }
@@ -87,7 +86,6 @@ impl Problems {
         total
     }
 
-    /// Whether there was a confirmation since the last call.
     pub fn take_confirmation(&self, job: Job) -> bool {
         self.confirmations[job as usize].swap(false, Relaxed)
     }

@@ -29,7 +29,6 @@ const META_ANNOTATION: &str = "nacos.io/service-meta";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportRules {
-    /// The metadata key of the `ImportMarker`.
     pub mark: &'static str,
     pub namespaces: NamespaceMap,
     pub group: String,
@@ -43,7 +42,6 @@ pub struct Publication {
     pub namespace: String,
     pub group: String,
     pub service: String,
-    /// The instances, by IP address and port.
     pub instances: BTreeMap<(String, i32), Instance>,
 }
 

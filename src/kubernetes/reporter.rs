@@ -123,7 +123,6 @@ pub fn put_status(
     api.replace_status(kind, namespace, &resource).map(drop)
 }
 
-/// Removes a finalizer if this object is terminating and has it.
 pub fn remove_finalizer(
     api: &Api,
     kind: Kind,

@@ -17,13 +17,11 @@ struct Job {
     reply_to: SyncSender<Vec<CallResult>>,
 }
 
-/// The sending side, used by the reconciler thread.
 pub struct ShardCalls {
     jobs: SyncSender<Job>,
     core_waker: Arc<CoreWaker>,
 }
 
-/// The receiving side, which executes the calls on a core.
 pub struct CallReceiver {
     jobs: Receiver<Job>,
     core_waker: Arc<CoreWaker>,

@@ -73,7 +73,6 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftC
     Ok(RaftCoreSync { counts: context.counts.clone(), receivers: starter.receivers })
 }
 
-/// Returns a watch scope for each combination of kind and namespace.
 fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
     let for_kind = |kind: &Kind| {
         let kind = *kind;

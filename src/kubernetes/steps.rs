@@ -46,7 +46,6 @@ fn service_name(key: &ServiceKey) -> Name {
     Name { namespace, group, service }
 }
 
-/// Whether an instance was imported from this Kubernetes Service.
 fn has_import_marker(host: &Host, mark: ImportMarker<'_>) -> bool {
     host.metadata_pairs().get(mark.key) == Some(mark.source)
 }
