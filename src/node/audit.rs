@@ -74,13 +74,11 @@ pub fn is_enabled() -> bool {
     tracing::enabled!(target: "nacre::audit", tracing::Level::INFO)
 }
 
-/// Where a request comes from.
 #[derive(Debug, Default)]
 pub struct Source {
     pub api: &'static str,
     /// The HTTP method and route, or the request type.
     pub route: String,
-    /// The peer address of the socket.
     pub peer: String,
     /// The peer, or the address that a trusted proxy forwarded.
     pub from: String,
@@ -88,15 +86,12 @@ pub struct Source {
     pub client_ip: String,
 }
 
-/// A request that may write.
 #[derive(Debug)]
 pub struct Request {
     source: Source,
     user: RefCell<String>,
     params: RefCell<String>,
-    /// The change to log in the request's own record.
     change: RefCell<Change>,
-    /// Whether the request still needs a record of its own.
     needs_record: Cell<bool>,
     denial: Cell<Option<Denial>>,
     /// True if the response reports a failure, regardless of its HTTP status.
@@ -128,7 +123,6 @@ impl Request {
         request
     }
 
-    /// Creates a request for writes that a server component makes on its own.
     pub fn from_component(api: &'static str) -> Rc<Self> {
         Self::new(Source { api, route: api.to_owned(), ..Source::default() }, false)
     }
@@ -144,7 +138,6 @@ impl Request {
         request
     }
 
-    /// Stores the request's parameters, formatted by [`format_params`].
     pub fn set_params(&self, params: String) {
         self.params.replace(params);
     }
@@ -161,7 +154,6 @@ impl Request {
         self.finish_with_reason(status, "");
     }
 
-    /// [`Request::finish`] with the reason of a failure.
     pub fn finish_with_reason(&self, status: u16, reason: &str) {
         if self.is_login.get() {
             return;
@@ -219,7 +211,6 @@ pub fn scope<F: Future>(
     with_task_local(&CURRENT_REQUEST, request, handler)
 }
 
-/// The request of the enclosing [`scope`].
 #[inline]
 pub fn current() -> Option<Rc<Request>> {
     CURRENT_REQUEST.with_borrow(Clone::clone)
@@ -275,7 +266,6 @@ impl Submission {
         Some(Self { request, changes })
     }
 
-    /// Records the store's decision.
     pub fn finish(mut self, decision: Result<&CommandReply, CommitError>) {
         self.record(&match decision {
             Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => Outcome::from_status(200, ""),

@@ -11,7 +11,6 @@ use std::path::PathBuf;
 /// The plugin settings. Read once at startup, and identical on every core.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugins {
-    /// Whether the server encrypts contents published over HTTP.
     pub encryption: bool,
     /// Whether contents are validated against their config type.
     pub formats: bool,

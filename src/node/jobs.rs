@@ -45,7 +45,6 @@ impl Tenant {
         Self(BuildHasher::hash_one(&*HASHER, (user, namespace)))
     }
 
-    /// The tenant of the enclosing [`Tenant::scope`].
     pub fn current() -> Self {
         CURRENT_TENANT.with_borrow(|tenant| *tenant)
     }

@@ -36,7 +36,6 @@ struct ProberState {
 }
 
 impl Prober {
-    /// `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
         Self(Rc::new(ProberState { core_waker, results: RefCell::default() }))
     }

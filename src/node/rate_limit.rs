@@ -39,7 +39,7 @@ pub struct RuleStatus {
     pub denied: u64,
 }
 
-/// The message is the same as in Nacos.
+/// A request exceeded a rate limit. The message is the same as in Nacos.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("tps over limit :{max}")]
 pub struct RateLimitError {
@@ -71,7 +71,6 @@ pub struct RateLimits {
     /// Maximum connections plus long polls; negative for no limit.
     connections_max: AtomicI64,
     rejected_connections: SharedCounter,
-    /// Clients whose requests are logged.
     pub monitored: MonitoredClients,
 }
 
@@ -91,7 +90,6 @@ impl Default for RateLimits {
 }
 
 impl RateLimits {
-    /// Counts a request, and rejects it if it exceeds the point's rule.
     #[inline]
     pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), RateLimitError> {
         let limiter = &self.limiters[point as usize];
@@ -140,7 +138,6 @@ impl RateLimits {
         limiters.filter_map(|(point, limiter)| limiter.status(*point)).collect()
     }
 
-    /// Updates each point's request rate over the time since the last call.
     pub fn update_rates(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
         for limiter in &self.limiters {

@@ -16,10 +16,8 @@ use nacre_shards::key::ConfigName;
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::switches::BASELINES_ENTRY;
 
-/// Maximum instances listed in one record.
 const INSTANCES_MAX: usize = 16;
 
-/// The fields of a record that describe what is changed.
 #[derive(Debug, Default)]
 pub struct Change {
     pub operation: &'static str,

@@ -17,7 +17,6 @@ const BUCKETS: usize = 1_024;
 
 static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new()));
 
-/// Whether a failed request from this address may be recorded.
 pub fn admit(address: &str) -> bool {
     let window = (executor::now() - LIMITER.started).as_secs() / WINDOW_SECONDS;
     LIMITER.admit(address, window as u32)
@@ -27,7 +26,6 @@ pub fn count_written() {
     LIMITER.written.inc();
 }
 
-/// The counters of written and suppressed records.
 pub fn metrics() -> Arc<dyn MetricSource> {
     LIMITER.clone()
 }

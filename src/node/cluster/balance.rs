@@ -29,7 +29,6 @@ pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u6
 /// Rounds before the first optional redirect. Longer than an election takes.
 const FIRST_PAUSE_ROUNDS: u32 = 4;
 
-/// The longest pause between optional redirects, in rounds.
 const PAUSE_ROUNDS_MAX: u32 = 64;
 
 /// Paces the optional redirects of a node without a quorum or with incomplete lists. Clients that
@@ -49,7 +48,6 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// Whether to redirect in this round.
     pub fn is_due(&mut self, clients: u64) -> bool {
         self.waited_rounds = self.waited_rounds.saturating_add(1);
         if self.clients.is_some_and(|before| clients < before) {

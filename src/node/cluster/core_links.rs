@@ -25,7 +25,6 @@ use std::sync::Arc;
 use std::sync::atomic::{Ordering, fence};
 use std::task::{Poll, Waker};
 
-/// Why a core link could not be opened, or has ended.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
     #[error(transparent)]
@@ -111,7 +110,6 @@ impl CoreLinks {
     }
 }
 
-/// The shard of the core on which a link runs.
 #[derive(Clone)]
 struct Shard {
     core: Core,

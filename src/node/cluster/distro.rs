@@ -25,7 +25,6 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// The exchange of publications with all other nodes.
 pub struct Distro {
     shard_client: ShardClient,
     links: Rc<Links>,
@@ -38,13 +37,12 @@ pub struct Distro {
     last_request: Cell<u64>,
     started_at: Instant,
     core: usize,
-    /// The values of [`Self::sudden_losses`] and [`Self::deferred_losses`].
     sudden_losses: Cell<u64>,
     deferred_losses: Cell<u64>,
 }
 
 impl Distro {
-    /// `retention_ms`: how long the instances of an unreachable member are retained.
+    /// Creates the state. An unreachable member's instances are retained for `retention_ms`.
     pub fn new(
         shard_client: ShardClient,
         map: CoreMap,
@@ -67,7 +65,6 @@ impl Distro {
         })
     }
 
-    /// Begins to collect changes.
     pub fn start(self: &Rc<Self>, node_id: u64, stop: Stop) {
         self.peers.borrow_mut().start(node_id);
         self.check_version();
@@ -96,7 +93,6 @@ impl Distro {
         }
     }
 
-    /// Sets the nodes to which changes are sent.
     pub fn set_peers(self: &Rc<Self>, addresses: &[String]) {
         self.peers.borrow_mut().set_addresses(self.now_ms(), addresses);
         self.run_actions();
@@ -126,7 +122,6 @@ impl Distro {
         self.sudden_losses.get()
     }
 
-    /// Number of services whose sudden loss was deferred by a grace period.
     pub fn deferred_losses(&self) -> u64 {
         self.deferred_losses.get()
     }
@@ -141,7 +136,6 @@ impl Distro {
         self.peers.borrow().awaits_clients()
     }
 
-    /// The members whose core links to this node stay down.
     pub fn links_down(&self) -> Vec<String> {
         self.peers.borrow().links_down()
     }
@@ -168,7 +162,6 @@ impl Distro {
         self.run_actions();
     }
 
-    /// Executes a call forwarded by another node.
     pub async fn handle_call(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
         let from = from.identity.map_or(0, |identity| identity.node);
         let (number, reply) = self.register_request();
@@ -188,7 +181,6 @@ impl Distro {
         (now() - self.started_at).as_millis() as u64
     }
 
-    /// Allocates a request number and the channel for its reply.
     fn register_request(&self) -> (u64, OnceReceiver<Bytes>) {
         let number = self.last_request.get() + 1;
         self.last_request.set(number);
@@ -197,7 +189,6 @@ impl Distro {
         (number, reply)
     }
 
-    /// Executes the pending actions of [`Peers`].
     fn run_actions(self: &Rc<Self>) {
         loop {
             let action = self.peers.borrow_mut().next_action();

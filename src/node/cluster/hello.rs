@@ -10,17 +10,14 @@ use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
-/// Prefix of every hello.
 const MAGIC: u32 = 0x6e63_7231;
 
 /// The highest cluster version that this binary supports. Fields appended to a message need no new
 /// version, because older nodes ignore them.
 pub const VERSION: u16 = nacre_shards::durable::version::SUPPORTED;
 
-/// The oldest protocol version that this node supports.
 const VERSION_OLDEST: u16 = 1;
 
-/// Longest address, in bytes.
 const ADDRESS_BYTES_MAX: usize = 512;
 
 /// This node's identity and status, as reported to peers.
@@ -30,7 +27,6 @@ pub struct LocalNode {
     pub address: String,
     /// A value that changes each time the process starts.
     pub incarnation: u64,
-    /// Checksum of the configured list of members.
     pub list_checksum: u64,
     /// The node and cluster IDs. Set once the node belongs to a Raft group.
     pub identity: Cell<Option<Identity>>,
@@ -38,7 +34,6 @@ pub struct LocalNode {
     pub grace_ends_at: Instant,
     /// Connected clients, when last counted.
     pub clients: Cell<u64>,
-    /// Startup has finished.
     pub is_serving: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
     pub cluster_version: Cell<u16>,
@@ -72,7 +67,6 @@ pub struct ClusterView {
     pub report: Option<AssessmentReport>,
 }
 
-/// A node's identity and status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
     /// The highest cluster version that the node supports.
@@ -103,7 +97,6 @@ impl LocalNode {
         }
     }
 
-    /// Whether the other node belongs to another cluster.
     pub fn is_foreign(&self, other: &Hello) -> bool {
         self.identity
             .get()
@@ -111,7 +104,6 @@ impl LocalNode {
             .is_some_and(|(local, remote)| local.cluster != remote.cluster)
     }
 
-    /// Checks that the peer is compatible with this node.
     pub fn check_peer(&self, other: &Hello) -> Result<(), HelloError> {
         let required = self.cluster_version.get();
         if other.version < required {
@@ -336,7 +328,6 @@ fn take_text(bytes: &mut Bytes) -> Result<String, HelloError> {
 pub(super) mod tests {
     use super::*;
 
-    /// The hello of a member without a leader.
     pub fn member(address: &str, node: u64, cluster: u128) -> Hello {
         Hello {
             version: VERSION,

@@ -12,7 +12,7 @@ pub struct Lag {
 }
 
 impl Lag {
-    /// `committed` is the leader's commit index, or else the highest that a member reports.
+    /// Records progress. `committed` is the leader's commit index, else any member's highest.
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;

@@ -34,7 +34,6 @@ pub const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(500);
 
 pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Pause after a failed connection.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A peer that acknowledges nothing for this long is dead. Shorter than an election.
@@ -43,7 +42,6 @@ pub const TCP_USER_TIMEOUT: Duration = Duration::from_millis(3_000);
 /// Bytes read from a connection at a time: a whole TLS record.
 pub const READ_BYTES: usize = 16 << 10;
 
-/// Interval of probing another node.
 pub const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval of probing while either node is starting, and after a probe has failed.
@@ -67,7 +65,6 @@ pub const WARN_INTERVAL: Duration = Duration::from_secs(30);
 /// Timeout for a peer to apply one message of changes; it is then considered unreachable.
 pub const DISTRO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Delay before retrying a request that a busy core rejected.
 pub const BUSY_RETRY_DELAY: Duration = Duration::from_millis(2);
 
 /// Timeout of a forwarded call. Short enough for the client to retry on another node.

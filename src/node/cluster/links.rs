@@ -22,7 +22,6 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Service {
-    /// Returns the node's hello.
     Hello = 0,
     Raft = 1,
     /// Publications of the sender's clients.
@@ -33,7 +32,6 @@ pub enum Service {
     Link = 4,
 }
 
-/// All connections from this node to others.
 pub struct Links {
     local: Rc<LocalNode>,
     secret: CurrentSecret,
@@ -139,7 +137,6 @@ impl Transport for Links {
     }
 }
 
-/// The state of one peer connection, connected or not.
 #[derive(Default)]
 struct Link {
     outbox: Outbox,
@@ -254,7 +251,6 @@ async fn run_link(
     }
 }
 
-/// Connects and exchanges hellos.
 async fn handshake(
     address: &str,
     channel: PeerChannel,

@@ -22,7 +22,6 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-/// An inbound connection from another node.
 #[derive(Debug)]
 pub struct InboundPeer {
     pub hello: Hello,
@@ -30,7 +29,6 @@ pub struct InboundPeer {
     pub connection: u64,
 }
 
-/// Handles a request of another node.
 pub trait Handler {
     fn handle(&self, from: &Rc<InboundPeer>, service: Service, request: Bytes) -> ResponseFuture;
 
@@ -41,17 +39,14 @@ pub trait Handler {
     fn on_disconnect(&self, from: &InboundPeer);
 }
 
-/// A request that is being handled.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = Bytes>>>;
 
-/// Accepts connections of other nodes.
 pub struct PeerPort {
     local: Rc<LocalNode>,
     secret: CurrentSecret,
     handler: Rc<dyn Handler>,
     handshakes: Cell<usize>,
     connections: Cell<u64>,
-    /// Address and member id of the node on each open connection.
     clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
     rejected: Cell<u64>,
     last_warning: Cell<Option<Instant>>,
@@ -71,7 +66,6 @@ impl PeerPort {
         })
     }
 
-    /// Number of rejected connections since startup.
     pub fn rejected(&self) -> u64 {
         self.rejected.get()
     }
@@ -81,7 +75,6 @@ impl PeerPort {
         self.clients.borrow().values().cloned().collect()
     }
 
-    /// Accepts connections as long as the core runs.
     pub async fn serve(self: Rc<Self>, listener: TcpListener) -> io::Result<()> {
         listener.set_nonblocking(true)?;
         let listener = Pollable::new(listener)?;

@@ -15,9 +15,8 @@ use std::time::Instant;
 #[derive(Debug, Clone)]
 pub struct Observation {
     pub outcome: Outcome,
-    /// When the last probe began.
     pub probed_at: Instant,
-    /// Since when the same process has responded, or the same kind of failure has occurred.
+    /// When the current process first responded, or the current kind of failure began.
     pub since: Instant,
 }
 
@@ -44,7 +43,6 @@ impl Observation {
     }
 }
 
-/// Observations by address.
 pub type Observations = BTreeMap<String, Observation>;
 
 pub struct Prober {

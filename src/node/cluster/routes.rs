@@ -109,7 +109,7 @@ mod tests {
             (responded("old", 2), 0, "old", false),
             // Another member has taken the address.
             (responded("old", 3), 2, "new", false),
-            // One process with two addresses.
+            // The same process responds at both addresses, so it is not a duplicate.
             (responded("new", 2), 2, "new", false),
         ] {
             let case = format!("{home:?} at {probed_s} s");

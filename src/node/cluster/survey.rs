@@ -123,7 +123,6 @@ impl<'a> ClusterSurvey<'a> {
         self.status.leader.filter(|leader| !self.peer(*leader).is_some_and(has_lost_quorum))
     }
 
-    /// The last response of a member.
     pub fn peer(&self, node: u64) -> Option<&'a Hello> {
         self.peers().find(|hello| hello.identity.is_some_and(|id| id.node == node))
     }

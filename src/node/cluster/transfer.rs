@@ -8,7 +8,6 @@ use std::sync::{Arc, OnceLock};
 pub struct TransferRequest {
     /// The member that should become the leader.
     pub address: String,
-    /// The result, set by the Raft core.
     pub outcome: OnceLock<Result<(), AdminError>>,
 }
 

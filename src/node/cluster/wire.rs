@@ -44,7 +44,6 @@ impl Outbox {
         true
     }
 
-    /// Ends the connection.
     pub fn close(&self) {
         self.is_closed.set(true);
         self.sender.borrow_mut().wake();
@@ -95,7 +94,6 @@ pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> 
 pub struct Reader(BytesMut);
 
 impl Reader {
-    /// Returns the bytes received after the last message.
     pub fn into_unread(self) -> BytesMut {
         self.0
     }

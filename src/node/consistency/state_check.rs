@@ -53,7 +53,6 @@ pub struct StateChecker {
     pub metrics: metrics::Core,
 }
 
-/// One consistency check: the members' state digests at one log index.
 #[derive(Debug)]
 struct DigestRound {
     index: u64,
@@ -178,7 +177,6 @@ fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// Runs [`DigestRound::is_contradicted`] for a local node with ID 0 and digest 0.
     fn is_contradicted(voters: &[&[u64]], peer_digests: &[(u64, u32)]) -> bool {
         let digest = |checksum| {
             let mut totals = Totals::default();

@@ -92,7 +92,6 @@ fn describe(
     Some(audited)
 }
 
-/// Formats a resource as the parameters of the equivalent HTTP request.
 pub fn resource_params(resource: &Resource<'_>) -> String {
     let Resource::Item { namespace, group, kind, name } = *resource else { return String::new() };
     let key = match kind {

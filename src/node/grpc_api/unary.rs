@@ -123,7 +123,6 @@ pub fn translate<'a>(
     (kind, unary)
 }
 
-/// The module of a request, if the mode disables it.
 fn disabled_module(mode: FunctionMode, kind: Kind) -> Option<Module> {
     let module = match kind.module() {
         RequestModule::Naming => Module::Naming,
@@ -198,7 +197,6 @@ pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     }
 }
 
-/// The result for a request that is denied, or waits for a decision.
 fn unauthorized<'a>(
     conn: ConnKey,
     stream: u32,

@@ -86,7 +86,6 @@ pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
     !key.trim().is_empty() && (!uses_encryption(data_id) || aes::decrypt(key, content).is_none())
 }
 
-/// [`is_opaque`] for the content of a variant.
 pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
     let key = variant.details().encrypted_data_key;
     // Most configs have no key, and their content need not be unescaped.

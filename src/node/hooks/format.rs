@@ -25,7 +25,6 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// A problem at the byte `at`.
     fn at(content: &str, at: usize, reason: impl Into<String>) -> Self {
         let before = &content[..content.floor_char_boundary(at)];
         let line = before.rfind('\n').map_or(0, |end| end + 1);

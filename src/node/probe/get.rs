@@ -45,7 +45,6 @@ pub(super) async fn fetch_status(
     Ok((digit(CODE_OFFSET) * 100 + digit(CODE_OFFSET + 1) * 10 + digit(CODE_OFFSET + 2), filled))
 }
 
-/// True if this is a valid prefix of an HTTP/1 response.
 fn is_response_prefix(start: &[u8]) -> bool {
     start.iter().enumerate().all(|(at, byte)| match at {
         0..=6 => *byte == b"HTTP/1."[at],

@@ -11,7 +11,6 @@ use std::io;
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// A non-blocking connection.
 pub(super) type Peer = Pollable<TcpStream>;
 
 /// The client side of a protocol, without I/O.

@@ -57,7 +57,6 @@ enum Stage {
     Rows(usize),
 }
 
-/// The client's side of one check.
 pub(super) struct Session<'a> {
     query: &'a Query,
     to: IpAddr,

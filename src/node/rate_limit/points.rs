@@ -52,7 +52,6 @@ points! {
 }
 
 impl Point {
-    /// The rate limit point of a gRPC request type, if it has one.
     pub fn from_kind(kind: Kind) -> Option<Self> {
         POINT_BY_KIND[kind.index()]
     }

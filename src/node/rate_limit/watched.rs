@@ -13,12 +13,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// Log lines per second on one node. Limited because a slow log reader blocks the cores.
 const LINES_PER_SECOND_MAX: u32 = 500;
 
-/// The monitored client addresses, shared by all cores.
 #[derive(Debug)]
 pub struct MonitoredClients {
     /// Whether the list is non-empty. While it is empty, requests read only this flag.
     is_enabled: AtomicBool,
-    /// The monitored addresses, sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
     /// The current second (high 32 bits) and its line count.
     line_window: AtomicU64,

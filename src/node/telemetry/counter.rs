@@ -24,7 +24,6 @@ pub(crate) struct Sources<'a> {
     pub database: Option<&'a Database>,
 }
 
-/// The exported name of a counter or gauge.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
     /// The metric name, without `_total`. Counters named `_seconds` are stored in microseconds.

@@ -32,7 +32,6 @@ pub enum State {
     Starting = 0,
     Up = 1,
     Stopping = 2,
-    /// Running, but with an [`Impairment`].
     Impaired = 3,
 }
 
@@ -53,7 +52,6 @@ pub enum Impairment {
 }
 
 impl Readiness {
-    /// A node that is starting.
     pub fn new() -> Readiness {
         Readiness::default()
     }

@@ -24,7 +24,6 @@ pub(super) const fn bucket(latency_ns: u64) -> usize {
     ((shift as usize) << PRECISION_BITS) + (units >> shift) as usize
 }
 
-/// The lowest latency of a bucket.
 fn lowest_ns(bucket: usize) -> u64 {
     let shift = (bucket >> PRECISION_BITS).saturating_sub(1);
     ((bucket - (shift << PRECISION_BITS)) as u64) << shift << UNIT_BITS

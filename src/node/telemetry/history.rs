@@ -42,7 +42,6 @@ impl History {
         self.0.store(Arc::new(samples));
     }
 
-    /// Returns the history as JSON, with one array per metric.
     pub fn to_json(&self) -> Value {
         let samples = self.0.load();
         let column = |figure: fn(&Sample) -> Value| Value::from_iter(samples.iter().map(figure));

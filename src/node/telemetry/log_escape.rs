@@ -7,7 +7,6 @@ use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 
-/// Formats the message and fields of the text format.
 pub struct TextFields;
 
 impl<'writer> FormatFields<'writer> for TextFields {

@@ -25,13 +25,11 @@ pub struct Member {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberStatus {
-    /// This node.
     Local,
     Up,
     Down,
 }
 
-/// The health of the cluster as this node sees it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClusterHealth {
     pub has_quorum: bool,
@@ -98,7 +96,6 @@ impl Members {
         true
     }
 
-    /// Number of connections rejected on the peer port.
     pub fn rejected(&self) -> u64 {
         self.0.rejected.load(Ordering::Relaxed)
     }

@@ -159,7 +159,6 @@ impl CoreMetrics {
         self.busy_us.add(worked_us);
     }
 
-    /// Records the CPU time of one event loop iteration.
     pub fn record_turn(&self, cpu_us: u64) {
         self.longest_turn_us[0].raise_to(cpu_us);
         if cpu_us > TURN_BUDGET_US {
@@ -200,7 +199,6 @@ pub struct MetricsConfig {
     pub engine: [String; 2],
     pub members: Members,
     pub readiness: Readiness,
-    /// Handshake counters of each TLS port.
     pub handshakes: Vec<HandshakeStats>,
     /// Components with their own counters, such as rate limits and the webhook.
     pub sources: Vec<Arc<dyn MetricSource>>,
@@ -239,7 +237,6 @@ pub struct Core {
 }
 
 impl Core {
-    /// Returns the sum of a gauge over all cores.
     pub fn node_gauge(&self, gauge: Gauge) -> u64 {
         self.metrics.gauge(gauge)
     }
@@ -343,7 +340,6 @@ impl Metrics {
         (count, self.sum(|core| core.kinds[row].sum_us[column].get()))
     }
 
-    /// Returns the number of requests of `kind` in each latency bucket.
     pub fn buckets(&self, kind: Kind) -> [u64; BUCKETS] {
         let row = request::tag(kind).index;
         std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
@@ -382,7 +378,6 @@ impl Metrics {
         (count, sum, self.highest(|core| core.push_cost_max_us.get()))
     }
 
-    /// The working time of each core since the start.
     pub fn busy_us_by_core(&self) -> impl Iterator<Item = u64> {
         self.cores.iter().map(|core| core.busy_us.get())
     }

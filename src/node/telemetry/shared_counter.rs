@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// One counter, with its exported name and label.
 #[derive(Debug)]
 pub struct SharedCounter {
     /// The metric name, without the suffix `_total`.

@@ -22,7 +22,6 @@ const USER_BYTES_PER_CLIENT: u64 = 2_560;
 /// The memory of a node without clients.
 const BASE_BYTES: u64 = 64 << 20;
 
-/// The planned load of the host.
 #[derive(Debug, Clone, Copy)]
 pub struct TargetLoad {
     /// Clients connected at the same time.

@@ -58,7 +58,6 @@ struct Parser<'a> {
     deadline: Deadline,
 }
 
-/// The entries of a mapping so far.
 struct Mapping {
     node: Node,
     keys: HashSet<u64>,

@@ -18,7 +18,6 @@ use serde_json::json;
 /// Characters of a date without its milliseconds: `2026-11-21 12:44:16`.
 const DATE_CHARS: usize = 19;
 
-/// A change of a config, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The event ID, which stays the same across retries.
@@ -35,7 +34,6 @@ pub struct Write<'a> {
     pub outcome: Result<&'a Decision, &'a str>,
 }
 
-/// The fields of an event that describe the config and its author.
 #[derive(Default)]
 struct ConfigChange<'a> {
     name: Option<ConfigName<'a>>,
@@ -56,7 +54,6 @@ pub fn is_concealed(command: &[u8], tables: &Tables) -> bool {
     })
 }
 
-/// One event for each config that the command changes.
 pub fn from_write(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
     let commands = Command::decode(write.command).map(Command::flatten).unwrap_or_default();
     let later = (0..commands.len() as u64).rev();

@@ -42,7 +42,6 @@ pub enum Outcome {
     Delivered,
     /// The receiver returned status 500 or a malformed response. Retries are limited.
     Failed(String),
-    /// The receiver rejected this event.
     Rejected(u16),
     /// The receiver is unreachable or overloaded.
     Unavailable(String),
@@ -81,7 +80,6 @@ impl Client {
         Self { agent, address: address.clone() }
     }
 
-    /// Makes one delivery attempt, blocking the thread.
     pub fn post(&mut self, event: &Event, headers: &[(&str, String)]) -> Outcome {
         let result = match panic::isolate("webhook", || self.send(event, headers)) {
             Ok(result) => result,

@@ -63,14 +63,12 @@ impl Queue {
         })
     }
 
-    /// Adds an event for each config that a write changes.
     pub fn record(&self, write: &Write<'_>) {
         for event in event::from_write(write, &self.settings) {
             self.put(event);
         }
     }
 
-    /// Queues the event of a config change's transition.
     pub fn record_transition(&self, review: &Review<'_>, transition: &ChangeEvent) {
         self.put(event::from_transition(review, transition, &self.settings));
     }
@@ -146,12 +144,10 @@ pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> Backlog {
     text.lines().filter_map(event).collect()
 }
 
-/// Deletes the backlog file once its events are delivered.
 pub(super) fn remove_backlog(data: &Path) {
     let _ = fs::remove_file(data.join(BACKLOG_FILE));
 }
 
-/// Saves undelivered events for the next run.
 pub(super) fn save_backlog(
     data: &Path,
     cipher: &SmallFileCipher,

@@ -11,7 +11,6 @@ const SECRET_BYTES_MIN: usize = 24;
 
 const SECRET_PREFIX: &str = "whsec_";
 
-/// The secret that this server and the receiver share.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Vec<u8>);
 

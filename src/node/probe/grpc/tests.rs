@@ -5,7 +5,6 @@ use nacre_transport::http2::hpack::{encode, integer};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 
-/// The stream of the call.
 const STREAM: u32 = 1;
 
 fn frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -31,7 +30,6 @@ fn message(status: ServingStatus) -> Vec<u8> {
     [&Prefix::write(message.len())[..], &message].concat()
 }
 
-/// A complete server response with this status.
 fn response(status: ServingStatus) -> Vec<u8> {
     [
         frame(Kind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),

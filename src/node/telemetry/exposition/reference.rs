@@ -11,7 +11,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use std::fmt;
 
-/// Module, name, value.
+/// One `nacos_monitor` sample: (module, name, value).
 type MonitorValue = (&'static str, &'static str, f64);
 
 /// The label of Nacos' gRPC executor. The cores stand in for its thread pool, because each core

@@ -79,7 +79,6 @@ impl HostInfo {
         self.sysctl(name)?.parse().ok()
     }
 
-    /// Parses a sysctl that consists of several numbers.
     pub fn numbers(&self, name: &str) -> Vec<u64> {
         let words = self.sysctl(name).unwrap_or_default().split_whitespace();
         words.filter_map(|word| word.parse().ok()).collect()
@@ -115,7 +114,6 @@ fn selected_option(text: &str) -> String {
     inside.map_or("", |(word, _)| word).to_owned()
 }
 
-/// The number of files in a directory whose names consist of this prefix and a number.
 fn count_numbered(dir: &str, prefix: &str) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_numbered = |name: &str| {

@@ -22,7 +22,6 @@ const UNEVEN_PERCENT: u64 = 110;
 /// The maximum size of a ring's table of sockets (kernel: IORING_MAX_FIXED_FILES).
 const TABLE_MAX: u64 = 1 << 20;
 
-/// The lowest recommended number of open files.
 const NOFILE_MIN: u64 = 65_536;
 
 /// Locked memory of each additional ring.
@@ -107,7 +106,6 @@ fn format_sysctl(host: &HostInfo, name: &str) -> String {
     }
 }
 
-/// A row that requires no change.
 fn info_row(setting: &'static str, current: String, recommended: &str) -> Row {
     Row { status: SettingStatus::Info, ..row(setting, current, recommended, true) }
 }
@@ -336,7 +334,6 @@ fn numa_nodes(host: &HostInfo) -> Row {
 mod tests {
     use super::*;
 
-    /// A host with the recommended settings for a million clients.
     fn tuned_host() -> HostInfo {
         let mut host = HostInfo {
             nofile: 1 << 20,

@@ -83,7 +83,6 @@ impl<'a> Cursor<'a> {
         char
     }
 
-    /// Moves past the characters that match, and returns them.
     pub fn skip_while(&mut self, matches: impl Fn(char) -> bool) -> &'a str {
         let start = self.offset;
         while self.peek() != END && matches(self.peek()) {

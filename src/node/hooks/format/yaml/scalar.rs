@@ -32,7 +32,6 @@ pub fn scan_plain<'a>(cursor: &mut Cursor<'a>, indent: isize, is_in_flow: bool) 
     source
 }
 
-/// Moves past a scalar in single or double quotes.
 pub fn scan_quoted(cursor: &mut Cursor<'_>) -> Result<()> {
     let (start, quote) = (cursor.offset, cursor.advance());
     loop {

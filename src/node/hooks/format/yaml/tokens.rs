@@ -21,11 +21,11 @@ pub enum Kind {
     MappingStart,
     MappingEnd,
     Comma,
-    /// `-`.
+    /// The `-` that starts a list item.
     Item,
     /// `?`, or the start of a key without it.
     Key,
-    /// `:`.
+    /// The `:` that starts a mapping value.
     Value,
     Alias,
     Anchor,

@@ -19,7 +19,7 @@ pub const STANDARD_TAGS: [&str; 13] = [
     "pairs",
 ];
 
-/// The message omits the tag, which is usually an unquoted password.
+/// The error for an unknown tag. It omits the tag, which is usually an unquoted password.
 const UNKNOWN_TAG: &str = "unknown tag; quote a value that starts with !";
 const WRONG_TYPE: &str = "the value does not have the type of its tag";
 
