@@ -39,7 +39,6 @@ pub const NOT_NACRE: &str = "not a nacre server";
 
 pub const STATE_PATH: &str = "/v3/console/server/state";
 
-/// The context of a command on one namespace.
 pub struct Session {
     pub client: Client,
     pub namespace: String,
@@ -179,7 +178,6 @@ impl Client {
         Ok(())
     }
 
-    /// Returns a hint to append to an access-denied message.
     fn denial_hint(&self, reason: Option<DenialReason>) -> &'static str {
         match reason {
             _ if self.lacks_administrator.load(Ordering::Relaxed) => {
@@ -205,7 +203,6 @@ impl Client {
         }
     }
 
-    /// Sends a GET request and deserializes the response data.
     pub fn get<T: DeserializeOwned>(&self, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
         parse(path, self.call(|http| http.json(Method::Get, path, pairs, &[]))?)
     }

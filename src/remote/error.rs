@@ -8,7 +8,6 @@ pub const SUCCESS: u8 = 0;
 /// Exit code of a command that ran with a negative result: not found, different or unhealthy.
 pub const EXIT_NEGATIVE: u8 = 1;
 
-/// Maximum number of items listed in one message.
 const LISTED_MAX: usize = 100;
 
 #[derive(Debug, thiserror::Error)]

@@ -5,7 +5,6 @@
 
 use crate::http::Login;
 
-/// Why a server denied a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DenialReason {
     LoginRequired,
@@ -72,7 +71,6 @@ impl DenialReason {
     }
 }
 
-/// Explains an error response to a request that was sent with `login`.
 pub fn response(status: u16, text: &str, login: &Login) -> (String, Option<DenialReason>) {
     let message = match (status, text.starts_with('<')) {
         (413, true) => "the request exceeds the body size limit of a proxy".to_owned(),

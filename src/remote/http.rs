@@ -121,7 +121,6 @@ impl fmt::Display for HttpError {
 pub struct Limits {
     /// Maximum idle connections.
     pub connections: usize,
-    /// Total timeout of a request.
     pub timeout: Duration,
 }
 
@@ -151,7 +150,6 @@ pub enum Method {
 }
 
 impl HttpClient {
-    /// Creates a client without connecting.
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let base = base_url(address);
         // Without trust roots, each HTTPS request reports the unknown issuer.
@@ -237,7 +235,6 @@ impl HttpClient {
         self.with_token(&|token| self.send_once(method, path, pairs, headers, token))
     }
 
-    /// Sends a POST or PUT request with a JSON body.
     pub fn send_json(
         &self,
         method: Method,

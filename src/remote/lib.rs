@@ -36,14 +36,12 @@ use serde_json::json;
 use std::time::Duration;
 use variable::Environment;
 
-/// Dependencies that the binary passes to the commands.
 pub struct Context<'a> {
     pub environment: &'a Environment,
     pub login: Login,
     pub check_format: FormatCheck,
 }
 
-/// Runs a command and returns its exit code.
 pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
     match command {
         Remote::Config { options, command } => {
@@ -96,7 +94,6 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
     Ok(SUCCESS)
 }
 
-/// Runs `nacre status --server` and returns its exit code.
 pub fn status(connection: &Connection, json: bool, context: &Context<'_>) -> Result<u8, Error> {
     status::run(&new_client(connection, Duration::ZERO, context)?, Output { json })
 }

@@ -53,7 +53,6 @@ pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result
     output.print(&result, || format!("{action} namespace {id}{suffix}\n"))
 }
 
-/// The namespaces in which the user may read something.
 fn list_readable(client: &Client) -> Result<Vec<Namespace>, Error> {
     client.get("/v3/console/core/namespace/list", &[])
 }
@@ -195,7 +194,6 @@ fn check_id(id: &str) -> Result<(), String> {
         })
 }
 
-/// Checks the syntax of the session's namespace ID.
 pub fn check_session(session: &Session) -> Result<(), Error> {
     check_id(&session.namespace)
         .map_err(|reason| Error::Input(explain_display_name(session).unwrap_or(reason)))

@@ -6,7 +6,6 @@ use nacre_transport::http1::date::plain_date;
 use serde_json::Value;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 
-/// The format of a command's result.
 #[derive(Debug, Clone, Copy)]
 pub struct Output {
     pub json: bool,
@@ -35,7 +34,6 @@ fn write(text: &str) -> Result<(), Error> {
     })
 }
 
-/// Prints one line to standard error.
 pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {}", escape::line(text));
 }
@@ -58,7 +56,6 @@ pub fn cell(value: &Value) -> String {
     }
 }
 
-/// Formats a count with its noun, such as "1 config" or "2 configs".
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// Maximum concurrent requests.
 pub const JOBS_MAX: usize = 256;
 
 /// Calls `job` for each item, `jobs` at a time, and returns the results in the order of the items.

@@ -46,7 +46,6 @@ impl Instance {
     }
 }
 
-/// Returns the query parameters that identify a service.
 pub fn query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
     [
         ("namespaceId", &session.namespace),

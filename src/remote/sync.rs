@@ -205,7 +205,6 @@ fn expected_versions(session: &Session, items: &[Item]) -> Result<Vec<ExpectedVe
     Ok(expected)
 }
 
-/// Returns a hint with the commands that resolve the conflicts of an apply.
 fn conflict_hint(session: &Session, options: &Diff, workspace: &Workspace) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
     let quote = |word: &str| match word.chars().all(is_plain) {
@@ -340,7 +339,6 @@ fn check_deletions(items: &[Item], max_deletions: Option<usize>) -> Result<(), E
     )))
 }
 
-/// Calls `visit` with the server's config of each item.
 fn download(
     session: &Session,
     items: &mut [&mut Item],

@@ -16,7 +16,6 @@ use std::time::Duration;
 /// Maximum time for which a server holds a long poll.
 pub const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Pause after no server was available.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pause after a poll that brought no change, in case the server responds immediately.

@@ -36,7 +36,6 @@ pub fn read(source: impl Read) -> Result<String, String> {
     })
 }
 
-/// Infers the type of a new config from the extension of its data ID.
 pub fn type_by_extension(data_id: &str) -> &'static str {
     let extension = data_id.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
     match extension.as_deref() {

@@ -14,7 +14,6 @@ use std::time::Duration;
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
-/// A config version that listeners must receive.
 pub struct ExpectedVersion {
     pub key: Key,
     /// Empty for a deletion.
@@ -100,7 +99,6 @@ fn fetch_report(session: &Session, key: &Key) -> Result<Report, Error> {
     session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
 
-/// Returns the config's MD5 at each listener address.
 fn listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -223,7 +221,7 @@ pub fn wait(
     lines
 }
 
-/// Fails with `Error::Undelivered` unless `find_undelivered` is empty.
+/// Fails with `Error::Undelivered` unless `pending` is empty.
 pub fn check_delivered(pending: &[String]) -> Result<(), Error> {
     let heading = "the change is stored, but --wait timed out for";
     if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(format_list(heading, pending))) }

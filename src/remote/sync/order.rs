@@ -83,7 +83,7 @@ impl Candidate {
             if was_applied || applied.parent == current.id || by_time == Some(Ordering::Less) {
                 return Some(OutdatedReason::OlderCommit);
             }
-            // Without a time, the ID may be a value of `--revision`, which Git does not know.
+            // An ID without a commit time may come from `--revision`, so Git need not know it.
             if *is_complete && applied.time.is_some() {
                 return Some(OutdatedReason::OtherBranch);
             }

@@ -6,7 +6,6 @@ use crate::error::{Error, format_list};
 use crate::output::{Output, count, note};
 use serde_json::{Value, json};
 
-/// The items that were changed or kept so far.
 pub struct Report {
     output: Output,
     dry_run: bool,
@@ -25,7 +24,6 @@ pub fn change_json(item: &Item) -> Value {
     })
 }
 
-/// Describes a conflict for an error message.
 pub fn describe_conflict(item: &Item) -> String {
     let reason = item.action.reason().unwrap_or_default();
     match &item.versions.owner {
@@ -73,7 +71,6 @@ impl Report {
         }
     }
 
-    /// Prints the summary and returns `result`.
     pub fn finish(&mut self, result: Result<(), Error>, pending: &[String]) -> Result<(), Error> {
         let Self { changes, unchanged, dry_run, .. } = &*self;
         let json = json!({

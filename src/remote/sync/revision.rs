@@ -37,15 +37,14 @@ impl fmt::Display for Revision {
 #[derive(Debug, Default)]
 pub struct Checkout {
     pub revision: Revision,
-    /// The known ancestor commits of `revision`.
     pub ancestors: HashSet<String>,
     /// `ancestors` contains the whole history.
     pub is_complete: bool,
 }
 
 impl Checkout {
-    /// `named` is the value of `--revision`. If `git` is missing, or distrusts the directory's
-    /// owner, only the commit's ID is known.
+    /// Reads the checkout's revision; `named` is the value of `--revision`. If `git` is missing, or
+    /// distrusts the directory's owner, only the commit's ID is known.
     pub fn read(directory: &Path, named: Option<&str>) -> Self {
         let only_id = |id: String| Self {
             revision: Revision { id, ..Revision::default() },

@@ -19,7 +19,6 @@ pub fn name(directory: &Path) -> Result<String, Error> {
     Ok(in_repository.as_ref().unwrap_or(&path).to_string_lossy().into_owned())
 }
 
-/// The ID of the commit that is checked out.
 pub fn head(directory: &Path) -> Option<String> {
     let (own, common) = git_directories(checkout_root(&fs::canonicalize(directory).ok()?)?);
     let read = |path: PathBuf| Some(fs::read_to_string(path).ok()?.trim().to_owned());
@@ -51,7 +50,6 @@ pub fn check_complete(directory: &Path, group: Option<&str>) -> Result<(), Error
     Err(Error::file(directory, reason))
 }
 
-/// Whether the last value of `core.sparseCheckout` is true.
 fn is_sparse(config: &str) -> bool {
     let config = config.to_lowercase();
     let mut entries = config.lines().map(|line| line.split_once('=').unwrap_or((line, "true")));

@@ -166,7 +166,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
 /// that the user may write.
 pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Some(entry) = workspace.log_entry() else { return Ok(()) };
-    // Other checkouts do not have pulled files yet.
+    // Skip the entry if files were pulled, because other checkouts do not have them yet.
     if workspace.items.iter().any(|item| item.action.is_write() || item.versions.record.pulled) {
         return Ok(());
     }

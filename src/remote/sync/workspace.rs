@@ -22,7 +22,6 @@ pub struct Item {
     pub key: Key,
     pub versions: Versions,
     pub content: Option<String>,
-    /// The config's type on the server.
     pub config_type: Option<String>,
     pub action: Action,
 }
@@ -175,7 +174,6 @@ impl Workspace {
         )
     }
 
-    /// Records that the server has the directory's files.
     pub fn set_applied(&mut self) {
         self.state.applied = Some(self.candidate.digest.clone()).filter(|it| !it.is_empty());
     }
@@ -194,7 +192,6 @@ impl Workspace {
         )))
     }
 
-    /// Writes the records of the items to the state file.
     pub fn save(&mut self) -> Result<(), Error> {
         let recorded = self.items.iter().filter(|item| item.versions.record != Record::default());
         let mut records = self.other_records.clone();
@@ -256,7 +253,6 @@ fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     Ok(api::read(session, key)?.is_none_or(|config| is_user(&config.metadata.tags)))
 }
 
-/// The source of a directory without `--source`.
 fn default_source(scope: &Scope, state: &State) -> Result<String, Error> {
     let name = source::name(&scope.directory)?;
     let recorded = state.source.clone().filter(|it| it.starts_with('/') && name.starts_with('/'));
