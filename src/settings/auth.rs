@@ -17,13 +17,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Which APIs require authentication, and how tokens are signed.
 #[derive(Debug, Clone, Default)]
 pub struct AuthSettings {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
-    /// Lifetime of a token in seconds.
     pub token_ttl_s: u64,
     /// Whether repeated logins of a user return the same token for a while.
     pub token_cache: bool,
@@ -79,7 +77,6 @@ impl AuthSettings {
     }
 }
 
-/// The first address that other machines can reach.
 fn external_address(settings: &Settings) -> Option<&SocketAddr> {
     let is_external = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
     settings.http.iter().chain(&settings.grpc).find(is_external)
@@ -240,7 +237,6 @@ pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
     })
 }
 
-/// The warning that authentication is off while other machines can reach the server.
 pub(super) fn warning(settings: &Settings) -> Option<String> {
     let address = external_address(settings).filter(|_| !settings.auth.clients)?;
     Some(format!(

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The first byte of a DER file.
 const DER_FIRST_BYTE: u8 = 0x30;
 
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -25,10 +24,8 @@ impl fmt::Debug for Redacted {
     }
 }
 
-/// A port's certificate files and client authentication settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificates {
-    /// The application protocol, for ALPN.
     pub alpn: &'static str,
     pub local_identity: IdentitySource,
     pub clients: ClientAuthMode,
@@ -58,7 +55,7 @@ pub enum ClientAuthMode {
     None,
     Optional,
     Required,
-    /// Required, but the issuer is not verified.
+    /// A client certificate is required, but its issuer is not verified.
     Any,
 }
 

@@ -31,7 +31,6 @@ pub struct ClusterSettings {
     pub secret: Secret,
     /// The secret's file, if any; reloaded at run time.
     pub secret_file: Option<PathBuf>,
-    /// How long the instances of an unreachable member are retained.
     pub unreachable_retention_ms: u64,
     /// Redirect clients to nodes with fewer connections.
     pub balances: bool,
@@ -39,7 +38,6 @@ pub struct ClusterSettings {
     pub timing: Timing,
 }
 
-/// A server that lists the members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressServer {
     pub host: String,
@@ -218,7 +216,6 @@ pub(super) fn unused_lists(
     ignored.collect()
 }
 
-/// Finds this node's address in the member list.
 fn own_address(
     reader: &mut Reader<'_>,
     members: &BTreeSet<String>,

@@ -57,7 +57,6 @@ pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<Datab
     (!settings.targets.is_empty()).then_some(settings)
 }
 
-/// Warnings about URLs and their parameters that have no effect.
 pub(super) fn warnings(
     reader: &mut Reader<'_>,
     database: Option<&DatabaseSettings>,
@@ -90,7 +89,6 @@ pub(super) fn warnings(
     warnings
 }
 
-/// Warnings about environment variables that concern the database.
 pub(super) fn variable_warnings(
     environment: &[(String, String)],
     database: Option<&DatabaseSettings>,

@@ -25,7 +25,6 @@ pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
     }
 }
 
-/// Warnings about enabled features that do not run in this mode.
 pub(super) fn warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
     let mut warnings = Vec::new();
     for (key, module) in SWITCHES.into_iter().filter(|(_, module)| !mode.serves(*module)) {

@@ -7,10 +7,8 @@ use crate::settings::text::escape_invisible;
 use crate::settings::{image, keys};
 use std::collections::BTreeMap;
 
-/// Largest number of names or lines listed in one warning.
 const LISTED_MAX: usize = 20;
 
-/// Returns one warning for each cause.
 pub(super) fn warnings(
     reader: &mut Reader<'_>,
     sources: &Sources,

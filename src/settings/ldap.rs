@@ -67,7 +67,6 @@ fn read_dn_template(reader: &mut Reader<'_>) -> Option<String> {
     (!has_search && template.contains(NAME)).then_some(template)
 }
 
-/// Returns a warning if the DN template is set but not used.
 pub(super) fn ignored_template(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     let is_unused = settings.auth.directory.as_ref()?.template.is_none();
     reader.configured(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {

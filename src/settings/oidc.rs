@@ -98,7 +98,6 @@ fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     }
 }
 
-/// Warnings about insecure or incomplete OIDC settings.
 pub(super) fn warnings(settings: &Settings) -> Vec<String> {
     let Some(oidc) = &settings.auth.oidc else { return Vec::new() };
     let mut warnings = Vec::new();

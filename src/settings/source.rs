@@ -97,7 +97,6 @@ impl RawValue {
     }
 }
 
-/// One line of the file, environment variable or flag.
 #[derive(Debug)]
 pub struct Assignment {
     /// The name as written.
@@ -128,8 +127,8 @@ pub struct Layers {
     pub latin1_lines: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
     pub continuation_lines: Vec<usize>,
-    /// The first line of each entry that has absorbed a line in `continuation_lines`.
-    joined_entry_lines: Vec<usize>,
+    /// The first line of each entry that continues on one of `continuation_lines`.
+    joined_lines: Vec<usize>,
 }
 
 impl Layers {
@@ -145,7 +144,7 @@ impl Layers {
             };
             for number in (line.first_line + 1..=line.last_line).filter(is_entry) {
                 self.continuation_lines.push(number);
-                self.joined_entry_lines.push(line.first_line);
+                self.joined_lines.push(line.first_line);
             }
             if !matches!(keys::lookup(&line.key), KeyLookup::Tolerated(_)) {
                 let own = |number: &&usize| (line.first_line..=line.last_line).contains(*number);
@@ -188,7 +187,7 @@ impl Layers {
 
     /// Whether a trailing backslash has joined another setting, perhaps a secret, to this value.
     pub fn has_joined_line(&self, origin: &Origin) -> bool {
-        matches!(origin, Origin::File { line, .. } if self.joined_entry_lines.binary_search(line).is_ok())
+        matches!(origin, Origin::File { line, .. } if self.joined_lines.binary_search(line).is_ok())
     }
 
     /// Adds one flag. `text` is the flag as typed.
@@ -262,7 +261,6 @@ impl Layers {
         self.values.get(key.name).filter(|winner| *winner != value)
     }
 
-    /// Whether a feature has read the key with [`Layers::value`].
     pub fn is_active(&self, key: &Key) -> bool {
         self.active.borrow().contains(key.name)
     }
@@ -288,7 +286,6 @@ impl Layers {
         odd.map(|(name, _)| *name).collect()
     }
 
-    /// Keys that enable an unsupported feature.
     pub fn unsupported(&self) -> Vec<&'static str> {
         let is_enabled = |(value_type, raw_value): &(ValueType, RawValue)| {
             let value = self.resolve(&raw_value.raw).unwrap_or_default();

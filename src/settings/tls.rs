@@ -12,7 +12,6 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
     pub grpc: Option<Certificates>,
-    /// The TLS settings of the HTTP and console ports.
     pub http: Option<Certificates>,
 }
 

@@ -44,7 +44,6 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
     }
 }
 
-/// Rejects the settings that enable an integration which this build does not include.
 fn reject_missing_features(reader: &mut Reader<'_>) {
     let kubernetes = [
         &keys::KUBERNETES,
