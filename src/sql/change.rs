@@ -24,7 +24,6 @@ pub struct TransactionResult {
     pub rows: Vec<StoredRow>,
     /// The command's configs as they are now, even if the command was rejected.
     pub entries: Vec<Entry>,
-    /// IDs of the history rows that were written.
     pub history: Vec<u64>,
 }
 
@@ -36,7 +35,6 @@ impl TransactionResult {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum WriteError {
-    /// Nothing was written.
     NotWritten(SqlError),
     /// The connection was lost during the commit, so the outcome is unknown.
     Unknown(String),
@@ -159,7 +157,6 @@ fn change_namespace(
     Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
-/// All quotas of namespaces and groups.
 pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<StoredRow>, SqlError> {
     let mut all = Vec::new();
     let tables =

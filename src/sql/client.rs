@@ -59,7 +59,6 @@ impl fmt::Display for Status {
     }
 }
 
-/// The Raft core's handle to the external database.
 pub struct Database {
     channels: DatabaseChannels,
     wake_fd: Pollable<OwnedFd>,
@@ -93,7 +92,6 @@ pub enum ReadyError {
 }
 
 impl Database {
-    /// Starts processing the reports of the database thread.
     pub fn new(
         channels: DatabaseChannels,
         tables: Arc<Tables>,
@@ -368,7 +366,6 @@ impl Database {
         }
     }
 
-    /// Copies the token signing key from the Raft log's state.
     pub fn copy_signing_key(&self, from_log: &Identities) {
         self.state.borrow_mut().copy_signing_key(from_log);
         self.publish();

@@ -8,7 +8,6 @@ use super::target::Target;
 pub struct Connection {
     pub session: Box<dyn Session>,
     pub is_writable: bool,
-    /// A description of the server, for messages.
     pub target: String,
     /// The features that an older Nacos schema cannot store.
     pub unsupported: Option<String>,

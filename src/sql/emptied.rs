@@ -49,7 +49,7 @@ pub struct EmptiedTables {
     /// The incarnations (IDs that change when a table is recreated) of the tables being served, and
     /// when they were read.
     incarnations: Option<(Vec<u64>, Instant)>,
-    /// The occupancy of the tables during a suspected restore, and when it was first seen.
+    /// The state of the tables during a suspected restore, and when it was first seen.
     suspected_restore: Option<(AccountTableUsage, Instant)>,
 }
 

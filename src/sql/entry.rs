@@ -34,7 +34,6 @@ pub struct Entry {
     pub leftovers: Vec<RowId>,
 }
 
-/// Identifies one row of a config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowId {
     /// The name of the gray variant; `None` for the formal config.
@@ -329,7 +328,7 @@ mod tests {
         assert_eq!(compare_rows(&edited, &row("c", 5_000), None), (false, true));
         assert_eq!(compare_rows(&row("a", 5_000), &copy("b", 9_000), None), EMPTY_WINS);
         assert_eq!(compare_rows(&row("b", 8_000), &copy("a", 9_000), None), PUBLIC_WINS);
-        // Nacos 3 has migrated a config, and Nacos 2 has changed it since, in another time zone.
+        // A config that Nacos 3 migrated, and Nacos 2 later changed in another time zone.
         assert_eq!(compare_rows(&copy("a", 9_000), &row("b", 1_000), None), EMPTY_WINS);
     }
 

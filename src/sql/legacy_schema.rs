@@ -120,7 +120,6 @@ impl Tables {
     }
 }
 
-/// A statement adapted to the existing tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum AdaptedStatement {
     /// The table is missing: reads return nothing, and writes are rejected.
@@ -133,7 +132,6 @@ enum AdaptedStatement {
     },
 }
 
-/// A session on an older schema.
 pub struct LegacySession {
     inner: Box<dyn Session>,
     tables: Tables,

@@ -74,7 +74,6 @@ impl MySql {
         Ok(own.parse().map_or(0, |own: i32| zone.offset_s() - own))
     }
 
-    /// The single value of a query, whatever its type.
     fn scalar(&mut self, query: &str) -> Result<Row, SqlError> {
         let first: Option<mysql::Value> = self.conn.query_first(query).map_err(classify_error)?;
         Ok(Row::new(first.into_iter().map(from_mysql_value).collect()))
@@ -239,7 +238,6 @@ fn is_rustls_error(error: &io::Error) -> bool {
     })
 }
 
-/// A statement in the server's dialect.
 struct TranslatedStatement {
     text: String,
     /// For each placeholder, the index of its value.

@@ -285,7 +285,6 @@ fn is_tls_error(error: &tokio_postgres::Error) -> bool {
         && io.is_none_or(|error| error.kind() == io::ErrorKind::InvalidData)
 }
 
-/// Classifies an error by its SQLSTATE.
 fn classify_error(error: &tokio_postgres::Error) -> SqlError {
     let Some(db_error) = error.as_db_error() else {
         let source = error.source().map(|source| format!(": {source}")).unwrap_or_default();

@@ -11,7 +11,6 @@ use nacre_shards::key::ConfigKey;
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
-/// A request from the Raft core to the database thread.
 #[derive(Debug)]
 pub enum Job {
     Change { ticket: u64, command: Bytes },

@@ -45,8 +45,8 @@ impl Tenants {
     }
 }
 
-/// The author to store for a client's change. Rows by [`NAMESPACE_COPY_AUTHOR`] are hidden from history and
-/// overwritten or deleted by Nacos 3, so no client may write under that name.
+/// The author to store for a client's change. Rows by [`NAMESPACE_COPY_AUTHOR`] are hidden from
+/// history and overwritten or deleted by Nacos 3, so no client may write under that name.
 pub fn author(user: &str) -> &str {
     if user == NAMESPACE_COPY_AUTHOR { "nacos_namespace_migrate (client)" } else { user }
 }
@@ -69,7 +69,6 @@ pub struct RowFingerprint {
     pub content_bytes: u64,
     /// The row's config; `None` if the row is not served.
     pub key: Option<ConfigKey>,
-    /// A description of the row's defect, if it has one.
     pub problem: Option<String>,
 }
 
@@ -231,7 +230,6 @@ fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
     Some((kind, expression, priority.unwrap_or(kind.default_priority())))
 }
 
-/// Encodes a rule as the JSON of the `gray_rule` column.
 pub fn rule_text(rule: Rule<'_>) -> String {
     let mut json = Map::new();
     json.insert("type".to_owned(), rule.kind.name().into());
@@ -248,7 +246,6 @@ const EXTRAS: [&str; 7] =
 /// The JSON field of `ext_info` that holds a publish's comment. Nacos does not use it.
 const COMMENT: &str = "comment";
 
-/// Encodes the `ext_info` column of a history row.
 pub fn encode_extras(
     details: &Details<'_>,
     gray: Option<(&str, Rule<'_>)>,

@@ -67,7 +67,6 @@ impl Row {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub enum SqlError {
-    /// The connection is lost or cannot be established.
     ConnectionLost(String),
     /// A conflict with another writer: the transaction must be retried.
     Conflict(String),

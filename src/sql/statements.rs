@@ -26,7 +26,6 @@ pub fn with_tags(statement: &str, joined: &str) -> String {
     statement.replace("TAGS()", &tags)
 }
 
-/// Lists the columns of the schema.
 pub const COLUMNS: Statement =
     "SELECT table_name, column_name FROM information_schema.columns WHERE HERE()";
 
@@ -95,7 +94,6 @@ macro_rules! gray {
     };
 }
 
-/// All gray variants of one config.
 pub const GRAYS: Statement = gray!("content FROM config_info_gray WHERE ", named!());
 
 pub const GRAYS_LOCKED: Statement =

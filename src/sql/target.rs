@@ -7,7 +7,6 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The kind of database, which determines the SQL dialect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Platform {
     MySql,
@@ -52,7 +51,6 @@ pub enum Encryption {
     Verified(VerifyMode),
 }
 
-/// One database server, with its credentials and options.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub platform: Platform,
@@ -70,7 +68,6 @@ pub struct Target {
     pub response_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
     pub zone: Option<Zone>,
-    /// Unknown parameters of the URL, which are ignored.
     pub ignored: Vec<String>,
 }
 

@@ -35,7 +35,6 @@ pub enum Report {
     Begin,
     /// The current values of these rows.
     Rows(Vec<StoredRow>),
-    /// The initial load is complete.
     Loaded,
     Changed {
         ticket: u64,
@@ -65,7 +64,6 @@ pub enum Health {
     Writable(String),
     /// This server is reachable but read-only, and no other one is writable.
     ReadOnly(String),
-    /// No server can be used, for the given reason.
     Unavailable(String),
     /// A permanent error, which needs a change in the database or the settings.
     Unusable(String),
@@ -140,12 +138,10 @@ struct Worker {
     queue: Queue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
     lock_timeout: Duration,
-    /// The problems that were last reported.
     problems: Problems,
     clock_problem: Option<String>,
     /// The start of the current series of polls that hit a lock.
     locked_since: Option<Instant>,
-    /// The duration of the last poll.
     poll_time: Duration,
     check_at: Instant,
     watcher: TableWatcher,
@@ -271,7 +267,6 @@ impl Worker {
         self.connect_at = now() + pause;
     }
 
-    /// Logs once that a server has an older schema or another time zone.
     fn warn_about_server(&mut self, connection: &Connection) {
         if let Some(features) = connection
             .unsupported
@@ -299,7 +294,6 @@ impl Worker {
         self.logged_warnings = (connection.unsupported.clone(), connection.zone_lead_s);
     }
 
-    /// Drops the connection and reports the error.
     fn disconnect(&mut self, failure: SqlError) {
         (self.connection, self.locked_since) = (None, None);
         self.connect_at = now() + RECONNECT_INTERVAL;
@@ -317,7 +311,7 @@ impl Worker {
         let polled = self.check_clock_and_schema().and_then(|()| self.poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
-        // The shorter of the last two polls counts, so that one stall does not delay the next poll.
+        // Use the shorter of the last two poll durations, so that one stall delays no later poll.
         let elapsed = started_at.elapsed();
         let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
         let mut pause = (typical * POLL_PAUSE_FACTOR).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
@@ -378,7 +372,6 @@ impl Worker {
         Ok(())
     }
 
-    /// Checks the server's clock, and reconnects if tables or columns have appeared.
     fn check_clock_and_schema(&mut self) -> Result<(), SqlError> {
         let is_due = now() >= self.check_at;
         let Some(connection) = self.connection.as_mut().filter(|_| is_due) else { return Ok(()) };

@@ -28,7 +28,6 @@ pub use verify::Verification;
 const AWAITING_RESTORE: &str = "rows have vanished without history, as during a restore; they are \
                                 served for up to 30 s more";
 
-/// The history rows that were already seen.
 #[derive(Debug, Default)]
 struct HistoryTail {
     last: u64,
@@ -82,7 +81,6 @@ impl TableWatcher {
         }
     }
 
-    /// Reads all tables at startup.
     pub fn load(
         &mut self,
         session: &mut dyn Session,
@@ -190,7 +188,6 @@ impl TableWatcher {
             && (!self.changed.is_empty() || self.configs.is_urgent() || self.grays.is_urgent())
     }
 
-    /// Describes invalid and ambiguous rows.
     pub fn problems(&self) -> impl Iterator<Item = &str> {
         let awaits_restore = self.configs.awaits_restore()
             || self.grays.awaits_restore()
@@ -364,11 +361,10 @@ impl TableWatcher {
         rows
     }
 
-    /// Marks the configs in new history rows as changed.
     fn read_history(&mut self, session: &mut dyn Session) -> Result<(), SqlError> {
         let last = last_history_id(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
-            // The table was restored or emptied, or comparing the configs is less work.
+            // Skip to the end of history: it was restored or emptied, or a full scan is cheaper.
             self.tail = HistoryTail { last, seen: BTreeSet::new() };
             self.resync();
         }

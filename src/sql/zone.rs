@@ -24,12 +24,9 @@ const SHORT_IDS: [(&str, &str); 11] = [
 /// A value of `serverTimezone` or `connectionTimeZone`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Zone {
-    /// The zone of this host.
     Local,
     Named(Tz),
-    Fixed {
-        offset_s: i32,
-    },
+    Fixed { offset_s: i32 },
 }
 
 impl Zone {
@@ -62,7 +59,6 @@ impl Zone {
         (hours <= 14 && minutes < 60).then_some(Self::Fixed { offset_s })
     }
 
-    /// The current offset from UTC, in seconds.
     pub fn offset_s(self) -> i32 {
         self.offset_s_at(Utc::now())
     }

@@ -20,7 +20,6 @@ use nacre_shards::durable::query::HistoryRow;
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow};
 use nacre_shards::key::{ConfigKey, ConfigName};
 
-/// Executes a publish or remove.
 pub fn change(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
@@ -105,7 +104,6 @@ struct Writer<'a> {
     session: &'a mut dyn Session,
     tenants: Tenants,
     name: ConfigName<'a>,
-    /// IDs of the history rows that were written.
     history: Vec<u64>,
     tables: Option<Tables>,
 }

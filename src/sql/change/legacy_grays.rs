@@ -11,7 +11,6 @@ use nacre_shards::config::entry::Gray;
 use nacre_shards::config::gray::{BETA, RuleKind, TAG_PREFIX};
 use nacre_shards::key::ConfigName;
 
-/// The row that corresponds to a gray variant.
 enum LegacyRow<'a> {
     Beta,
     Tag(&'a str),

@@ -11,7 +11,6 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 const NAME: ConfigName<'_> = ConfigName { data_id: "a", group: "g", namespace: "public" };
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A database whose thread is simulated by the test.
 struct MockDatabase {
     database: Rc<Database>,
     tables: Arc<Tables>,

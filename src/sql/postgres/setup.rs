@@ -3,7 +3,6 @@
 use crate::target::Target;
 use crate::zone::Zone;
 
-/// The statements that apply the settings to the current transaction.
 pub fn statements(target: &Target, zone: &str) -> String {
     let set = |name: &str, value: &str| {
         let value = value.replace('\\', "\\\\").replace('\'', "''");

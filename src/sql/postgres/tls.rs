@@ -45,7 +45,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Hands
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for RustlsStream<S> {
-    /// Channel binding is not supported.
     fn channel_binding(&self) -> ChannelBinding {
         ChannelBinding::none()
     }

@@ -12,7 +12,6 @@ use crate::statements as sql;
 use nacre_shards::key::ConfigKey;
 use std::time::Instant;
 
-/// The configs that remain to be verified against the database.
 #[derive(Debug)]
 pub enum Verification {
     Configs(Vec<ConfigKey>),
@@ -101,7 +100,6 @@ impl TableWatcher {
         Ok(undecided)
     }
 
-    /// The rows of these configs in `config_info` and in `config_info_gray`.
     fn read_fingerprints(
         &self,
         session: &mut dyn Session,
