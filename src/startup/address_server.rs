@@ -58,7 +58,6 @@ pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), Fe
     }
 }
 
-/// Caches a member list for later starts.
 pub fn save(list: &str, data: &Path) -> io::Result<()> {
     nacre_runtime::file::write_atomic(&data.join(CACHE_FILE), list.as_bytes())
 }
@@ -86,7 +85,6 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    /// A server that sends one response and exits.
     fn respond_once(response: impl Into<String>) -> AddressServer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (port, response) = (listener.local_addr().unwrap().port(), response.into());

@@ -49,7 +49,6 @@ pub fn create(settings: &Settings) -> Arc<Budget> {
     Arc::new(budget)
 }
 
-/// Periodically updates the budget and its alert, for as long as the core runs.
 pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
     let (mut rejections, mut exhausted_at) = (0, None);
     let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);

@@ -183,7 +183,6 @@ fn check_clock(clock_sync: &mut ClockSync, file: &mut ClockFile) {
     }
 }
 
-/// The file, and what was last written to it.
 struct ClockFile {
     path: PathBuf,
     epoch: Epoch,

@@ -39,7 +39,6 @@ use std::time::Duration;
 
 const SECRET_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The state that the cluster's tasks share with the rest of the node.
 pub struct ClusterContext {
     pub stop: Stop,
     pub halt: Halt,
@@ -73,10 +72,8 @@ pub struct Node {
     listeners: Cell<Vec<TcpListener>>,
 }
 
-/// Handles console queries from other members.
 pub type ConsoleHandler = Rc<dyn Fn(Bytes) -> ResponseFuture>;
 
-/// Routes requests from other members to this node's components.
 struct Dispatcher {
     group: OnceCell<Group<Replica>>,
     distro: Rc<Distro>,
@@ -184,7 +181,6 @@ impl Node {
         self.prober.watch(self.settings.members.iter().cloned());
     }
 
-    /// Passes Raft requests to this group from now on.
     pub fn serve_raft(&self, group: &Group<Replica>) {
         self.dispatcher.group.get_or_init(|| group.clone());
     }

@@ -32,12 +32,10 @@ impl Halt {
         }
     }
 
-    /// Makes the process exit with this error when it stops.
     pub fn set(&self, reason: String) {
         self.0.get_or_init(|| reason);
     }
 
-    /// The failure with which the process exits, if the node has halted.
     pub fn failure(&self) -> Option<FatalError> {
         self.0.get().map(|reason| FatalError::new(exit::DATA, reason))
     }

@@ -29,7 +29,6 @@ pub struct DataDirectory {
     was_killed: bool,
 }
 
-/// A message that explains why the directory is unusable and how to fix it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct DataDirError(pub String);
 

@@ -109,7 +109,6 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
     Ok(DataKey(Some((key_store, running, checks))))
 }
 
-/// Retries a call to the key service until it succeeds or times out.
 fn retry(
     signals: &Signals,
     call: impl Fn() -> io::Result<DataKeyStore>,

@@ -32,7 +32,6 @@ impl Webhook {
         Ok(Self(Some((queue, thread))))
     }
 
-    /// Returns the queue to which the Raft core adds events.
     pub fn queue(&self) -> Option<Arc<Queue>> {
         self.0.as_ref().map(|(queue, _)| Arc::clone(queue))
     }

@@ -5,7 +5,6 @@ use std::fs;
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
 
-/// The capabilities and limits of this process on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     /// The kernel release, as in `uname -r`.

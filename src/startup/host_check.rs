@@ -27,7 +27,6 @@ pub const NOFILE_RECOMMENDED: u64 = 4_096;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostProblem {
     pub description: String,
-    /// A command or a change that fixes it.
     pub remedy: String,
 }
 
@@ -39,7 +38,6 @@ impl fmt::Display for HostProblem {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct HostReport {
-    /// Problems that prevent startup.
     pub problems: Vec<HostProblem>,
     pub warnings: Vec<String>,
 }

@@ -23,7 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// Interval of updating routes, readiness and the member list.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause between attempts to hand leadership to a better connected voter.
@@ -46,7 +45,6 @@ pub struct Monitor {
     group: Group<Replica>,
     lag: Lag,
     started_at: Instant,
-    /// The earliest time of the next leadership transfer.
     transfer_at: Instant,
     /// When the cluster last had a quorum.
     quorum_at: Option<Instant>,
@@ -243,7 +241,6 @@ impl Monitor {
         });
     }
 
-    /// Raises or clears an alert, and logs a change.
     fn set_alert(&self, name: &'static str, alert: Option<String>) {
         // Do not log the quorum alert during startup, which logs its own progress.
         let is_logged = self.node.local_node.is_serving.get() || name != "quorum";
@@ -258,7 +255,6 @@ impl Monitor {
         }
     }
 
-    /// Updates what this node reports to the others.
     fn publish_view(&self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let (node, status) = (&self.node, cluster.status);
         let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);

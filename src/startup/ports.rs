@@ -44,7 +44,6 @@ impl Role {
         addresses.iter().map(open).collect()
     }
 
-    /// Explains why the node cannot listen on an address.
     pub fn failure(self, address: SocketAddr, error: &io::Error) -> FatalError {
         let Self { name, setting } = self;
         let remedy = match error.kind() {

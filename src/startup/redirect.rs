@@ -13,10 +13,8 @@ use nacre_storage::raft::Group;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Interval of redirecting clients.
 const ROUND_SECONDS: u64 = 2;
 
-/// Periodically redirects clients as needed, for as long as the core runs.
 pub async fn run(node: Rc<Node>, group: Group<Replica>) {
     let mut backoff = Backoff::default();
     loop {

@@ -30,7 +30,6 @@ pub const REDO_WINDOW: Duration = Duration::from_secs(15);
 /// Interval of checking whether instances of the last run have expired.
 const EXPIRY_POLL: Duration = Duration::from_millis(250);
 
-/// Interval of appending changes to the file.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause after a snapshot, as a multiple of the time that it took.
@@ -204,7 +203,6 @@ impl SavedInstances {
         }
     }
 
-    /// Counts and logs a failed write.
     fn record_error<T>(&self, result: io::Result<T>) -> Option<T> {
         let report = |error: &io::Error| {
             self.metrics.inc(Counter::InstancesFileErrors);

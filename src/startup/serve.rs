@@ -43,7 +43,6 @@ use std::time::Duration;
 
 const GAUGE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Interval of checking whether the first administrator exists.
 const ADMIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct CoreResources {
@@ -268,7 +267,6 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     }
 }
 
-/// Serves HTTP connections of one listener until a stop is requested.
 async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
     let stopped = Box::pin(async move { drop(stop.requested(core).await) });
     if let Err(error) = api.listen(server, listener, stopped).await {

@@ -73,7 +73,6 @@ impl KeyFiles {
         Self { keys, tables, properties, copy_path, cipher, written, clock, next_ms: 0 }
     }
 
-    /// Checks the files if [`CHECK_INTERVAL`] has passed.
     pub fn poll(&mut self) {
         let now_ms = self.clock.tick().now.tick_ms;
         if now_ms < self.next_ms {
