@@ -14,7 +14,6 @@ pub use small_files::SmallFileCipher;
 use std::fmt;
 use std::sync::Arc;
 
-/// The data key of a data directory, and its encrypted form.
 #[derive(Clone)]
 pub struct DataKeyStore {
     pub key: Arc<DataKey>,

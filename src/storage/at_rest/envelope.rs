@@ -76,7 +76,6 @@ impl Envelope {
         Ok(Some(envelope))
     }
 
-    /// Atomically replaces the directory's envelope.
     pub fn write(&self, dir: &Path) -> io::Result<()> {
         let text = format!("{:#}\n", serde_json::to_value(self)?);
         nacre_runtime::file::write_atomic(&dir.join(FILE), text.as_bytes())

@@ -16,7 +16,6 @@ macro_rules! counters {
             pub fsync: [Count; FSYNC_BOUNDS_US.len() + 1],
         }
 
-        /// The values of the counters at one moment.
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         pub struct CounterSnapshot {
             $($(#[$doc])* pub $name: u64,)*

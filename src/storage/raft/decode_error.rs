@@ -1,6 +1,5 @@
 //! The error of all Raft encodings: the log, the checkpoint, snapshots and peer messages.
 
-/// Why bytes from the disk or from another member cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     #[error("{0} is truncated")]

@@ -89,7 +89,6 @@ enum Kind {
     Barrier = 3,
 }
 
-/// A log entry in its stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredEntry {
     pub index: u64,
@@ -137,7 +136,6 @@ impl StoredEntry {
         Self { index: id.index(), term: term_of(id), kind: kind as u8, body }
     }
 
-    /// Returns the entry's size on disk.
     pub fn len(&self) -> usize {
         ENTRY_HEAD_BYTES + self.body.len()
     }
@@ -297,7 +295,7 @@ impl EntryAssembler {
 
     /// The index of an incomplete entry, if there is one.
     pub fn pending(&self) -> Option<u64> {
-        // `next_key` belongs to the same entry.
+        // The incomplete entry's index can be derived from the key of its next row.
         (!self.bytes.is_empty()).then(|| entry_index(self.next_key))
     }
 
@@ -318,7 +316,6 @@ pub fn seal(key: &str, value: &[u8]) -> Vec<u8> {
     sealed
 }
 
-/// Checks and removes the checksum.
 pub fn unseal(key: &str, mut sealed: &[u8]) -> Result<Bytes, DecodeError> {
     let checksum =
         sealed.try_get_u32_le().map_err(|_| DecodeError::RecordTruncated(key.to_owned()))?;
@@ -478,7 +475,6 @@ impl Totals {
         loaded
     }
 
-    /// The number of records in all tables.
     pub fn count(&self) -> u64 {
         self.0.values().fold(0, |sum, total| sum.saturating_add(total.count))
     }

@@ -77,7 +77,6 @@ pub struct Settings {
 /// How a data directory without a log is initialized.
 #[derive(Debug, Clone, Copy)]
 pub enum InitMode {
-    /// A standalone node with new ids.
     Standalone,
     /// The first member of a new cluster.
     Forming(Identity),
@@ -285,7 +284,6 @@ impl<M: Machine> Group<M> {
         self.0.applied.records(table, keys, read).await
     }
 
-    /// The ids of this node and its group.
     pub fn identity(&self) -> Identity {
         self.0.identity
     }

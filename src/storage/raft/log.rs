@@ -242,7 +242,6 @@ impl RaftLogReader<Types> for Log {
 }
 
 impl Log {
-    /// Clamps a range to the existing entries, and returns its half-open bounds.
     fn clamp(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let state = self.0.state.borrow();
         let from = match range.start_bound() {

@@ -81,7 +81,6 @@ pub trait Machine: 'static {
     fn finish_load(&mut self);
 }
 
-/// Position of a command, see [`Machine::apply`].
 pub fn position(index: u64, offset: usize) -> u64 {
     (index << POSITION_BITS) | offset as u64
 }
@@ -99,7 +98,6 @@ pub struct AppliedState<M: Machine> {
     /// the previous entry, so this one is applied again after a restart or a snapshot.
     current_records: RefCell<Vec<Record>>,
     pub(super) digests: Digests,
-    /// The highest cluster version that this node agrees to.
     pub(super) max_version: Cell<u16>,
     outputs: Rc<RecentOutputs<M::Output>>,
     /// The last entry that the durable checkpoint contains.
@@ -181,7 +179,6 @@ impl<M: Machine> AppliedState<M> {
         OutputGuard::new(&self.outputs)
     }
 
-    /// Waits until readers see the entry with this index.
     pub async fn wait_visible(&self, index: u64) {
         self.outputs.wait_visible(index).await;
     }
@@ -406,7 +403,6 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
     }
 }
 
-/// Builds a snapshot from the last checkpoint.
 pub struct CheckpointBuilder<M: Machine> {
     applied: Rc<AppliedState<M>>,
     /// If true, a new checkpoint of everything applied is written first.

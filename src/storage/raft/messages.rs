@@ -19,7 +19,6 @@ const VOTE_BYTES: usize = 17;
 pub enum Request {
     /// From the leader: log entries, or none as a heartbeat.
     Append(AppendEntriesRequest<Types>),
-    /// A candidate's request for a vote.
     Vote(VoteRequest<Types>),
     /// Asks whether the member would vote for this candidate. Changes no state.
     PreVote(VoteRequest<Types>),

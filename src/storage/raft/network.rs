@@ -47,9 +47,7 @@ pub enum CallError {
     NoResponse(String),
 }
 
-/// Carries requests to other members.
 pub trait Transport: Debug {
-    /// Sends a request to the member `to`, which was last known at `address`.
     fn call(
         &self,
         to: u64,

@@ -41,7 +41,6 @@ pub struct StateCopy {
     pub chunks: Box<dyn ChunkSource>,
 }
 
-/// Reads a checkpoint chunk by chunk, on the state file's thread.
 pub struct CheckpointReader {
     store: Rc<Store>,
     reader: u64,

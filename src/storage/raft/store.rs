@@ -97,7 +97,6 @@ impl Disk {
 
 type Completion = Box<dyn FnOnce(Result<Box<dyn Any + Send>, StoreError>)>;
 
-/// The core's handle to the storage threads.
 pub struct Store {
     pub shared: StoreContext,
     log: Worker<LogFile>,
@@ -180,7 +179,6 @@ impl Store {
         first_error
     }
 
-    /// Clears the error before the files are reopened.
     pub fn clear_error(&self) {
         self.first_error.borrow_mut().take();
     }
@@ -194,7 +192,6 @@ impl Store {
         self.submit(&self.log, work, then).await;
     }
 
-    /// Runs a job on the log thread and waits for its result.
     pub async fn log<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
@@ -202,7 +199,6 @@ impl Store {
         self.call(&self.log, work).await
     }
 
-    /// Runs a job on the state file's thread and waits for its result.
     pub async fn state<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut StateFile) -> Result<T, StoreError> + Send + 'static,
@@ -210,12 +206,10 @@ impl Store {
         self.call(&self.state, work).await
     }
 
-    /// Whether the [`EarlyOpen`] thread exists.
     pub fn has_early_reader(&self) -> bool {
         self.early_reader.borrow().is_some()
     }
 
-    /// Runs a job on the [`EarlyOpen`] thread and waits for its result.
     pub async fn run_early_open_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,

@@ -40,7 +40,6 @@ impl fmt::Display for Batch {
 #[derive(Debug, Default)]
 pub struct Reply(pub Option<Box<dyn Any>>);
 
-/// Term and index of a log entry.
 pub type LogId = openraft::type_config::alias::LogIdOf<Types>;
 /// The leader of a term, or the candidate this node voted for.
 pub type Vote = openraft::type_config::alias::VoteOf<Types>;

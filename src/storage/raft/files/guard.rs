@@ -14,7 +14,6 @@ pub struct DiskHealth {
 }
 
 impl DiskHealth {
-    /// Whether an fsync has failed since the start.
     pub fn has_sync_failed(&self) -> bool {
         self.sync_failed.load(Ordering::Acquire)
     }

@@ -13,7 +13,6 @@ use std::sync::Arc;
 /// Bytes copied at a time while a directory is being encrypted.
 const COPY_BYTES: usize = 1 << 20;
 
-/// A directory of encrypted files.
 #[derive(Debug)]
 pub struct SealedDirectory {
     dir: Directory,

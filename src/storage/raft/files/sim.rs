@@ -15,7 +15,6 @@ use std::sync::{Arc, Mutex};
 /// Size of a sector, which is written whole or not at all.
 const SECTOR_BYTES: usize = 512;
 
-/// Size of a page of the system's cache.
 const PAGE_BYTES: usize = 4_096;
 
 /// A directory on a simulated disk. Clones are the same directory.
@@ -36,17 +35,14 @@ pub struct Faults {
     pub file_bytes_max: Option<u64>,
     /// Writes until the disk is full, even for overwriting; `None`: no limit.
     pub writes_left: Option<u64>,
-    /// Fsync fails with this error.
     pub sync: Option<io::ErrorKind>,
     /// Fsyncs until one fails, after which all succeed again; `None`: none fails.
     pub syncs_left: Option<u64>,
-    /// Writes fail with this error.
     pub write: Option<io::ErrorKind>,
     /// Free bytes that the file system reports; `None`: plenty.
     pub free_bytes: Option<u64>,
     /// Fsync reports success and does nothing.
     pub skips_fsync: bool,
-    /// Duration of each fsync in milliseconds.
     pub sync_ms: u64,
     /// Mutating calls so far.
     pub calls: u64,
@@ -212,7 +208,6 @@ impl SimFiles {
         file.durable[at] = to;
     }
 
-    /// Replaces a file with the one from another disk.
     pub fn copy_file_from(&self, other: &SimFiles, name: &str) {
         let file = other.file(name).expect("a file of that name");
         self.0.lock().unwrap().files.insert(name.to_owned(), file);

@@ -21,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Change = ChangeMembers<u64, BasicNode>;
 
-/// The response to a request, or the reason why it failed.
 type Outcome = Result<Response, String>;
 
 #[derive(Debug, Default)]

@@ -53,7 +53,6 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    /// The highest cluster version that this node agrees to.
     pub fn max_version(&self) -> u16 {
         self.0.applied.max_version.get()
     }
@@ -62,7 +61,6 @@ impl<M: Machine> Group<M> {
         self.0.applied.max_version.set(version);
     }
 
-    /// The highest cluster version that each responding member of `peers` allows.
     pub async fn query_max_versions(&self, peers: &BTreeMap<u64, String>) -> BTreeMap<u64, u16> {
         let responses = self.query(peers, || Request::MaxVersion).await.into_iter();
         let version = |(node, response)| match response {
@@ -74,7 +72,6 @@ impl<M: Machine> Group<M> {
         responses.filter_map(version).collect()
     }
 
-    /// This node's most recent state digest, and its log index.
     pub fn latest_digest(&self) -> Option<(u64, Totals)> {
         self.0.applied.digests.latest()
     }

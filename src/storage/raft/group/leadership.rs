@@ -215,7 +215,6 @@ fn is_heartbeat_due(quorum_at: Instant, period: Duration) -> bool {
     ((now() - quorum_at).as_millis() / period.as_millis()).is_multiple_of(2)
 }
 
-/// Waits until `condition` holds, at most for `timeout`. Returns whether it holds.
 pub(super) async fn wait_until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
     let deadline = now() + timeout;
     while !condition() {

@@ -15,12 +15,10 @@ use openraft::{LogIdOptionExt, ServerState};
 use std::future::pending;
 use std::time::{Duration, Instant};
 
-/// The last AppendEntries request from a leader.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LeaderContact {
     term: u64,
     at: Instant,
-    /// The leader's commit index.
     pub committed: Option<u64>,
 }
 

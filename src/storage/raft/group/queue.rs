@@ -97,7 +97,6 @@ impl<M: Machine> Queue<M> {
         self.wake();
     }
 
-    /// Wakes the task that writes entries.
     pub fn wake(&self) {
         self.driver.borrow_mut().wake();
     }
@@ -201,7 +200,6 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Rejects all queued commands if writes are no longer accepted.
     fn reject_queued(&self) -> bool {
         let Some(error) = self.rejection() else { return false };
         for proposal in self.queue.take_all() {

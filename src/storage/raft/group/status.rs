@@ -21,7 +21,6 @@ pub enum State {
     ReadOnly(Arc<str>),
     /// The disk lost data or may have; an operator must check it and restart.
     Latched(Arc<str>),
-    /// Stopped, or stopping.
     Stopped,
 }
 
@@ -39,7 +38,6 @@ pub enum Role {
 pub struct Status {
     pub state: State,
     pub role: Role,
-    /// This node's id in the group.
     pub node: u64,
     pub cluster: u128,
     pub term: u64,
@@ -65,7 +63,6 @@ pub struct Status {
     pub applied: Option<u64>,
     /// Index of the last entry in the durable checkpoint.
     pub checkpointed: Option<u64>,
-    /// Index of the last entry that was purged from the log.
     pub purged: Option<u64>,
     pub counters: CounterSnapshot,
 }

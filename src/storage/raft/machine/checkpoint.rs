@@ -33,7 +33,6 @@ pub(super) struct Changes {
 /// Map entry and unused buffer capacity per record; more than a small config's record itself.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 
-/// The memory of a pending record.
 fn record_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
     RECORD_OVERHEAD_BYTES + key_bytes + value.map_or(0, Bytes::len)
 }
@@ -95,7 +94,6 @@ impl<M: Machine> AppliedState<M> {
         pending.commands >= CHECKPOINT_COMMANDS || pending.bytes >= CHECKPOINT_BYTES
     }
 
-    /// Whether anything was applied that is not in the checkpoint.
     pub fn has_unsaved_entries(&self) -> bool {
         self.last.get() > self.checkpointed.get()
     }
@@ -150,7 +148,6 @@ impl<M: Machine> AppliedState<M> {
         .await;
     }
 
-    /// Runs `work` while no checkpoint is being written.
     pub async fn without_checkpoints<T>(&self, work: impl Future<Output = T>) -> T {
         self.lock_checkpoints().await;
         let done = work.await;

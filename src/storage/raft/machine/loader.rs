@@ -22,12 +22,10 @@ pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), Stor
     Ok(())
 }
 
-/// `state.redb` after it was opened.
 #[derive(Debug)]
 pub struct OpenedStateFile {
     pub identity: Identity,
     pub head: CheckpointMeta,
-    /// True if the checkpoint's records are already loaded into the machine.
     pub is_loaded: bool,
 }
 

@@ -53,7 +53,6 @@ impl Oneshot for LocalOneshot {
 }
 
 impl<T> OnceSender<T> {
-    /// Sends the value. Returns it if the receiver was dropped.
     pub fn put(self, value: T) -> Result<(), T> {
         let mut slot = self.0.borrow_mut();
         if slot.receiver_dropped {

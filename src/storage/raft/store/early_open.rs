@@ -1,10 +1,10 @@
 //! Reads `state.redb` on a thread of its own while another thread is still opening it. Opening
 //! takes long because redb rebuilds its free list.
 //!
-//! Reading begins when redb has verified the checksum of every page ([`VerifiedSignal`]), so redb cannot
-//! encounter corrupt pages here. The loaded records are used only if all were read, they match the
-//! checkpoint's totals, and the opened file has the same head. Otherwise the records are loaded
-//! again from the opened file.
+//! Reading begins when redb has verified the checksum of every page ([`VerifiedSignal`]), so redb
+//! cannot encounter corrupt pages here. The loaded records are used only if all were read, they
+//! match the checkpoint's totals, and the opened file has the same head. Otherwise the records are
+//! loaded again from the opened file.
 
 use super::StoreContext;
 use super::redb_file::{FileError, META};
@@ -31,7 +31,7 @@ pub struct VerifiedSignal {
     rolled_back: Cell<bool>,
 }
 
-/// Receiver of the [`VerifiedSignal`] signal. The thread that opens the file blocks until this value is
+/// Receives the [`VerifiedSignal`]. The thread that opens the file blocks until this value is
 /// dropped, so the file, including its header, stays unchanged.
 #[derive(Debug)]
 pub struct VerifiedWaiter {

@@ -17,7 +17,6 @@ impl FirstError {
         Self { shared: shared.clone(), name, first: None }
     }
 
-    /// Clears the error before the file is reopened.
     pub fn clear(&mut self) {
         self.first = None;
     }

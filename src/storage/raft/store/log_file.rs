@@ -37,16 +37,13 @@ use std::sync::Arc;
 
 pub const NAME: &str = "log.wal";
 
-/// The name of the log of earlier versions.
 pub const LEGACY_NAME: &str = legacy::NAME;
 
-/// The file's name while it is being created.
 const TEMP_NAME: &str = "log.wal.new";
 
 #[derive(Debug)]
 pub struct OpenedLog {
     pub identity: Identity,
-    /// True if the file did not exist and was just created.
     pub is_new: bool,
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,

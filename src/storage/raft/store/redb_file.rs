@@ -53,7 +53,6 @@ pub struct Identity {
 #[derive(Debug)]
 pub enum FileError {
     Redb(redb::Error),
-    /// The data that was read is invalid.
     Invalid(String),
 }
 
@@ -94,7 +93,6 @@ pub struct StoreFile {
     name: &'static str,
     size_gauge: fn(&Counters) -> &Count,
     db: Option<Database>,
-    /// True if the file has an older format version.
     needs_upgrade: bool,
     first_error: FirstError,
 }

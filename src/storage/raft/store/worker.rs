@@ -23,7 +23,6 @@ pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, StoreErr
 
 type Jobs<F> = SyncSender<(u64, Job<F>)>;
 
-/// A job's ticket and its result.
 pub type Message = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
 /// The data that a storage thread owns.
@@ -72,7 +71,6 @@ impl<F: WorkerState> Thread<F> {
     }
 }
 
-/// Runs jobs one after the other.
 struct Runner<F> {
     state: F,
     inbox: Receiver<(u64, Job<F>)>,

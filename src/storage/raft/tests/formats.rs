@@ -20,7 +20,6 @@ const LONG_VALUE: &str = match str::from_utf8(&[b'p'; 1_500]) {
     Err(_) => "",
 };
 
-/// Opens a file of a stopped node directly.
 fn open_database(files: &SimFiles, name: &str) -> Database {
     let inner = files.open(name).unwrap();
     let length: fn(&Counters) -> &Count = |counters| &counters.state_file_bytes;

@@ -8,7 +8,6 @@ use crate::raft::{Disk, Group, Settings};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A backup of a group with some keys: its metadata and its chunks.
 async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     let disk = Disk::start(Arc::new(SimFiles::default())).unwrap();
     let group = Group::open(disk, Settings::default(), TestMachine::default()).await.unwrap();

@@ -43,7 +43,6 @@ async fn run_writer(
     }
 }
 
-/// Writes checkpoints and purges the log while there are writers.
 async fn run_maintenance(group: Group<TestMachine>, writing: Rc<()>, mut seed: Seed) {
     while Rc::strong_count(&writing) > 1 {
         for _ in 0..seed.below(20) {

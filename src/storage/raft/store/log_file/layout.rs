@@ -45,7 +45,6 @@ const FREE_SPACE_DIVISOR: u64 = 256;
 const _: () = assert!(SLOT_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
 const _: () = assert!(SLOT_BYTES_MAX.is_multiple_of(BLOCK_BYTES));
 
-/// The size of a slot for a disk with this much free space.
 pub fn slot_bytes_for(free_bytes: u64) -> usize {
     let part = usize::try_from(free_bytes / FREE_SPACE_DIVISOR).unwrap_or(SLOT_BYTES_MAX);
     (part / BLOCK_BYTES * BLOCK_BYTES).clamp(SLOT_BYTES_MIN, SLOT_BYTES_MAX)
@@ -231,7 +230,6 @@ impl CommitHeader {
         (file.checksum(body) == self.checksum).then_some(body)
     }
 
-    /// Size of the commit in the file, including padding.
     pub fn padded_len(&self) -> usize {
         (COMMIT_HEAD_BYTES + self.bytes as usize).next_multiple_of(BLOCK_BYTES)
     }

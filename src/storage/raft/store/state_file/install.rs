@@ -23,7 +23,6 @@ impl fmt::Debug for Install {
 }
 
 impl StateFile {
-    /// Begins to install a snapshot, aborting any installation in progress.
     pub fn begin_install(&mut self) -> Result<(), StoreError> {
         self.install = None;
         let mut txn = self.file.begin("install a snapshot")?;

@@ -33,7 +33,6 @@ pub async fn run_writer(members: Members, history: Rc<RefCell<History>>) -> Resu
     }
 }
 
-/// Returns whether the write was applied.
 async fn write_once(members: &Members, history: &RefCell<History>) -> Result<bool, String> {
     let mut random = simulated::random();
     let at = random.random_range(0..members.count());

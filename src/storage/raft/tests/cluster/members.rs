@@ -25,7 +25,6 @@ enum Fault {
         down_ms: u64,
     },
     KillAll,
-    /// A member is stopped cleanly and restarted.
     Stop,
     /// A member loses its disk, and a new member replaces it.
     Replace {
@@ -47,7 +46,6 @@ struct Member {
     /// The node ID, which changes when the member is replaced.
     id: u64,
     disk: SimFiles,
-    /// Incremented at each start.
     incarnation: u64,
     group: Option<Group<Registers>>,
 }
@@ -129,7 +127,6 @@ impl Members {
         self.group(at).filter(|_| self.id(at) == id)
     }
 
-    /// The incarnation of a member that is running or starting.
     pub fn incarnation(&self, at: usize) -> Option<u64> {
         Some(self.0.members.borrow()[at].incarnation)
     }
@@ -198,7 +195,6 @@ impl Members {
         }
     }
 
-    /// Whether all members serve and vote.
     fn all_voting(&self) -> bool {
         let members = self.0.members.borrow();
         let votes = |item: &Group<Registers>| item.join_status() == JoinStatus::Member;

@@ -77,7 +77,6 @@ impl Network {
     }
 }
 
-/// The transport from one incarnation of a member to the others.
 pub struct SimTransport {
     pub members: Members,
     pub from: usize,
