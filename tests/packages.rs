@@ -10,7 +10,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// Exit code of the `prepare` script if a required tool is not installed.
 const EXIT_MISSING_TOOL: i32 = 3;
 
 fn repo_path(path: &str) -> PathBuf {
@@ -21,7 +20,6 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Runs a command that must succeed, and returns its stdout.
 fn run(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let Output { status, stdout, stderr } = output;
@@ -89,7 +87,6 @@ fn debian_package_installs_upgrades_and_uninstalls() {
     assert!(output.status.success(), "{}\n{log}{}", output.status, text(&output.stderr));
 }
 
-/// Runs a Python script of this directory in its own network namespace.
 fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "timeout", "300"]).arg(python);

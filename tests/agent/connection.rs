@@ -157,7 +157,6 @@ fn an_oversized_message_is_rejected() {
     assert!(agent.limit_hits("message_bytes") > 0);
 }
 
-/// Proxies connections to `target` and limits its responses to 100 kB/s.
 fn start_slow_proxy(listener: TcpListener, target: SocketAddr) {
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {

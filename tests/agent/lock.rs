@@ -57,7 +57,6 @@ fn prepare(mut home: AgentEnv) -> AgentEnv {
     home
 }
 
-/// Waits until the cluster version allows locks.
 fn wait_for_locks(home: &AgentEnv) {
     until("a lock is granted", || {
         home.lock("probe --timeout 30s -- touch probe").wait();

@@ -40,7 +40,6 @@ impl Client {
         self
     }
 
-    /// Reads and discards input up to and including `end`.
     #[track_caller]
     fn skip_to(&mut self, end: &str) -> &mut Self {
         let (mut bytes, mut byte) = (Vec::new(), [0]);

@@ -105,7 +105,6 @@ impl Load {
         Self { is_stopped, count, thread: Some(thread) }
     }
 
-    /// Waits until a few more requests have started and succeeded.
     pub fn wait_for_progress(&self) {
         let target = self.count.load(SeqCst) + 5;
         until("further requests", || {

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 const A2A: &str = "/v3/admin/ai/a2a";
 
-/// Builds an agent card in the A2A 0.3 format.
 fn card(name: &str, version: &str) -> Value {
     json!({
         "name": name,

@@ -62,7 +62,6 @@ impl Prompt<'_> {
         serde_json::from_str(&json.expect("a record")).unwrap()
     }
 
-    /// Counts the configs that store the prompt's contents.
     pub fn content_config_count(&self) -> u64 {
         let (prefix, mut count) = (format!("prompt.{}.", self.1), 0);
         for number in 1.. {

@@ -19,7 +19,6 @@ pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
 pub struct Fixture {
     pub servers: Vec<Server>,
-    /// The console port and the registry port of each node.
     ports: Vec<[u16; 2]>,
     token: String,
     /// A self-reference, set only for the shared fixture so that its clients can keep it alive.
@@ -105,7 +104,6 @@ impl Fixture {
         self.anonymous(node).with_header("accessToken", &self.token)
     }
 
-    /// Returns an admin client for the console port.
     pub fn console(&self, node: usize) -> Http {
         Http { port: self.ports[node][0], context_path: "", ..self.admin(node) }
     }

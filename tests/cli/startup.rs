@@ -15,7 +15,6 @@ use std::time::Duration;
 
 const NO_CONSOLE_PORT: &str = "-D nacos.deployment.type=server";
 
-/// Starts a node in a new working directory.
 fn start_node(flags: &str) -> (Cli, RunningCommand) {
     let cli = Cli::new("unused");
     let running = cli.start(&format!("-D nacre.shards=1 {flags}"), "");
@@ -155,7 +154,6 @@ fn starting_node_reports_down_and_reserves_its_ports() {
     assert_contains(&second.exits(6).stderr, &expected);
 }
 
-/// Starts two nodes at the same time, and asserts that exactly one of them serves.
 fn assert_one_serves(mut nodes: [Server; 2]) {
     let has_exited = |node: &mut Server| node.wait_exit(Duration::ZERO).is_some();
     let serves = |node: &Server| node.log().contains("nacre serves");

@@ -52,7 +52,6 @@ impl Cli {
         fs::read_to_string(self.path(name)).expect(name)
     }
 
-    /// Starts a command whose arguments are separated by spaces.
     pub fn start(&self, line: &str, input: &str) -> RunningCommand {
         let logs = Directory::new("output");
         let path = |name| logs.path().join(name);

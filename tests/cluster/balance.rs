@@ -16,7 +16,6 @@ fn client_counts(nodes: &Nodes) -> Vec<u64> {
     counts
 }
 
-/// A node with many more clients than the others redirects some to the least loaded node.
 #[test]
 fn overloaded_node_redirects_clients_to_the_least_loaded() {
     let nodes = Nodes::start(3);

@@ -32,7 +32,6 @@ impl NodeAddresses {
     }
 }
 
-/// State shared by all clients.
 struct Workload {
     nodes: Vec<NodeAddresses>,
     is_stopped: AtomicBool,
@@ -50,7 +49,6 @@ impl Workload {
         !self.is_stopped.load(Ordering::Relaxed)
     }
 
-    /// Connects to a random node.
     fn connect(&self, random: &mut Random) -> Option<Client> {
         Client::connect(self.random_node(random).grpc, Profile::default()).ok()
     }
@@ -116,7 +114,6 @@ pub fn is_healthy(node: NodeAddresses, round: u64) -> bool {
         && (1..=PROVIDERS).all(|number| list.contains(&format!("\"10.0.0.{number}\"")))
 }
 
-/// Publishes a config through `node`. Returns true if the write is acknowledged.
 pub fn try_publish(node: NodeAddresses, data_id: &str, content: &str) -> bool {
     let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
     let response = http::request(node.http, "POST", &target).try_send();
@@ -147,7 +144,6 @@ fn run_writer(work: &Workload, writer: u64) -> Vec<CasAttempt> {
     swaps
 }
 
-/// The value on a node, and its MD5.
 fn read(node: SocketAddr) -> Option<(String, String)> {
     let response = http::request(node, "GET", CONFIG_PATH).try_send().ok()?;
     let md5 = response.header("content-md5")?.to_owned();

@@ -39,13 +39,11 @@ fn log(node: &Server) -> String {
     fs::read_to_string(node.home().join("log")).expect("read the log")
 }
 
-/// The output of `nacre status`, and whether it succeeded.
 fn status(node: &Server) -> (String, bool) {
     let output = node.run_command(&["status"]);
     (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
 }
 
-/// The Raft files of a stopped node.
 fn raft_files(node: &Server) -> StoreContext {
     let directory = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
     StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }

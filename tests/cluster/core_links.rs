@@ -40,7 +40,6 @@ fn links(node: &Server, cores: usize) -> [Vec<usize>; 2] {
     })
 }
 
-/// Registers an instance with this address for every service.
 fn register_all(client: &Client, ip: &str) {
     let payload = "x".repeat(PAYLOAD_BYTES);
     for number in 0..SERVICES {

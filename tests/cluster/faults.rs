@@ -11,7 +11,6 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// The number of faults if `NACRE_FAULTS` is unset.
 const DEFAULT_FAULTS: u64 = 6;
 /// The longest time that a node is down or frozen.
 const DOWN_MS_MAX: u64 = 2_000;

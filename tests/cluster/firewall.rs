@@ -7,7 +7,6 @@ use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for, wait_until};
 use std::io::ErrorKind;
 use std::net::TcpStream;
 
-/// Waits until each node receives on this many core links.
 fn await_links(bed: &Testbed, expected: [u32; 3]) {
     let count = |node: usize| -> u32 {
         let (_, page) = bed[node].endpoint().get("/metrics").expect("the metrics");

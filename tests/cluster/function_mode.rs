@@ -17,7 +17,6 @@ fn restart(nodes: &mut Nodes, node: usize, mode: &str) {
     server.start_again();
 }
 
-/// The body of a successful response.
 fn request(nodes: &Nodes, node: usize, method: &str, target: &str) -> Option<String> {
     http::request(&nodes.nodes[node], method, &format!("/nacos{target}")).try_send().ok()?.ok_text()
 }

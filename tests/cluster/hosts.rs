@@ -8,7 +8,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixListener;
 use std::process::{Child, Command, Stdio};
 
-/// The HTTP port of each node.
 const PORT: u16 = 8_848;
 
 /// Hosts that run one node each; removed when dropped.
@@ -73,7 +72,6 @@ impl Hosts {
         (self.address(host), PORT + 1_000).into()
     }
 
-    /// Starts a node on each host.
     pub fn start(&mut self, count: u8) {
         let secret = self.home.path().join("secret");
         std::fs::write(&secret, "a secret that all of them know\n").expect("write the secret");
@@ -128,7 +126,6 @@ impl Drop for Hosts {
     }
 }
 
-/// Runs `ip`; false if it fails.
 fn ip(arguments: &str) -> bool {
     let done = Command::new("ip").args(arguments.split(' ')).stderr(Stdio::null()).status();
     done.is_ok_and(|status| status.success())

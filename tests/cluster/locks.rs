@@ -26,7 +26,6 @@ fn login(bed: &Testbed, user: &str) -> String {
     response["accessToken"].as_str().expect("a token").to_owned()
 }
 
-/// An administrator's client for each node.
 fn administrators(bed: &Testbed) -> [TypedClient; 3] {
     let created = bed[0].endpoint().post("/nacos/v3/auth/user/admin?password=secret-1", &[], "");
     if !matches!(created, Ok((200, _))) {
@@ -228,7 +227,6 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     });
 }
 
-/// Asserts that both APIs reject locks and cite the cluster version.
 pub fn assert_rejected_by_version(node: &TypedClient) {
     let status = node.try_acquire("k", "a", 1).unwrap_err();
     assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");

@@ -18,7 +18,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// The offset of the peer port from the HTTP port.
 const PORT_OFFSET: u16 = 1_001;
 
 /// How long the peer port may keep a connection from a non-member open.
@@ -100,7 +99,6 @@ fn port_scan_does_not_corrupt_the_log() {
     assert_eq!(nodes.content(2, "before").as_deref(), Some("the-scan"));
 }
 
-/// The delay between rewrites of the member file.
 const EDIT_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Reported outage: two programs wrote the member file concurrently, and members were removed.

@@ -19,11 +19,9 @@ const PARTITION_DURATION: Duration = Duration::from_secs(5);
 /// The time limit for rejecting a write, even behind others that the partition blocks.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The number of consecutive short partitions.
 const FLAPS: u32 = 6;
 const FLAP_DURATION: Duration = Duration::from_millis(300);
 
-/// The direction in which traffic between a host and all others is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Direction {
     Both,

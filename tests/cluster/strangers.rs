@@ -5,7 +5,6 @@ use nacre_testkit::wait::{WAIT, until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-/// The offset of the peer port from the HTTP port.
 const PORT_OFFSET: u16 = 1_001;
 
 #[test]

@@ -6,7 +6,6 @@ use std::collections::{HashMap, HashSet};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     Applied,
-    /// The compare-and-swap failed: another write came first.
     Conflict,
     /// No response, or one that leaves the outcome unknown.
     Unknown,

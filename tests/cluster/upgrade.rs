@@ -11,7 +11,6 @@ use nacre_testkit::server::{Server, binary};
 use nacre_testkit::wait::until;
 use std::time::Instant;
 
-/// The environment variable with the path of the older binary.
 const OLD_BIN_VARIABLE: &str = "NACRE_OLD_BIN";
 
 /// The cluster version in force on a node. Binaries without the metric have version 1.

@@ -14,7 +14,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 const DAY_S: i64 = 86_400;
 
-/// A server whose machine has a shifted clock.
 struct SkewedServer {
     server: Server,
     shift: PathBuf,

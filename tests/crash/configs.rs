@@ -24,7 +24,6 @@ const CAS_FAILED: &str = "Cas publish fail, server md5 may have changed.";
 /// The message for a write that was in progress when the store stopped.
 pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 
-/// The outcome of a write, as seen by its client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Done,
@@ -36,7 +35,6 @@ pub enum Outcome {
     Unknown(String),
 }
 
-/// A config as returned by a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredConfig {
     pub number: u64,
@@ -80,7 +78,6 @@ pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>)
     publish_content(client, key, number, &content(key, number), condition)
 }
 
-/// Publishes value `number` of a key unconditionally, with `bytes` bytes of content.
 pub fn publish_sized(client: &Client, key: &str, number: u64, bytes: usize) -> Outcome {
     publish_content(client, key, number, &sized_content(key, number, bytes), None)
 }

@@ -9,7 +9,6 @@ use std::collections::HashMap;
 /// Nanoseconds since the start of the test.
 pub type Timestamp = u64;
 
-/// A client operation, with the times of its request and response.
 #[derive(Debug, Clone)]
 pub struct Operation {
     pub key: usize,
@@ -34,7 +33,6 @@ pub enum OperationKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteOutcome {
     Done,
-    /// The CAS condition did not hold.
     CasFailed,
     /// The server responded that nothing was written.
     Rejected,

@@ -16,10 +16,8 @@ pub const METADATA: &str = "metadata";
 const GROUP: &str = "CRASH";
 const IP: &str = "10.0.0.1";
 
-/// Offset of the gRPC port from the HTTP port.
 const GRPC_PORT_OFFSET: u16 = 1000;
 
-/// Registers the key's instance with this number.
 pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
     let body = json!({
         "namespace": "public", "serviceName": key, "groupName": GROUP, "type": "registerInstance",
@@ -37,7 +35,6 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
     }
 }
 
-/// Sets this number as metadata of the key's instance, over HTTP.
 pub fn set_metadata(address: SocketAddr, key: &str, number: u64) -> Outcome {
     let http = SocketAddr::new(address.ip(), address.port() - GRPC_PORT_OFFSET);
     let target = format!(

@@ -14,7 +14,6 @@ fn connect(server: &Server) -> Client {
     Client::connect(server.grpc_address(), Profile::default()).expect("connect")
 }
 
-/// Registers an instance of a service, and waits until the file has it.
 fn register_and_save(server: &Server, provider: &Client, service: &str) {
     let own = instance("127.0.0.2", 80, &[]);
     provider.register(&ServiceName::public(service), &own).expect("register");

@@ -10,7 +10,6 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// Unpacks the stored fixture of `version` into a new data directory.
 fn unpack_store(version: &str) -> Directory {
     let home = Directory::new("released");
     let store = home.path().join("data/raft");
@@ -33,7 +32,6 @@ fn run_tool(home: &Directory, arguments: &[&str]) -> String {
     text
 }
 
-/// Asserts that the response for a path contains all of these strings.
 fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {
     let response = get_text(server.http_port(), path).expect("an answer");
     for text in expected {

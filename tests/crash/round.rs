@@ -32,7 +32,6 @@ pub fn key_name(key: usize) -> String {
     }
 }
 
-/// Writes value `number` of a key of any kind.
 pub fn put(context: &Context, client: &Client, key: &str, number: u64) -> Outcome {
     if key.starts_with(INSTANCE) {
         instances::register(client, key, number)
@@ -90,7 +89,6 @@ impl Context {
     }
 }
 
-/// The operations of the clients of one round.
 #[derive(Default)]
 pub struct Observations {
     pub operations: Vec<Operation>,
@@ -137,7 +135,6 @@ impl Round {
     }
 }
 
-/// Reads a key and records the times of request and response.
 pub fn timed_read(context: &Context, client: &Client, key: usize) -> Option<(Operation, String)> {
     let name = key_name(key);
     let begin = context.now();

@@ -22,7 +22,6 @@ pub fn build(dir: &Path, name: &str) -> Option<String> {
     }
 }
 
-/// Converts a path to a string, for environment variables.
 pub fn text(path: &Path) -> String {
     path.to_str().expect("paths of the build are text").to_owned()
 }

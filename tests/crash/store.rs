@@ -7,7 +7,6 @@ use nacre_testkit::server::Server;
 /// Large enough to fill a small disk quickly, small enough that many fit.
 const CONTENT_BYTES: usize = 100_000;
 
-/// The configs that a test has published.
 pub struct PublishedConfigs {
     content_bytes: usize,
     acknowledged: Vec<u64>,
@@ -37,7 +36,6 @@ impl PublishedConfigs {
         outcome
     }
 
-    /// Publishes until a write is rejected, and returns the error message.
     pub fn until_rejected(&mut self, client: &Client, max_writes: usize) -> String {
         for _ in 0..max_writes {
             if let Outcome::Rejected(message) = self.publish_next(client) {
@@ -86,7 +84,6 @@ pub fn assert_naming_works(server: &Server) {
     publisher.deregister(&service, &instance("10.0.0.1", 1, &[])).expect("deregister");
 }
 
-/// Checks everything that must keep working during any disk fault.
 pub fn assert_still_serves(server: &Server, published: &PublishedConfigs) {
     published.check(&connect(server.grpc_address()).expect("connect"));
     assert_naming_works(server);

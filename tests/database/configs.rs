@@ -68,7 +68,6 @@ pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
     assert!(waits[waits.len() / 2] < MAX_PROPAGATION, "{waits:?}");
 }
 
-/// Begins a long poll for one config.
 pub fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
     let md5 = nacos::md5(content);
     let body = format!("Listening-Configs={data_id}%02g%02{md5}%01");

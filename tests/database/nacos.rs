@@ -57,7 +57,6 @@ pub fn remove(engine: &Engine, tenant: &str, data_id: &str) {
     ));
 }
 
-/// Publishes a gray variant for these addresses.
 pub fn add_beta(engine: &Engine, tenant: &str, data_id: &str, content: &str, ips: &str) {
     let rule = format!(
         "{{\"type\":\"beta\",\"version\":\"1.0.0\",\"expr\":\"{ips}\",\"priority\":2147483647}}"

@@ -13,7 +13,8 @@ fn history_rows(node: &Server, tenant: &str, data_id: &str) -> serde_json::Value
 
 pub fn names_are_compared_exactly(engine: &mut Engine) {
     if engine.kind() == Kind::MariaDb {
-        // Case-insensitive everywhere, and without the unique keys that would reject such names.
+        // Make all columns case-insensitive, and drop the unique keys that would reject these
+        // names.
         for (table, key) in [
             ("config_info", "uk_configinfo_datagrouptenant"),
             ("his_config_info", "idx_did"),

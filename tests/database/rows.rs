@@ -94,7 +94,7 @@ pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
     node.terminate();
     node.start_again();
     assert_eq!(read_config(&node, "c").as_deref(), Some("restored"));
-    // An old deletion in history does not turn the removal of a duplicate into a deletion.
+    // Removing a duplicate row must not delete the config, despite an old deletion in history.
     nacos::remove(engine, "", "c");
     for _ in 0..2 {
         wait_for_poll(engine, &node);

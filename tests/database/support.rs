@@ -7,7 +7,6 @@ use nacre_testkit::server::{Directory, Server};
 pub use nacre_testkit::wait::{WAIT, until};
 use std::time::Duration;
 
-/// Starts a node that uses this database, with extra settings.
 pub fn node(engine: &Engine, more: &[&str]) -> Server {
     let settings = engine.settings();
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
@@ -15,7 +14,6 @@ pub fn node(engine: &Engine, more: &[&str]) -> Server {
     Server::start_with(&arguments)
 }
 
-/// Starts a node that uses this database, with an environment variable.
 pub fn node_with_variable(engine: &Engine, variable: (&str, &str)) -> Server {
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();

@@ -4,7 +4,6 @@ use super::support::*;
 use nacre_transport::grpc::Reason;
 use nacre_transport::http2::hpack;
 
-/// Heap limit of an attacker's connection.
 const HEAP_BYTES_MAX: usize = 64 * 1024;
 
 fn assert_closed(wire: &mut TestConnection, reason: Reason) {

@@ -9,7 +9,6 @@ use nacre_transport::http2::hpack::{self, Atoms, Head, Table, huffman};
 use super::oracle::SeededRng;
 use super::support::*;
 
-/// Runs `round` with new seeds until the time budget is used up.
 #[allow(clippy::disallowed_methods, reason = "a time budget needs a clock")]
 fn run_fuzz(target: &str, mut round: impl FnMut(&mut SeededRng)) {
     let seed_of = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());

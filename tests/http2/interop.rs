@@ -36,7 +36,6 @@ const COMPRESSION_CASES: [&str; 4] = [
 const SOAK_TIMEOUTS: [&str; 2] =
     ["--soak_per_iteration_max_acceptable_latency_ms=60000", "--soak_overall_timeout_seconds=60"];
 
-/// Starts a server of the test service; returns its port.
 #[allow(clippy::disallowed_methods, reason = "the server blocks")]
 fn start_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

@@ -62,14 +62,12 @@ pub fn call(stream: u32, path: &str) -> Vec<u8> {
     frame(HEADERS, END_HEADERS, stream, &block(&head_fields(path)))
 }
 
-/// Like [`call`], with additional header fields.
 pub fn call_with(stream: u32, path: &str, more: &[(&str, &str)]) -> Vec<u8> {
     let mut fields = head_fields(path);
     fields.extend_from_slice(more);
     frame(HEADERS, END_HEADERS, stream, &block(&fields))
 }
 
-/// Adds the gRPC length prefix to a message.
 pub fn message(bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
@@ -155,7 +153,6 @@ pub fn limits() -> Limits {
 }
 
 impl TestConnection {
-    /// Creates a connection that has not received the client's preface yet.
     pub fn before_preface(limits: Limits) -> Self {
         let mut codec = Codec::new(limits);
         let mut out = Vec::new();
@@ -218,7 +215,6 @@ impl TestConnection {
         self.connection.push(stream, message, &mut self.codec, &mut self.out)
     }
 
-    /// Events of the service since the last call.
     pub fn take_events(&mut self) -> Vec<String> {
         std::mem::take(&mut self.service.events)
     }

@@ -30,7 +30,6 @@ fn deregister(node: &Server, service: &str, ip: &str) {
     request_ok(node, "DELETE", &format!("ns/instance?namespaceId=prod&{instance}"));
 }
 
-/// The addresses in the slices of a Service.
 pub fn exported_addresses(kube: &Namespace, name: &str) -> Vec<String> {
     let slices = kube.list(SLICES);
     let is_own = |slice: &&Value| slice["metadata"]["labels"]["kubernetes.io/service-name"] == name;

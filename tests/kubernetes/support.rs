@@ -159,7 +159,6 @@ pub fn wait_for_log(node: &Server, text: &str) {
     until(text, || node.log_tail().contains(text));
 }
 
-/// Sends a request to the v1 API that must succeed.
 pub fn request_ok(node: &Server, method: &str, target: &str) {
     send_ok(node, method, &format!("/nacos/v1/{target}"));
 }

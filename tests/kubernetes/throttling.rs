@@ -76,7 +76,7 @@ fn watches_that_end_immediately_are_reopened_with_backoff() {
     let Some(kube) = Namespace::create() else { return };
     let arrivals = start_proxy(&kube, |_, _| Reply::Forward);
     let _node = kube.start(&IMPORT);
-    // A list, a watch, and four more after 0.25, 0.5, 1 and 2 s; or a slow watch of 1 s.
+    // Expect a list, a watch and four retries (after 0.25, 0.5, 1 and 2 s), or a 1 s watch.
     assert!(time_until(&arrivals, 5) > Duration::from_millis(1_500));
 }
 

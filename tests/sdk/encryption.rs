@@ -34,7 +34,6 @@ fn build_plugin() -> Directory {
     directory
 }
 
-/// Sends a request for the config and returns the response body.
 fn config_request(server: &Server, method: &str, more: &str) -> String {
     let path = format!("/nacos/v1/cs/configs?dataId={DATA_ID}&group={GROUP}{more}");
     send(server, method, &path).text().to_owned()

@@ -135,7 +135,6 @@ impl SdkDriver {
         Self::launch(sdk, Command::new(driver_dir(sdk).join("run")), environment)
     }
 
-    /// Starts a Java SDK with extra classes for its service loader.
     pub fn start_with_classes(sdk: &str, classes: &Path) -> Self {
         let (classes, sdk_dir) = (classes.display(), driver_dir(sdk));
         let sdk_dir = sdk_dir.display();
@@ -264,7 +263,6 @@ impl SdkDriver {
         }
     }
 
-    /// Waits until the SDK reports that its server is down.
     pub fn wait_for_outage(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
         while self.call_ok("status", json!({}))["up"] != false {

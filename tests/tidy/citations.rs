@@ -111,7 +111,6 @@ fn citations(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// Resolves `.` and `..` in a path.
 fn normalize(path: &Path) -> PathBuf {
     let mut out = PathBuf::new();
     for part in path.components() {

@@ -91,7 +91,6 @@ fn read_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
                 }
                 let read = read_tree(&text[at..], &path, found);
                 at += read.max(1);
-                // Skips an alias.
                 if let Some(alias) = text[at..].strip_prefix(" as ") {
                     let name =
                         alias.find(|char: char| !is_identifier_char(char)).unwrap_or(alias.len());

@@ -3,7 +3,6 @@
 use super::{assert_no_violations, root};
 use std::fs;
 
-/// The packages of `[profile.NAME.package]` with their optimization levels.
 fn opt_levels<'a>(manifest: &'a str, profile: &str) -> Vec<(&'a str, &'a str)> {
     let heading = format!("[profile.{profile}.package]");
     let table = manifest.lines().skip_while(|line| *line != heading).skip(1);

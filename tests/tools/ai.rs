@@ -14,7 +14,6 @@ fn get(server: &Server, path: &str) -> Value {
     http::request(server, "GET", &format!("/nacos/v3/admin/ai/{path}")).send().data()
 }
 
-/// Runs a tool that prints JSON on its first line.
 fn run_json_tool(tool: &str, arguments: &[&str]) -> Value {
     let (has_succeeded, text) = run(tool, arguments);
     assert!(has_succeeded, "{tool}: {text}");

@@ -51,7 +51,6 @@ fn post(server: &Server, target: &str) {
     send_ok(server, "POST", target);
 }
 
-/// The requests that the server has counted for a route.
 fn request_count(server: &Server, route: &str) -> f64 {
     let page = get_text(server.http_port(), "/metrics").expect("the metrics");
     let lines = page.lines().filter(|line| line.contains("_count{") && line.contains(route));

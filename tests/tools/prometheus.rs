@@ -138,7 +138,6 @@ impl Prometheus {
         http::request(self.port, "GET", target).try_send().ok()
     }
 
-    /// The `data` field of a response from its API.
     pub fn api(&self, target: &str) -> Value {
         let json = self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.log())).json();
         assert_eq!(json["status"], "success", "{target}: {json}");

@@ -11,7 +11,6 @@ impl AuthServer {
         self.send(method, &format!("{CONSOLE}/{path}"), "", token)
     }
 
-    /// The `data` field of the response to a GET.
     fn console_data(&self, path: &str, token: &str) -> Value {
         let response = self.console("GET", path, token);
         assert_eq!(response.status, 200, "{path}: {}", response.text());

@@ -151,7 +151,6 @@ fn spawn(conf: &std::path::Path, scheme: &str, port: u16) -> Process {
     Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("start slapd"))
 }
 
-/// Returns the server settings for authentication against the LDAP server at `url`.
 pub fn settings(url: &str) -> Vec<String> {
     vec![
         "nacos.core.auth.system.type=ldap".to_owned(),

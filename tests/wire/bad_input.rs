@@ -81,7 +81,6 @@ const NAMING_PARAMS: &str =
     "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
 /// The seeded config's name. GET only: writes parse nothing but names, so they would succeed.
 const CONFIG_PARAMS: &str = "dataId=seeded&group=DEFAULT_GROUP";
-/// Valid values for the other parameters.
 const VALID_PARAMS: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
                      &healthy=true&valid=true&ephemeral=true&enabled=false&metadata=a%3Db\
                      &useInstancePort4Check=true&nid=1&id=1&quota=7&ips=192.0.2.9:80";
@@ -115,7 +114,6 @@ fn query_with(names: &[&str], value: &str) -> String {
     names.iter().map(|name| format!("&{name}={value}")).collect()
 }
 
-/// All kinds of bad input, as queries for this method.
 fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
     let named = match method {
         "GET" => format!("{NAMING_PARAMS}&{CONFIG_PARAMS}"),

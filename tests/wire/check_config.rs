@@ -49,7 +49,6 @@ impl Home {
     }
 }
 
-/// Asserts that a list of the report has an entry whose fields contain all these parts.
 fn assert_entry(report: &Value, list: &str, parts: &[&str]) {
     let mut entries = report[list].as_array().expect("a list").iter().map(Value::to_string);
     let found = entries.any(|entry| parts.iter().all(|part| entry.contains(part)));

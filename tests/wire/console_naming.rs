@@ -12,7 +12,6 @@ fn console_data(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", &format!("/v3/console/nacre/{path}")).json()["data"].take()
 }
 
-/// Returns the health row of a service's only instance.
 fn health_row(server: &Server, name: &str) -> Value {
     console_data(server, &format!("health?serviceName={name}"))["rows"][0].take()
 }
@@ -121,7 +120,6 @@ fn bulk_update_changes_only_the_selected_instances() {
     drop(providers);
 }
 
-/// Percent-encodes the JSON in a query.
 fn encode_query(query: &str) -> String {
     query.replace('"', "%22").replace('{', "%7B").replace('}', "%7D")
 }

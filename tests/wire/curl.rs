@@ -39,7 +39,6 @@ pub fn has_curl() -> bool {
     nacre_testkit::skip::has_programs(&["curl"])
 }
 
-/// Whether `actual` contains all of `expected`.
 fn contains_json(actual: &Value, expected: &Value) -> bool {
     match (actual, expected) {
         (Value::Object(actual), Value::Object(expected)) => {

@@ -105,7 +105,6 @@ fn query(name: &str, kind: u16, edns_bytes: Option<u16>) -> Vec<u8> {
     bytes
 }
 
-/// A server with a DNS port.
 struct Node {
     server: Server,
     dns: SocketAddr,
@@ -422,7 +421,6 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     });
 }
 
-/// Builds a response to the query with one address.
 fn response_to(query: &[u8]) -> Vec<u8> {
     let mut response = query.to_vec();
     (response[2], response[7]) = (0x81, 1);

@@ -44,7 +44,6 @@ impl EventReader {
         }
     }
 
-    /// Reads the resume token that follows the last event.
     fn resume_token(mut self) -> String {
         let line = self.lines.next().expect("it follows the events").expect("text");
         let value: Value = serde_json::from_str(&line).expect("JSON");

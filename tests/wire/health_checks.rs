@@ -33,7 +33,6 @@ fn set_checker(server: &Server, name: &ServiceName, checker: &str, port: u16) {
     send_ok(server, "PUT", &format!("/nacos/v1/ns/cluster?{cluster}&{check}"));
 }
 
-/// Waits until the subscriber gets this health for the instance at this port.
 fn wait_for_health(subscriber: &Client, port: u16, healthy: bool) {
     let matches = |info: &ServiceInfo| {
         let mut hosts = info.hosts.iter();

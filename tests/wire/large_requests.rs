@@ -11,7 +11,6 @@ use nacre_testkit::http::{request, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
-/// The status of a typed call that fails.
 fn typed_status(server: &Server, path: &str, message: &impl Message) -> String {
     let mut call = GrpcStream::<()>::open(server.grpc_address(), path, &[], WAIT).unwrap();
     call.send(message).unwrap();

@@ -217,13 +217,13 @@ fn pending_long_poll_frees_its_request_buffers() {
         connection
     };
     let mut polls = Vec::new();
-    // The first half also pays for what the server allocates once.
+    // Measure only the second half, because the first includes one-time allocations.
     let [before, after] = [POLLS, 2 * POLLS].map(|count| {
         polls.resize_with(count, poll);
         until_metric(&server, "nacre_config_long_polls", count as f64);
         metric(&server, "nacre_memory_used_bytes")
     });
-    // Each of hyper's two buffers has this size.
+    // The limit per poll is the size of one of hyper's two connection buffers.
     let bytes = (after - before) / POLLS as f64;
     assert!(bytes < 8_192.0, "{bytes} bytes per poll");
 }

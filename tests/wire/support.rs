@@ -84,14 +84,12 @@ pub fn call(client: &Client, kind: &str, body: &Value) -> CallResponse {
     client.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response")
 }
 
-/// Publishes a config in the group `G` over gRPC, and asserts success.
 pub fn publish_config(client: &Client, data_id: &str, content: &str) {
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
     let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
     assert_eq!(response, json!({"resultCode": 200, "errorCode": 0, "success": true}));
 }
 
-/// Sends a GET request, asserts success, and returns the `data` of the response envelope.
 #[track_caller]
 pub fn get_data(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", path).data()

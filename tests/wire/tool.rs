@@ -59,7 +59,6 @@ pub fn tool(data: &Path, arguments: &[&str]) -> ToolOutput {
     tool_with(data, arguments, "")
 }
 
-/// The rows that `nacre inspect` lists for `resource`.
 pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
     let arguments = [&["inspect", resource, "--json"], more].concat();
     let output = tool(data, &arguments);

@@ -71,7 +71,6 @@ fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&
     }
 }
 
-/// Runs the target on mutated messages until the time budget is spent.
 pub fn fuzz(corpus: Vec<Vec<u8>>, tokens: &[&str], target: fn(&[u8])) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
     let replay = number("NACRE_FUZZ_SEED");

@@ -6,7 +6,6 @@ use super::{POLL_INTERVAL, SdkDriver};
 use nacre_testkit::wait::until;
 
 impl SdkDriver {
-    /// Starts the SDK with its AI operations, without connecting it.
     pub fn start_ai(sdk: &str) -> Self {
         let mut driver = Self::start(sdk);
         if sdk.starts_with("python") {
@@ -19,7 +18,6 @@ impl SdkDriver {
         self.call_ok("ai", json!({"method": method, "args": args}))
     }
 
-    /// Calls a method of the AI client, which must fail with this error code.
     pub fn assert_ai_fails(&mut self, method: &str, args: Value, code: u16) {
         let result = self.call("ai", json!({"method": method, "args": args}));
         let spellings = [format!("ErrCode:{code},"), format!("[{code}]")];

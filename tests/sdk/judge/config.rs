@@ -34,7 +34,6 @@ impl SdkDriver {
         assert_eq!(published, true, "{} publishes {data_id}", self.sdk);
     }
 
-    /// Publishes, retrying until the SDK has reconnected to its server.
     pub fn publish_with_retry(&mut self, data_id: &str, content: &str) {
         self.call_until("publish", publish_request(data_id, content), &json!(true));
     }

@@ -123,7 +123,7 @@ impl Node {
                 send(&mut call, &config::GetConfigRequest { key });
             }
             "SaveChange" | "GetChange" | "ListChanges" | "ActOnChange" => {
-                // These requests name no group, so another group stands for another namespace.
+                // These requests have no group, so test isolation with another namespace instead.
                 let namespace = if group == "g" { namespace } else { group };
                 send(&mut call, &config::ListChangesRequest { namespace, open_only: false });
             }

@@ -39,7 +39,6 @@ impl Certificates {
         [self.grpc(), more].concat()
     }
 
-    /// The server's arguments for HTTPS.
     pub fn http(&self) -> Vec<String> {
         as_arguments(&[
             ("server.ssl.certificate".to_owned(), self.path("server")),

@@ -231,7 +231,6 @@ impl Engine {
         self.sql(&fs::read_to_string(file).expect("read the schema"));
     }
 
-    /// Sends SIGKILL.
     pub fn kill(&mut self) {
         let Some(mut child) = self.child.take() else { return };
         child.kill().expect("kill the database");

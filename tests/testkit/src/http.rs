@@ -262,7 +262,6 @@ pub struct Response {
 }
 
 impl Response {
-    /// The first value of a header.
     pub fn header(&self, name: &str) -> Option<&str> {
         header(&self.headers, name)
     }

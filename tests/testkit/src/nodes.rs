@@ -32,7 +32,6 @@ impl Nodes {
         nodes
     }
 
-    /// Like [`Nodes::start`], with another server binary.
     pub fn start_as(binary: PathBuf, count: usize) -> Self {
         let mut nodes = Self::spawn_all(binary, count, Vec::new());
         nodes.nodes.iter_mut().for_each(Server::wait);

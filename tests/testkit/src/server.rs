@@ -72,7 +72,6 @@ impl Server {
         Self::spawn_as(binary(), http_port, arguments)
     }
 
-    /// Like [`Server::spawn_on`], with another server binary.
     pub fn spawn_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
@@ -148,7 +147,6 @@ impl Server {
         }
     }
 
-    /// Sends SIGTERM and returns the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
         self.send_sigterm();
         self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")

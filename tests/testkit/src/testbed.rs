@@ -82,7 +82,6 @@ impl Testbed {
         addresses
     }
 
-    /// A path in the temporary directory of this testbed.
     pub fn path(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
@@ -142,7 +141,6 @@ impl Testbed {
         }
     }
 
-    /// The last `lines` lines of each node's log.
     pub fn log_tails(&self, lines: usize) -> String {
         let tail = |(index, node): (usize, &Node)| {
             let log = node.log();

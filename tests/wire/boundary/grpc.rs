@@ -25,7 +25,6 @@ fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
     call_with(server, path, &message.encode_to_vec(), "", what);
 }
 
-/// Like [`call`], with an encoded message and an access token.
 pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what: &str) {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).expect(what);
     let timeout = if token.is_empty() { "100m" } else { "2S" };

@@ -51,7 +51,6 @@ impl MockRequest {
         })
     }
 
-    /// The first value of a header.
     pub fn header(&self, name: &str) -> Option<&str> {
         header(&self.headers, name)
     }
@@ -71,7 +70,6 @@ impl MockRequest {
     }
 }
 
-/// The response header that closes the connection.
 pub const CLOSE: (&str, &str) = ("connection", "close");
 
 /// A server that runs until the test process exits.

@@ -110,7 +110,6 @@ impl Endpoint {
         list["hosts"].is_array().then_some(list).ok_or(format!("HTTP {status}: {body}"))
     }
 
-    /// The number of healthy instances of a service.
     pub fn instance_count(&self, service: &str) -> Result<usize, String> {
         Ok(self.instance_list(service)?["hosts"].as_array().map_or(0, Vec::len))
     }

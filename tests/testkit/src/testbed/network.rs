@@ -208,7 +208,6 @@ impl Network {
         self.add_rule(Rule::DROP.from(from).to(to).age(ConnectionAge::New));
     }
 
-    /// Ends all faults.
     pub fn heal(&self) {
         let mut state = self.state.lock();
         state.links.clear();

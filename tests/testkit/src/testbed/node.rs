@@ -84,7 +84,6 @@ impl Node {
         self.endpoint = Endpoint::new(self.network.allocate_ip());
     }
 
-    /// Deletes the data directory of a stopped node.
     pub fn wipe(&self) {
         assert!(self.process.is_none(), "node {} is running", self.index);
         remove_directory(&self.data);
