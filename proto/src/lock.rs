@@ -6,6 +6,11 @@ use crate::scan::{Scalar, Scanner};
 use crate::text::Text;
 use crate::value::Value;
 
+pub const LOCK_NAME_BYTES_MAX: usize = 512;
+/// The default and the longest lease of a lock, as in Nacos.
+pub const LOCK_LEASE_MS_DEFAULT: u32 = 30_000;
+pub const LOCK_LEASE_MS_MAX: u32 = 1_800_000;
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LockOperationRequest<'a> {
     pub instance: Option<LockInstance<'a>>,

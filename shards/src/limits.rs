@@ -485,13 +485,9 @@ pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
 /// to reconnect, so that it retries.
 pub const REJECTED_RECONNECT_MS: u64 = 10_000;
 
-/// Maximum length of a lock's name and of its owner.
-pub const LOCK_NAME_BYTES_MAX: usize = 512;
 pub const LOCK_OWNER_BYTES_MAX: usize = 256;
 
-/// The default and the longest lease of a lock, as in Nacos.
-pub const LOCK_LEASE_MS_DEFAULT: u32 = 30_000;
-pub const LOCK_LEASE_MS_MAX: u32 = 1_800_000;
+pub use nacre_proto::lock::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX, LOCK_NAME_BYTES_MAX};
 
 /// Maximum lock holders and waiters per cluster. Bounds the scans for listings and disconnects.
 pub const LOCK_CLAIMS_MAX: u32 = 100_000;

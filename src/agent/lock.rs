@@ -23,6 +23,7 @@ use channel::{Message, Sender};
 use clap::Args;
 use descendants::Descendants;
 use lease::{Grant, Lock};
+use nacre_proto::lock::{LOCK_LEASE_MS_MAX, LOCK_NAME_BYTES_MAX};
 use signals::Signals;
 use std::ffi::OsString;
 use std::io;
@@ -35,9 +36,7 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 const LEASE_MIN: Duration = Duration::from_secs(1);
-/// The server's limits on lease duration and name length.
-const LEASE_MAX: Duration = Duration::from_secs(1_800);
-const NAME_BYTES_MAX: usize = 512;
+const LEASE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS_MAX as u64);
 
 /// Time allowed for a release, or for an acquisition beyond `--wait-timeout`, in request timeouts:
 /// enough for one failover.
@@ -82,8 +81,8 @@ pub fn run(mut options: Options) -> Result<u8, Error> {
     if options.watchdog {
         return block_on(watchdog::run(&options.command, options.stop_timeout()));
     }
-    if !(1..=NAME_BYTES_MAX).contains(&options.name.len()) {
-        let expected = format!("invalid lock name: expected 1 to {NAME_BYTES_MAX} bytes");
+    if !(1..=LOCK_NAME_BYTES_MAX).contains(&options.name.len()) {
+        let expected = format!("invalid lock name: expected 1 to {LOCK_NAME_BYTES_MAX} bytes");
         return Err(Error::Settings(expected));
     }
     if !(LEASE_MIN..=LEASE_MAX).contains(&options.lease.0) {

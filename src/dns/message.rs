@@ -2,12 +2,12 @@
 
 pub const NAME_BYTES_MAX: usize = 255;
 
-const HEADER_BYTES: usize = 12;
+pub const HEADER_BYTES: usize = 12;
 const LABEL_BYTES_MAX: u8 = 63;
-const TYPE_OPT: u16 = 41;
+pub const TYPE_OPT: u16 = 41;
 
 /// The QR bit. Responses are never answered, so that two servers cannot form a loop.
-const RESPONSE: u16 = 0x8000;
+pub const RESPONSE: u16 = 0x8000;
 const OPCODE: u16 = 0x7800;
 pub const RECURSION_DESIRED: u16 = 0x0100;
 const CHECKING_DISABLED: u16 = 0x0010;

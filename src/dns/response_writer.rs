@@ -1,16 +1,13 @@
 //! Writes responses into a given buffer (RFC 1035 4, 2308, 6891, 8914). Nothing is allocated.
 
 use super::limits::DATAGRAM_BYTES_MAX;
-use super::message::{Edns, Header, Query, Rcode};
+use super::message::{Edns, HEADER_BYTES, Header, Query, RESPONSE, Rcode, TYPE_OPT};
 
-const RESPONSE: u16 = 0x8000;
 const AUTHORITATIVE: u16 = 0x0400;
 const TRUNCATED: u16 = 0x0200;
 const RECURSION_AVAILABLE: u16 = 0x0080;
 
-const HEADER_BYTES: usize = 12;
 const OPT_BYTES: usize = 11;
-const TYPE_OPT: u16 = 41;
 const OPTION_ERROR: u16 = 15;
 pub const CLASS_IN: u16 = 1;
 

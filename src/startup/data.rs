@@ -1,6 +1,7 @@
 //! The data directory, and the lock that keeps other processes out of it.
 
 use nacre_api::local_admin::restore::LOCK_FILE;
+use nacre_runtime::file::DIRECTORY_MODE;
 use nacre_storage::raft::DIR;
 use rustix::fs::{Access, AtFlags, CWD};
 use rustix::io::Errno;
@@ -10,9 +11,6 @@ use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-
-/// The mode of the data directory: only the server's user has access.
-const DIRECTORY_MODE: u32 = 0o700;
 
 /// Width of the process id in the lock file, padded with spaces.
 const HOLDER_WIDTH: usize = 20;
