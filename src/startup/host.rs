@@ -169,7 +169,11 @@ mod tests {
         let configured = Some(Kind::IoUring);
         let mut engine = EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None };
         let report = check(&host, 1, &mut engine);
-        assert!(report.problems[0].what.contains("seccomp profile"), "{}", report.problems[0]);
+        assert!(
+            report.problems[0].description.contains("seccomp profile"),
+            "{}",
+            report.problems[0]
+        );
     }
 
     #[test]
