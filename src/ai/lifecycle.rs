@@ -190,6 +190,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         Ok(records)
     }
 
+    /// The visible resources, sorted by name.
     pub async fn list(&self) -> Result<Vec<Record>> {
         let records = self.all_records().await?;
         let is_all_allowed = self.is_allowed("").await?;

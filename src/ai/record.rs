@@ -332,6 +332,7 @@ impl Record {
         Ok(&mut self.versions[index])
     }
 
+    /// The version of the draft, which must be `version` if that is given.
     pub fn require_draft(&self, version: Option<&str>) -> Result<String> {
         let draft = self.draft().map(|draft| draft.version.as_str());
         match (draft, version) {

@@ -133,6 +133,7 @@ impl NameCache {
         read(&NameState::Pending)
     }
 
+    /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
     pub async fn wait_resolved(&self, label: &Label) {
         let resolved = poll_fn(|cx| {
             let mut names = self.names.borrow_mut();

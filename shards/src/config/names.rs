@@ -161,6 +161,7 @@ impl Names {
 struct BlockWriter {
     blocks: Vec<Block>,
     open: Packer,
+    /// Target number of names; the open block is closed when it is reached.
     target_items: usize,
 }
 

@@ -188,6 +188,7 @@ impl Harness {
         self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
     }
 
+    /// Asserts that a service's revision never decreases, for any reader.
     fn observe_revision(&mut self, service: usize, revision: u64) {
         assert!(revision >= self.highest[service]);
         self.highest[service] = revision;

@@ -312,6 +312,7 @@ impl Retention {
         }
     }
 
+    /// Drops the retained publications of an address. Returns whether there were any.
     pub(super) fn release(
         &mut self,
         cx: &mut Context<'_>,

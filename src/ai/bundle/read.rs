@@ -115,6 +115,7 @@ pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
     zip::<T>(cx, &record, select_version(&record, cx.param("version"))?).await
 }
 
+/// The resource with its versions, newest first.
 pub async fn describe<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     let describe = |version: &Version| -> Result<Value> {

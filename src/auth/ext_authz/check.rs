@@ -38,6 +38,7 @@ pub struct AuthzCheck {
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
+    /// Further checks that must pass as well.
     pub(super) additional_checks: Vec<Self>,
 }
 

@@ -17,6 +17,7 @@ const LINES_PER_SECOND_MAX: u32 = 500;
 pub struct MonitoredClients {
     /// Whether the list is non-empty. While it is empty, requests read only this flag.
     is_enabled: AtomicBool,
+    /// The monitored addresses, sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
     /// The current second (high 32 bits) and its line count.
     line_window: AtomicU64,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Accounts {
     pub users: BTreeMap<Box<str>, User>,
+    /// The sorted permissions of each role.
     pub permissions: BTreeMap<Box<str>, Vec<Permission>>,
     /// Describes the rows that are ignored as invalid.
     pub problems: Vec<String>,

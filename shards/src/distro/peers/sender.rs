@@ -116,6 +116,7 @@ impl Sender {
         self.links.retain(|(other, _)| *other != connection);
     }
 
+    /// Removes all links. Returns true if there were any.
     pub fn clear_links(&mut self) -> bool {
         !std::mem::take(&mut self.links).is_empty()
     }

@@ -124,6 +124,7 @@ impl Polls {
         self.held.len() < POLLS_PER_CORE_MAX && self.links.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
+    /// Holds a poll. Returns its index.
     fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
         let Poll { items, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
@@ -182,6 +183,7 @@ impl Polls {
         config
     }
 
+    /// Removes a poll. Returns the ticket of its HTTP call.
     fn remove_poll(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);

@@ -89,6 +89,7 @@ impl Window {
         !self.is_full && self.drain_bytes < limits.drain_bytes
     }
 
+    /// Counts a push against the window. Returns true if the window is now full.
     pub fn charge(
         &mut self,
         subscription: u32,

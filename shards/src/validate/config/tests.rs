@@ -7,6 +7,7 @@ fn caller() -> Caller<'static> {
     Caller { client_ip: "192.0.2.2", user: "", now: NOW }
 }
 
+/// Validates a publish with this body. Returns the encoded command, or the error's code and text.
 fn try_publish(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String)> {
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes()).unwrap().unwrap();
     let Request::ConfigPublish(request) = request else { panic!("{request:?}") };
