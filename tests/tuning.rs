@@ -143,7 +143,6 @@ fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     fs::remove_file(&profile).expect("it was there");
 }
 
-/// The sets of system calls that systemd knows, by name.
 fn syscall_sets() -> HashMap<String, Vec<String>> {
     let output = Command::new("systemd-analyze").arg("syscall-filter").output().expect("it runs");
     let output = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -114,7 +114,6 @@ impl Sandbox {
         Process(command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
     }
 
-    /// Replaces the running node, and returns its output.
     fn start_node(&mut self, line: &str) -> String {
         self.node = None;
         let log = self.path("node.log");

@@ -21,7 +21,6 @@ const SDKS: [&str; 3] = ["java-2.5.1", "go-2.3.2", "python-3.2.0"];
 /// An SDK whose instances are kept alive by HTTP heartbeats.
 const HTTP_SDK: &str = "java-1.4.8";
 
-/// The group in which the drivers register.
 const GROUP: &str = "JUDGED";
 
 const NODES: [usize; 3] = [0, 1, 2];

@@ -87,7 +87,6 @@ fn health_flags(value: &Value) -> Vec<bool> {
     hosts.map(|host| host["healthy"].as_bool().unwrap_or_default()).collect()
 }
 
-/// Whether this is the Rust SDK, or a binding of it for another language.
 pub fn is_rust(sdk: &str) -> bool {
     sdk.contains("rust")
 }
@@ -209,7 +208,6 @@ impl SdkDriver {
         self.call_ok("deregister", instance_request(service, instance));
     }
 
-    /// Registers an instance that does not depend on the connection.
     pub fn register_persistent(
         &mut self,
         service: &str,
@@ -282,7 +280,6 @@ impl SdkDriver {
         );
     }
 
-    /// Waits until the SDK's listener of `service` gets one instance, with this health.
     pub fn wait_health(&mut self, service: &str, healthy: bool) {
         let expected = vec![healthy];
         let what = format!("healthy {expected:?} of {service}");

@@ -123,7 +123,6 @@ pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     assert!(pushes.is_empty(), "told after it unsubscribed: {pushes:?}");
 }
 
-/// When a client dies, its instances are removed and subscribers get the new list.
 pub fn is_removed_on_disconnect(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);

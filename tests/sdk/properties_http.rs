@@ -67,7 +67,6 @@ pub fn is_notified_by_datagram(sdk: &str) {
     until("a datagram is acknowledged", || metric(&server, series) >= Some(1.0));
 }
 
-/// Heartbeats keep an instance healthy beyond its expiry timeout.
 pub fn stays_healthy_with_heartbeats(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);

@@ -8,7 +8,6 @@ use nacre_testkit::http::send_ok;
 use nacre_testkit::port::Port;
 use nacre_testkit::server::Server;
 
-/// The service under test, as a v1 query parameter.
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
 /// Persistent instances survive their client's exit and a server crash, until deregistered.

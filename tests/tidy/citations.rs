@@ -58,7 +58,6 @@ fn anchor(heading: &str) -> String {
         .collect()
 }
 
-/// Splits a leading section number from the rest of a text.
 fn split_number(text: &str) -> Option<(&str, &str)> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let end = text.find(|c| !is_number(c)).unwrap_or(text.len());

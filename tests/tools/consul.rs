@@ -20,7 +20,6 @@ fn start() -> Server {
     server
 }
 
-/// Registers, updates or deregisters a persistent instance.
 fn change_instance(server: &Server, method: &str, service: &str, port: u16, more: &[(&str, &str)]) {
     let port = port.to_string();
     let address = [("serviceName", service), ("ip", "127.0.0.1"), ("port", &port)];

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
 
-/// A generous timeout that only guards against hangs.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enough instances that the response exceeds one datagram.

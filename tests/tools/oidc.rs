@@ -51,7 +51,6 @@ impl Provider {
         self.read_line()
     }
 
-    /// A server whose users come from this provider.
     fn start_server(&self, more: &[String]) -> Server {
         let file: Vec<String> = [
             "nacos.core.auth.enabled=true".to_owned(),

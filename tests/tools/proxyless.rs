@@ -75,7 +75,6 @@ impl Client {
         self.latest.push_front(port);
     }
 
-    /// Waits until the recent responses come from exactly these servers.
     fn wait_for_servers(&mut self, ports: &[u16]) {
         let expected: BTreeSet<_> = ports.iter().collect();
         self.latest.clear();

@@ -164,7 +164,6 @@ fn check_survives_restart(mut client: Command) {
     child.wait().expect("its end");
 }
 
-/// Runs an example with the modules that protoc generates from its schema.
 fn check_python_example(schema: &str, script: &str) {
     if !has_tool("grpcio") {
         return;

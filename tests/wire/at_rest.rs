@@ -77,7 +77,6 @@ impl MockKms {
     }
 }
 
-/// Collects the files below a directory that contain any of the secrets.
 fn collect_leaks(dir: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(dir).expect("a folder") {
         let path = entry.expect("an entry").path();

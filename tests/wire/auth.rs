@@ -12,7 +12,6 @@ pub const UNKNOWN_USER: &str =
     "Code: 401, Message: User not found! Please check user exist or password is right!.";
 pub const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 
-/// A server that requires a login, with its first administrator.
 pub struct AuthServer {
     pub server: Server,
     /// The administrator's token.

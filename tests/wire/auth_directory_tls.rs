@@ -76,7 +76,6 @@ impl TestCa {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// The lines of `slapd.conf` that make it use this certificate.
     fn slapd_settings(&self) -> String {
         let at = |name| self.path(name).display().to_string();
         format!(

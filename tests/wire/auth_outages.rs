@@ -41,7 +41,6 @@ fn oidc_settings(port: u16) -> Vec<String> {
 const PROVIDER_TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.e30.AAAA";
 const CONFIG_PATH: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
 
-/// A node with authentication whose first operation of `component` panics.
 pub fn server_with_failpoint(component: &str, settings: &[String]) -> Server {
     let arguments = [setting_args(settings), vec!["-D", "nacos.core.auth.enabled=true"]].concat();
     let environment = [("NACRE_FAILPOINT_PANIC", component)];

@@ -43,7 +43,6 @@ fn typed_body(name: &str, bytes: &[u8]) -> (String, Vec<u8>) {
     (name.to_owned(), bytes.to_vec())
 }
 
-/// Content types with bodies that are invalid for them.
 fn malformed_bodies() -> Vec<(String, Vec<u8>)> {
     const FORM: &str = "application/x-www-form-urlencoded";
     const PARTS: &str = "multipart/form-data; boundary=x";

@@ -83,7 +83,6 @@ fn query_returns_the_published_config() {
     assert_eq!(remove(&writer, "found", None)["resultCode"], 200, "absent is success");
 }
 
-/// Once a publish is acknowledged, its content is visible on every core.
 #[test]
 fn acknowledged_publish_is_visible_to_all_clients() {
     let server = shared_server();

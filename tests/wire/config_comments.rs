@@ -19,6 +19,7 @@ fn history(server: &Server) -> Vec<Value> {
     send_ok(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
 }
 
+/// Returns the comments of the history rows, newest first.
 fn comments(server: &Server) -> Value {
     history(server).iter().map(|row| row["comment"].clone()).collect()
 }

@@ -256,7 +256,6 @@ fn short_poll_returns_changes_in_headers() {
     assert_eq!((silent.text(), silent.header("probe-modify-response")), ("", None));
 }
 
-/// A change made over HTTP notifies gRPC listeners, and vice versa.
 #[test]
 fn http_and_grpc_share_the_same_configs() {
     let server = shared_server();

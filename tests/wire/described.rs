@@ -78,7 +78,6 @@ fn request(
     http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
-/// Whether the response reports a missing parameter, in any API version's wording.
 fn is_missing_parameter(response: &Response) -> bool {
     let text = response.text_lossy();
     response.status == 400

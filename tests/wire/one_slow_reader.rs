@@ -48,7 +48,6 @@ fn one_paused_subscriber_does_not_affect_the_others() {
     assert_caught_up_or_ejected(slow, paused, i64::from(3 * CHANGES_PER_ROUND));
 }
 
-/// Waits until each subscriber has received an instance with this port.
 fn wait_for_port(subscribers: &[Arc<Client>], port: u16) {
     for subscriber in subscribers {
         let has_port = |info: &nacre_proto::client::ServiceInfo| {

@@ -118,7 +118,6 @@ fn long_lists_are_paged_with_a_cursor() {
     tool(&data, &["inspect", "services", "--from", "x"]).assert_exit(2, "invalid cursor");
 }
 
-/// Sends one request as raw bytes and returns the response.
 fn raw_request(data: &Path, request: &[u8]) -> String {
     let mut stream = UnixStream::connect(data.join("nacre.sock")).expect("it listens");
     stream.set_read_timeout(Some(WAIT)).expect("a timeout");

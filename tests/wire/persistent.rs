@@ -73,7 +73,6 @@ fn service_is_either_persistent_or_ephemeral() {
     assert_eq!((response.1, response.2), (400, 400), "{response:?}");
 }
 
-/// Once a registration is acknowledged, the instance is visible on every core.
 #[test]
 fn writes_are_visible_after_the_response() {
     let server = shared_server();

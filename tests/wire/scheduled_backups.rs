@@ -29,6 +29,7 @@ pub fn wait_for_backups(server: &Server, count: usize) {
     until_metric(server, SUCCESS_METRIC, metric(server, SUCCESS_METRIC) + count as f64);
 }
 
+/// The backups of all series, sorted by name.
 pub fn list_backups(directory: &Path) -> Vec<PathBuf> {
     let visible = |directory: &Path| -> Vec<PathBuf> {
         let entries = fs::read_dir(directory).expect("a directory").map(Result::unwrap);

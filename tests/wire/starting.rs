@@ -31,7 +31,6 @@ fn conn(slot: u32) -> ConnKey {
     ConnKey { home: Home(Core(0)), slot, generation: 0 }
 }
 
-/// A shard with one connection, before the node has started.
 fn starting_shard() -> (Shard, Effects) {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = Effects::default();

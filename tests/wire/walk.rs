@@ -52,7 +52,6 @@ impl Row {
     }
 }
 
-/// Whether this is the response for a path or method without a handler.
 fn is_unhandled(response: &Response) -> bool {
     let text = response.text_lossy();
     response.status == 405

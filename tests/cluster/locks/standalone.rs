@@ -155,6 +155,7 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
     assert!(third.expect("a free lock") > second);
 }
 
+/// Runs an administration command. Returns its exit code and output.
 fn run_admin_command(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
     let output = server.run_command(arguments);
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())

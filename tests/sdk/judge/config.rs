@@ -114,7 +114,6 @@ impl SdkDriver {
         self.wait_event(&what, read, &content.map(str::to_owned));
     }
 
-    /// Waits until the SDK's fuzzy watch reports this change of a config.
     pub fn wait_change(&mut self, data_id: &str, change: &str) {
         let what = format!("{change} of {data_id}");
         let read = |line: &Value| {

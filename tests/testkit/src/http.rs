@@ -27,7 +27,6 @@ pub use ureq::Error;
 
 /// Larger bodies are sent after `100 Continue`, so that a rejection is not lost to a TCP reset.
 const EAGER_BYTES_MAX: usize = 64 * 1024;
-/// Maximum number of body bytes shown in a failure message.
 const DEBUG_BYTES_MAX: usize = 2_000;
 /// The maximum number of headers that the mock server or a raw connection parses.
 const HEADERS_MAX: usize = 128;
@@ -230,7 +229,6 @@ impl Request {
         Ok(Response { status: head.status.as_u16(), headers: head.headers, body })
     }
 
-    /// Panics if there is no response.
     #[track_caller]
     pub fn send(&self) -> Response {
         match self.try_send() {

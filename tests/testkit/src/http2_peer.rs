@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use nacre_transport::grpc::{Codec, Connection, Limits, PlainPath};
 use test_service::TestService;
 
-/// How often deadlines are checked while no input arrives.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 fn limits() -> Limits {
@@ -42,7 +41,6 @@ struct ServerConnection {
     codec: Codec,
     connection: Connection,
     service: TestService,
-    /// Bytes not yet written to the socket.
     out: Vec<u8>,
 }
 

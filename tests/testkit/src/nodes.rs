@@ -38,7 +38,6 @@ impl Nodes {
         nodes
     }
 
-    /// Starts a new cluster without waiting.
     pub fn spawn(count: usize) -> Self {
         Self::spawn_with(count, Vec::new())
     }

@@ -112,7 +112,6 @@ impl Server {
         self.wait();
     }
 
-    /// Sets an environment variable for the next starts.
     pub fn add_variable(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
@@ -215,7 +214,6 @@ impl Server {
         Err(format!("the server did not serve within {START_TIMEOUT:?}"))
     }
 
-    /// The server's stdout and stderr.
     pub fn log(&self) -> String {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }

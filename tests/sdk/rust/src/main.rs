@@ -49,7 +49,6 @@ struct Request {
     address: Address,
 }
 
-/// Prints the instance lists that the SDK reports.
 struct Listener {
     service: String,
 }

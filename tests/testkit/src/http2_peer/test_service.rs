@@ -43,7 +43,6 @@ enum Reply {
 struct Call {
     /// The response's headers and trailers as header blocks, if they differ from the defaults.
     custom_blocks: Option<(Vec<u8>, Vec<u8>)>,
-    /// The total payload size received on the stream.
     payload_bytes: usize,
 }
 
@@ -52,7 +51,6 @@ struct Call {
 pub struct TestService {
     calls: HashMap<u32, Call>,
     replies: Vec<(u32, Reply)>,
-    /// True if the message about to be delivered arrived compressed.
     is_compressed: bool,
 }
 
@@ -143,7 +141,6 @@ impl Call {
     }
 }
 
-/// Builds the single, final message of a response.
 fn last_message(message: &impl Message) -> Reply {
     Reply::Message { bytes: message.encode_to_vec(), compressed: false, is_last: true }
 }
@@ -154,7 +151,6 @@ fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Reply {
     Reply::Message { bytes: Response { payload }.encode_to_vec(), compressed, is_last }
 }
 
-/// Builds the error status that the request asks the server to return.
 fn echo_status(status: EchoStatus) -> Reply {
     // The interop cases request no other status.
     assert_eq!(status.code, Status::Unknown as i32);

@@ -16,7 +16,6 @@ impl Clock {
         Self { control }
     }
 
-    /// Makes the process that `command` starts use this clock.
     pub fn attach(&self, command: &mut Command) {
         static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
         if self.control.exists() {

@@ -31,7 +31,6 @@ impl Disk {
         Self { control, fault: None }
     }
 
-    /// Makes the process that `command` starts use this disk.
     pub fn attach(&self, command: &mut Command) {
         static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
         preload(command, LIBRARY.get_or_init(|| build_library("testkit/src/testbed/disk.c")));

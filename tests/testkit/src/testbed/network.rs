@@ -68,7 +68,6 @@ struct State {
     /// The address and the process id of each running node.
     running: HashMap<usize, (Ipv4Addr, u32)>,
     firewall: Firewall,
-    /// Notifies the connections of a new rule.
     rule_added: watch::Sender<()>,
     hosts: u32,
 }
@@ -126,7 +125,6 @@ impl Network {
         Arc::new(Self { reservation, state, runtime: handle, keep_alive_task: lifetime, listeners })
     }
 
-    /// An unused address for a node to listen on.
     pub fn allocate_ip(&self) -> Ipv4Addr {
         let Ok(SocketAddr::V4(subnet)) = self.reservation.local_addr() else { unreachable!() };
         let mut state = self.state.lock();

@@ -150,7 +150,6 @@ impl Node {
         self.wait_exit()
     }
 
-    /// Builds the command `nacre ARGUMENTS --data DIR` for this node's data directory.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.args(arguments).arg("--data").arg(&self.data).stdin(Stdio::null());
