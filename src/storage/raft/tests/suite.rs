@@ -3,7 +3,7 @@
 use super::{SimFiles, TestMachine, block_on, disk};
 use crate::raft::files::Directory;
 use crate::raft::log::Log;
-use crate::raft::machine::{Applied, Applier};
+use crate::raft::machine::{AppliedState, Applier};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::store::{Disk, Store};
 use crate::raft::types::{Entry, Membership, Payload, Types, log_id};
@@ -21,7 +21,8 @@ async fn build(disk: Disk) -> (Log, Applier<TestMachine>) {
     let (_, head) = store.state(move |file| file.open(identity, true, None)).await.unwrap();
     let log = Log::new(store.clone(), opened, head.applied).unwrap();
     let toy = TestMachine::default();
-    let applied = Applied::new(store, log.clone(), toy, head.applied, head.membership).unwrap();
+    let applied =
+        AppliedState::new(store, log.clone(), toy, head.applied, head.membership).unwrap();
     (log, applied.applier().await)
 }
 
