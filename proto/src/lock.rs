@@ -6,6 +6,11 @@ use crate::scan::{Scalar, Scanner};
 use crate::text::Text;
 use crate::value::Value;
 
+pub const LOCK_NAME_BYTES_MAX: usize = 512;
+/// The default and the longest lease of a lock, as in Nacos.
+pub const LOCK_LEASE_MS_DEFAULT: u32 = 30_000;
+pub const LOCK_LEASE_MS_MAX: u32 = 1_800_000;
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LockOperationRequest<'a> {
     pub instance: Option<LockInstance<'a>>,
@@ -24,8 +29,8 @@ pub struct LockInstance<'a> {
     pub key: Option<Text<'a>>,
     pub lock_type: Option<Text<'a>>,
     pub owner: Option<Text<'a>>,
-    pub lease_ms: Long,
-    pub wait_ms: Long,
+    pub lease_ms: NullableLong,
+    pub wait_ms: NullableLong,
     /// True if an earlier request has already queued the caller.
     pub is_retry: bool,
 }
@@ -47,9 +52,9 @@ impl<'a> Value<'a> for Option<LockInstance<'a>> {
 
 /// Java's `Long`, which can be `null`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Long(pub Option<i64>);
+pub struct NullableLong(pub Option<i64>);
 
-impl<'a> Value<'a> for Long {
+impl<'a> Value<'a> for NullableLong {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         let number = match scan.scalar()? {
             Scalar::Null => return Ok(Self(None)),

@@ -30,7 +30,7 @@ const BUFFER_PERCENT: u64 = 75;
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
 /// A connection with fewer subscriptions or listeners than this may use `WATCH_PERCENT`.
-const FEW_WATCHES: usize = 1_000;
+const LIGHT_CLIENT_WATCHES_MAX: usize = 1_000;
 
 /// Above `STATE_PERCENT`, the watches of one namespace are limited to this share of the capacity.
 const NAMESPACE_WATCH_PERCENT: u64 = 5;
@@ -50,7 +50,6 @@ const PEER_PERCENT: u64 = 85;
 /// Kernel memory of an idle TCP socket.
 const SOCKET_BYTES: u64 = 4_608;
 
-/// The limit that prevents state from growing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BudgetRejection {
     Memory,
@@ -220,7 +219,7 @@ impl Budget {
 
     /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
     pub fn can_add_watches(&self, held: usize, more: usize) -> bool {
-        let percent = if held < FEW_WATCHES { WATCH_PERCENT } else { STATE_PERCENT };
+        let percent = if held < LIGHT_CLIENT_WATCHES_MAX { WATCH_PERCENT } else { STATE_PERCENT };
         self.heap_used() + more as u64 * WATCH_BYTES <= percent_of(self.capacity(), percent)
     }
 
@@ -257,7 +256,6 @@ impl Budget {
         percent_of(self.limit, HISTORY_PERCENT)
     }
 
-    /// Counts a rejection, and returns it.
     pub fn count_rejection(&self, rejection: BudgetRejection) -> BudgetRejection {
         self.rejections[rejection as usize].fetch_add(1, Relaxed);
         rejection

@@ -52,7 +52,6 @@ impl ClientKey {
     /// Marks a remote heartbeat client in the `core` field; free, as there are at most 128 cores.
     pub const HEARTBEATS: u8 = 0x80;
 
-    /// Returns true if the client belongs to the peer `node`.
     pub fn is_from(self, node: Peer) -> bool {
         matches!(self, Self::Remote { peer, .. } if peer == node)
     }
@@ -89,20 +88,13 @@ impl From<ConnKey> for ClientKey {
 /// Maximum bytes of one part of a name, regardless of the parameter check.
 pub const NAME_PART_BYTES_MAX: usize = u16::MAX as usize;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{}", Self::MESSAGE)]
 pub struct NameError;
 
 impl NameError {
     pub const MESSAGE: &str = "invalid name: a part is longer than 65535 bytes, or contains a NUL";
 }
-
-impl fmt::Display for NameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(Self::MESSAGE)
-    }
-}
-
-impl std::error::Error for NameError {}
 
 /// (namespace, group, service): the identity of a service. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -187,7 +179,6 @@ impl ConfigName<'_> {
         hash_parts([self.data_id, "+", self.group, "+", self.namespace])
     }
 
-    /// The name's slot in the config tables.
     pub fn slot(&self) -> u32 {
         slot_of_hash(self.hash())
     }
@@ -264,7 +255,6 @@ pub fn slot_of(text: &str) -> u32 {
     slot_of_hash(hash_parts([text]))
 }
 
-/// The slot of a service and the hash that it is taken from.
 pub fn slot_and_hash(service: &ServiceKey) -> (u32, u64) {
     let hash = hash_parts([service.text()]);
     (slot_of_hash(hash), hash)
@@ -292,7 +282,6 @@ pub fn slot_of_hash(hash: u64) -> u32 {
     ((hash ^ (hash >> 32)) % u64::from(SLOTS)) as u32
 }
 
-/// How slots map to the cores of this node.
 #[derive(Debug, Clone, Copy)]
 pub struct CoreMap {
     pub cores: u16,

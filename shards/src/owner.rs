@@ -97,13 +97,11 @@ pub struct SendCredit {
 }
 
 impl SendCredit {
-    /// Unlimited credit, for a node of this many cores.
     pub fn unbounded(cores: usize) -> Self {
         Self { replies: vec![usize::MAX; cores], requests: vec![usize::MAX; cores] }
     }
 }
 
-/// The services this core owns, and the names it keeps as a directory core.
 #[derive(Debug)]
 pub struct OwnerState {
     env: Environment,
@@ -151,7 +149,6 @@ impl OwnerState {
         self.env.tables = tables;
     }
 
-    /// Enables replication, for a node that has peers.
     pub fn enable_replication(&mut self) {
         self.distro = Some(Distro::new(self.env.core));
         self.env.members = Some(Members::default());
@@ -164,12 +161,10 @@ impl OwnerState {
         self.health.watch_checks(&mut self.services);
     }
 
-    /// Makes all further revisions higher than this one.
     pub fn set_revision_floor(&mut self, revision: u64) {
         self.services.set_revision_floor(revision);
     }
 
-    /// The highest revision that was served.
     pub fn highest_revision(&self) -> u64 {
         self.services.highest_revision()
     }
@@ -205,7 +200,7 @@ impl OwnerState {
                 let (view, may_be_outdated) = requests::subscribe(cx, from, &service, age_ms);
                 CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated }
             }
-            CoreRequest::Uninterested { service } => {
+            CoreRequest::NoSubscribers { service } => {
                 if let Some(id) = cx.services.find(&service) {
                     let record = cx.services.get(id).expect("indexed services exist");
                     record.subscribed_cores.remove(from);
@@ -320,7 +315,6 @@ impl OwnerState {
         self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
     }
 
-    /// Executes a call that another node has forwarded.
     fn execute_forwarded(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
         let result = match forwarding::decode(call) {
             Ok(checked) => self.execute_via(now, checked, Route::via(from)),
@@ -465,7 +459,7 @@ impl OwnerState {
 
     /// The number of (service, subscribed home core) pairs, for consistency checks.
     #[cfg(any(test, feature = "sim"))]
-    pub fn interests(&self) -> usize {
+    pub fn subscribed_core_count(&self) -> usize {
         self.services.iter().map(|service| service.subscribed_cores.iter().count()).sum()
     }
 
@@ -485,7 +479,6 @@ impl OwnerState {
         self.heartbeats.table()
     }
 
-    /// The record of an instance that is kept alive by heartbeats to this node.
     pub(crate) fn heartbeat_record(
         &self,
         key: &ServiceKey,
@@ -500,7 +493,7 @@ impl OwnerState {
     }
 
     /// Returns true if another node checks the persistent instance at this address.
-    pub(crate) fn is_checked_elsewhere(&self, ip: &str, port: i32) -> bool {
+    pub(crate) fn is_checked_by_peer(&self, ip: &str, port: i32) -> bool {
         self.env.members.as_ref().is_some_and(|members| members.remote_owner(ip, port).is_some())
     }
 

@@ -117,12 +117,10 @@ impl Shard {
         self.home.cx.latency.delivery.take()
     }
 
-    /// The highest revision that this shard has served to any client.
     pub fn highest_revision(&self) -> u64 {
         self.owner.highest_revision()
     }
 
-    /// Handles one message and appends the resulting effects to `effects`.
     pub fn handle(&mut self, now: Now, message: Message<'_>, effects: &mut Effects) {
         match message {
             Message::CoreRequest { from, core_request } => {
@@ -182,7 +180,6 @@ impl Shard {
         }
     }
 
-    /// Handles a request of another core.
     fn handle_request(
         &mut self,
         now: Now,
@@ -267,7 +264,6 @@ impl Shard {
             || (self.has_owner_output() && self.blocked_at.is_none())
     }
 
-    /// Returns true if more than `count` pushes and notifications are waiting to be sent.
     pub fn has_more_pushes_than(&self, count: usize) -> bool {
         self.home.pushes_waiting(count) > count
     }
@@ -286,7 +282,6 @@ impl Shard {
         self.home.cx.env.phase == Phase::Serving
     }
 
-    /// The modules that this node serves.
     pub fn function_mode(&self) -> FunctionMode {
         self.home.cx.env.config_tables.modules().local()
     }
@@ -301,7 +296,6 @@ impl Shard {
         stage == Some(crate::home::conns::connection::Stage::Registered)
     }
 
-    /// The id of a connection, as operators see it.
     pub fn connection_id(&self, conn: ConnKey) -> Option<String> {
         self.home.cx.conns.get(conn).map(|connection| connection.id())
     }
@@ -312,8 +306,8 @@ impl Shard {
 
     /// The number of (service, interested home core) pairs on the owner side.
     #[cfg(any(test, feature = "sim"))]
-    pub fn interests(&self) -> usize {
-        self.owner.interests()
+    pub fn subscribed_core_count(&self) -> usize {
+        self.owner.subscribed_core_count()
     }
 
     /// Sends the service, name and config changes that fit into the queues to other cores.

@@ -24,9 +24,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub struct Entry {
-    /// The pre-encoded part of a response.
     pub encoded: Bytes,
-    /// The parsed part, which requests inspect.
     pub tree: Value,
     tree_bytes: usize,
 }
@@ -48,7 +46,8 @@ impl Entry {
 
     /// A copy of the tree, if there is memory to build a response from it.
     pub fn copy_tree(&self) -> Result<Value> {
-        work::reserve(self.tree_bytes.saturating_mul(work::COPIES)).map(|_| self.tree.clone())
+        work::reserve(self.tree_bytes.saturating_mul(work::TREE_COPIES_MAX))
+            .map(|_| self.tree.clone())
     }
 }
 

@@ -105,7 +105,6 @@ impl ResourceType for Mcp {
     }
 }
 
-/// The ID that names the server's configs.
 pub(crate) fn id(record: &Record) -> &str {
     record.extra.get("id").and_then(Value::as_str).unwrap_or_default()
 }
@@ -166,16 +165,16 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
 /// The content of a version without its tools and resources.
 pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) -> Result<Content> {
     let derive = |content: Content| Ok(Entry::from_tree(content.server));
-    let entry = Resources::<Mcp>::new(cx).derived((record, version), "server", derive).await?;
+    let entry =
+        Resources::<Mcp>::new(cx).cached_derivation((record, version), "server", derive).await?;
     Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
 }
 
-/// How a response represents unset JSON fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnsetFields {
-    /// As in Nacos' gRPC.
+    /// Unset fields are omitted, as in Nacos' gRPC API.
     Omitted,
-    /// As in Nacos' HTTP API.
+    /// Unset fields are `null`, as in Nacos' HTTP API.
     Null,
 }
 
@@ -199,7 +198,8 @@ async fn detail(
         Ok(Entry::new(work::encode(b"", &members, b"")?, content.server))
     };
     let purpose = format!("detail {unset:?}");
-    let entry = Resources::<Mcp>::new(cx).derived((record, version), &purpose, encode).await?;
+    let entry =
+        Resources::<Mcp>::new(cx).cached_derivation((record, version), &purpose, encode).await?;
     let content = Content::new(entry.copy_tree()?, None, None);
     let mut info = basic_info(record, version, &content);
     if !content.is_local() {

@@ -65,7 +65,7 @@ const VALUE_CHARS_MAX: usize = 128;
 const FIELD_CHARS_MAX: usize = 1_024;
 
 thread_local! {
-    static CURRENT: RefCell<Option<Rc<Request>>> = const { RefCell::new(None) };
+    static CURRENT_REQUEST: RefCell<Option<Rc<Request>>> = const { RefCell::new(None) };
 }
 
 /// Whether the audit log is enabled. Cheap enough for hot paths.
@@ -74,13 +74,11 @@ pub fn is_enabled() -> bool {
     tracing::enabled!(target: "nacre::audit", tracing::Level::INFO)
 }
 
-/// Where a request comes from.
 #[derive(Debug, Default)]
 pub struct Source {
     pub api: &'static str,
     /// The HTTP method and route, or the request type.
     pub route: String,
-    /// The peer address of the socket.
     pub peer: String,
     /// The peer, or the address that a trusted proxy forwarded.
     pub from: String,
@@ -88,15 +86,12 @@ pub struct Source {
     pub client_ip: String,
 }
 
-/// A request that may write.
 #[derive(Debug)]
 pub struct Request {
     source: Source,
     user: RefCell<String>,
     params: RefCell<String>,
-    /// The change to log in the request's own record.
     change: RefCell<Change>,
-    /// Whether the request still needs a record of its own.
     needs_record: Cell<bool>,
     denial: Cell<Option<Denial>>,
     /// True if the response reports a failure, regardless of its HTTP status.
@@ -128,7 +123,6 @@ impl Request {
         request
     }
 
-    /// Creates a request for writes that a server component makes on its own.
     pub fn from_component(api: &'static str) -> Rc<Self> {
         Self::new(Source { api, route: api.to_owned(), ..Source::default() }, false)
     }
@@ -144,7 +138,6 @@ impl Request {
         request
     }
 
-    /// Stores the request's parameters, formatted by [`format_params`].
     pub fn set_params(&self, params: String) {
         self.params.replace(params);
     }
@@ -161,7 +154,6 @@ impl Request {
         self.finish_with_reason(status, "");
     }
 
-    /// [`Request::finish`] with the reason of a failure.
     pub fn finish_with_reason(&self, status: u16, reason: &str) {
         if self.is_login.get() {
             return;
@@ -191,7 +183,7 @@ impl Request {
             outcome = %outcome.status,
             result = outcome.result,
             operation = change.operation,
-            object = truncated(&change.object, FIELD_CHARS_MAX),
+            object = truncate_text(&change.object, FIELD_CHARS_MAX),
             api,
             peer = non_empty(peer),
             client_ip = non_empty(client_ip),
@@ -216,13 +208,12 @@ pub fn scope<F: Future>(
     request: Option<Rc<Request>>,
     handler: Pin<&mut F>,
 ) -> impl Future<Output = F::Output> {
-    with_task_local(&CURRENT, request, handler)
+    with_task_local(&CURRENT_REQUEST, request, handler)
 }
 
-/// The request of the enclosing [`scope`].
 #[inline]
 pub fn current() -> Option<Rc<Request>> {
-    CURRENT.with_borrow(Clone::clone)
+    CURRENT_REQUEST.with_borrow(Clone::clone)
 }
 
 /// Describes a change that the current request makes outside the stores, e.g. to membership.
@@ -275,7 +266,6 @@ impl Submission {
         Some(Self { request, changes })
     }
 
-    /// Records the store's decision.
     pub fn finish(mut self, decision: Result<&CommandReply, CommitError>) {
         self.record(&match decision {
             Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => Outcome::from_status(200, ""),
@@ -346,10 +336,10 @@ fn object_name(resource: &Resource<'_>) -> String {
 }
 
 fn non_empty(text: &str) -> Option<&str> {
-    (!text.is_empty()).then(|| truncated(text, FIELD_CHARS_MAX))
+    (!text.is_empty()).then(|| truncate_text(text, FIELD_CHARS_MAX))
 }
 
-fn truncated(text: &str, chars_max: usize) -> &str {
+fn truncate_text(text: &str, chars_max: usize) -> &str {
     text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
 }
 
@@ -360,7 +350,7 @@ pub fn format_params<'a>(params: impl IntoIterator<Item = (&'a str, &'a str)>) -
     let fields = params.into_iter().filter_map(|(key, value)| {
         let index = LOGGED_PARAMS.iter().position(|name| *name == key && !value.is_empty())?;
         let is_first = !std::mem::replace(&mut seen[index], true);
-        is_first.then(|| format!("{key}={:?}", truncated(value, VALUE_CHARS_MAX)))
+        is_first.then(|| format!("{key}={:?}", truncate_text(value, VALUE_CHARS_MAX)))
     });
     fields.collect::<Vec<_>>().join(" ")
 }

@@ -12,7 +12,6 @@ use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 pub use files::{RuleFiles, RuleTarget, put};
 pub use points::Point;
 use std::array;
-use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use watched::MonitoredClients;
@@ -40,16 +39,11 @@ pub struct RuleStatus {
     pub denied: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A request exceeded a rate limit. The message is the same as in Nacos.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("tps over limit :{max}")]
 pub struct RateLimitError {
     max: u32,
-}
-
-/// Uses Nacos' message.
-impl fmt::Display for RateLimitError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "tps over limit :{}", self.max)
-    }
 }
 
 /// The fixed-window limiter of one point. Aligned to avoid false sharing between points.
@@ -77,7 +71,6 @@ pub struct RateLimits {
     /// Maximum connections plus long polls; negative for no limit.
     connections_max: AtomicI64,
     rejected_connections: SharedCounter,
-    /// Clients whose requests are logged.
     pub monitored: MonitoredClients,
 }
 
@@ -97,7 +90,6 @@ impl Default for RateLimits {
 }
 
 impl RateLimits {
-    /// Counts a request, and rejects it if it exceeds the point's rule.
     #[inline]
     pub fn check(&self, point: Point, now_ms: impl FnOnce() -> u64) -> Result<(), RateLimitError> {
         let limiter = &self.limiters[point as usize];
@@ -146,7 +138,6 @@ impl RateLimits {
         limiters.filter_map(|(point, limiter)| limiter.status(*point)).collect()
     }
 
-    /// Updates each point's request rate over the time since the last call.
     pub fn update_rates(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
         for limiter in &self.limiters {
@@ -308,12 +299,12 @@ mod tests {
     fn measure_check_cost() {
         let limits = limits(u32::MAX, true);
         for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
-            const TIMES: u32 = 10_000_000;
+            const ITERATIONS: u32 = 10_000_000;
             let begun = nacre_runtime::executor::now();
-            let passed = (0..TIMES)
+            let passed = (0..ITERATIONS)
                 .filter(|at| std::hint::black_box(&limits).check(point, || u64::from(*at)).is_ok());
-            assert_eq!(passed.count(), TIMES as usize);
-            println!("{what}: {} ns", begun.elapsed().as_nanos() / u128::from(TIMES));
+            assert_eq!(passed.count(), ITERATIONS as usize);
+            println!("{what}: {} ns", begun.elapsed().as_nanos() / u128::from(ITERATIONS));
         }
     }
 

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The first byte of a DER file.
 const DER_FIRST_BYTE: u8 = 0x30;
 
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -25,12 +24,10 @@ impl fmt::Debug for Redacted {
     }
 }
 
-/// A port's certificate files and client authentication settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificates {
-    /// The application protocol, for ALPN.
     pub alpn: &'static str,
-    pub own: IdentitySource,
+    pub local_identity: IdentitySource,
     pub clients: ClientAuthMode,
     pub trusted: Option<TrustSource>,
     /// Comma-separated TLS versions by their Java names; empty allows all secure ones.
@@ -58,20 +55,20 @@ pub enum ClientAuthMode {
     None,
     Optional,
     Required,
-    /// Required, but the issuer is not verified.
+    /// A client certificate is required, but its issuer is not verified.
     Any,
 }
 
 #[derive(PartialEq, Eq)]
 pub struct CertificateFiles {
-    own: Vec<u8>,
+    local_identity: Vec<u8>,
     key: Vec<u8>,
     trusted: Vec<u8>,
 }
 
 impl Certificates {
     pub fn read(&self) -> Result<CertificateFiles, String> {
-        let (own, key) = match &self.own {
+        let (local_identity, key) = match &self.local_identity {
             IdentitySource::Files { chain, key, .. } => (read(chain)?, read(key)?),
             IdentitySource::Store { path, .. } => (read(path)?, Vec::new()),
         };
@@ -79,7 +76,7 @@ impl Certificates {
             Some(TrustSource::File(path) | TrustSource::Store { path, .. }) => read(path)?,
             None => Vec::new(),
         };
-        Ok(CertificateFiles { own, key, trusted })
+        Ok(CertificateFiles { local_identity, key, trusted })
     }
 
     pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
@@ -94,13 +91,15 @@ impl Certificates {
     }
 
     fn load_identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
-        match &self.own {
+        match &self.local_identity {
             IdentitySource::Files { chain, key, password } => {
-                let certificates = tls::certificates(&files.own).map_err(with_path(chain))?;
+                let certificates =
+                    tls::certificates(&files.local_identity).map_err(with_path(chain))?;
                 Identity::from_files(certificates, &files.key, &password.0).map_err(with_path(key))
             }
             IdentitySource::Store { path, password, name } => {
-                Identity::from_store(&files.own, &password.0, name).map_err(with_path(path))
+                Identity::from_store(&files.local_identity, &password.0, name)
+                    .map_err(with_path(path))
             }
         }
     }

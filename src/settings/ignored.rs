@@ -7,10 +7,8 @@ use crate::settings::text::escape_invisible;
 use crate::settings::{image, keys};
 use std::collections::BTreeMap;
 
-/// Largest number of names or lines listed in one warning.
 const LISTED_MAX: usize = 20;
 
-/// Returns one warning for each cause.
 pub(super) fn warnings(
     reader: &mut Reader<'_>,
     sources: &Sources,
@@ -38,7 +36,7 @@ pub(super) fn warnings(
         ("JVM options are ignored (pass -D to nacre itself):", java_option_keys(sources)),
         (
             "a trailing backslash makes a setting part of the previous value: line",
-            layers.continued.iter().map(usize::to_string).collect(),
+            layers.continuation_lines.iter().map(usize::to_string).collect(),
         ),
     ];
     let mut warnings: Vec<String> = causes

@@ -120,7 +120,6 @@ impl Tables {
     }
 }
 
-/// A statement adapted to the existing tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum AdaptedStatement {
     /// The table is missing: reads return nothing, and writes are rejected.
@@ -133,7 +132,6 @@ enum AdaptedStatement {
     },
 }
 
-/// A session on an older schema.
 pub struct LegacySession {
     inner: Box<dyn Session>,
     tables: Tables,
@@ -354,15 +352,15 @@ mod tests {
             sql::CONFIG,
             sql::CONFIG_LOCKED,
             sql::CONFIGS,
-            sql::CONFIG_MARKS,
+            sql::CONFIG_FINGERPRINTS,
             sql::ADD_CONFIG,
             sql::SET_CONFIG,
             sql::DROP_CONFIG,
             sql::GRAYS,
             sql::GRAYS_LOCKED,
-            sql::GRAY_MARKS,
-            sql::MARKS_OF_CONFIG[0],
-            sql::MARKS_OF_CONFIG[1],
+            sql::GRAY_FINGERPRINTS,
+            sql::FINGERPRINTS_OF_CONFIG[0],
+            sql::FINGERPRINTS_OF_CONFIG[1],
             sql::ADD_LEGACY_BETA,
             sql::SET_LEGACY_BETA,
             sql::LAST_CHANGES,
@@ -395,7 +393,7 @@ mod tests {
 
     #[test]
     fn gray_releases_are_read_from_legacy_tables() {
-        let (text, _) = rewrite(sql::GRAY_MARKS);
+        let (text, _) = rewrite(sql::GRAY_FINGERPRINTS);
         assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
         assert!(!text.contains("config_info_gray"), "{text}");
         let (text, _) = rewrite(sql::GRAYS_LOCKED);

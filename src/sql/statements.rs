@@ -26,7 +26,6 @@ pub fn with_tags(statement: &str, joined: &str) -> String {
     statement.replace("TAGS()", &tags)
 }
 
-/// Lists the columns of the schema.
 pub const COLUMNS: Statement =
     "SELECT table_name, column_name FROM information_schema.columns WHERE HERE()";
 
@@ -69,7 +68,8 @@ pub const CONFIG_LOCKED: Statement =
 pub const CONFIGS: Statement = config!("content FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
 /// Like [`CONFIGS`], without the contents.
-pub const CONFIG_MARKS: Statement = config!("'' FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
+pub const CONFIG_FINGERPRINTS: Statement =
+    config!("'' FROM config_info WHERE id > ? ORDER BY id LIMIT ?");
 
 pub const CONFIG_COUNTS: Statement = "SELECT COUNT(*), \
     SUM(CASE WHEN tenant_id == ? THEN 1 ELSE 0 END), \
@@ -94,18 +94,17 @@ macro_rules! gray {
     };
 }
 
-/// All gray variants of one config.
 pub const GRAYS: Statement = gray!("content FROM config_info_gray WHERE ", named!());
 
 pub const GRAYS_LOCKED: Statement =
     gray!("content FROM config_info_gray WHERE ", named!(), " FOR UPDATE");
 
 /// The next gray variants by id, without contents.
-pub const GRAY_MARKS: Statement =
+pub const GRAY_FINGERPRINTS: Statement =
     gray!("'' FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?");
 
 /// The rows of one config in `config_info` and in `config_info_gray`, without contents.
-pub const MARKS_OF_CONFIG: [Statement; 2] = [
+pub const FINGERPRINTS_OF_CONFIG: [Statement; 2] = [
     config!("'' FROM config_info WHERE ", named!()),
     gray!("'' FROM config_info_gray WHERE ", named!()),
 ];

@@ -10,7 +10,7 @@ use super::limits::{
     POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, RECONNECT_INTERVAL,
     REPORTS_MAX, SWEEPS_MAX,
 };
-use super::queue::{Job, Pending, Queue};
+use super::queue::{Job, Queue, QueuedJob};
 use super::rows::Tenants;
 use super::session::{Row, SqlError};
 use super::statements as sql;
@@ -35,7 +35,6 @@ pub enum Report {
     Begin,
     /// The current values of these rows.
     Rows(Vec<StoredRow>),
-    /// The initial load is complete.
     Loaded,
     Changed {
         ticket: u64,
@@ -65,7 +64,6 @@ pub enum Health {
     Writable(String),
     /// This server is reachable but read-only, and no other one is writable.
     ReadOnly(String),
-    /// No server can be used, for the given reason.
     Unavailable(String),
     /// A permanent error, which needs a change in the database or the settings.
     Unusable(String),
@@ -136,16 +134,14 @@ struct Worker {
     connection: Option<Connection>,
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
-    warned: (Option<String>, i32),
+    logged_warnings: (Option<String>, i32),
     queue: Queue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
     lock_timeout: Duration,
-    /// The problems that were last reported.
     problems: Problems,
     clock_problem: Option<String>,
     /// The start of the current series of polls that hit a lock.
     locked_since: Option<Instant>,
-    /// The duration of the last poll.
     poll_time: Duration,
     check_at: Instant,
     watcher: TableWatcher,
@@ -175,7 +171,7 @@ impl Worker {
             tenants,
             connection: None,
             is_loaded: false,
-            warned: (None, 0),
+            logged_warnings: (None, 0),
             queue: Queue::default(),
             problems: Problems::default(),
             clock_problem: None,
@@ -271,10 +267,11 @@ impl Worker {
         self.connect_at = now() + pause;
     }
 
-    /// Logs once that a server has an older schema or another time zone.
     fn warn_about_server(&mut self, connection: &Connection) {
-        if let Some(features) =
-            connection.unsupported.as_ref().filter(|_| connection.unsupported != self.warned.0)
+        if let Some(features) = connection
+            .unsupported
+            .as_ref()
+            .filter(|_| connection.unsupported != self.logged_warnings.0)
         {
             tracing::warn!(
                 target: "nacre::external_store::thread",
@@ -284,7 +281,7 @@ impl Worker {
                  other writes that need them are rejected"
             );
         }
-        if connection.zone_lead_s > 0 && connection.zone_lead_s != self.warned.1 {
+        if connection.zone_lead_s > 0 && connection.zone_lead_s != self.logged_warnings.1 {
             tracing::warn!(
                 target: "nacre::external_store::thread",
                 database = connection.target,
@@ -294,10 +291,9 @@ impl Worker {
                  database's time_zone to the same zone"
             );
         }
-        self.warned = (connection.unsupported.clone(), connection.zone_lead_s);
+        self.logged_warnings = (connection.unsupported.clone(), connection.zone_lead_s);
     }
 
-    /// Drops the connection and reports the error.
     fn disconnect(&mut self, failure: SqlError) {
         (self.connection, self.locked_since) = (None, None);
         self.connect_at = now() + RECONNECT_INTERVAL;
@@ -315,7 +311,7 @@ impl Worker {
         let polled = self.check_clock_and_schema().and_then(|()| self.poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
-        // The shorter of the last two polls counts, so that one stall does not delay the next poll.
+        // Use the shorter of the last two poll durations, so that one stall delays no later poll.
         let elapsed = started_at.elapsed();
         let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
         let mut pause = (typical * POLL_PAUSE_FACTOR).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
@@ -376,7 +372,6 @@ impl Worker {
         Ok(())
     }
 
-    /// Checks the server's clock, and reconnects if tables or columns have appeared.
     fn check_clock_and_schema(&mut self) -> Result<(), SqlError> {
         let is_due = now() >= self.check_at;
         let Some(connection) = self.connection.as_mut().filter(|_| is_due) else { return Ok(()) };
@@ -416,7 +411,7 @@ impl Worker {
         }
     }
 
-    fn execute(&mut self, pending: Pending) {
+    fn execute(&mut self, pending: QueuedJob) {
         let started_at = now();
         if started_at - pending.received > QUEUE_TIMEOUT {
             return self.time_out(&pending.job, "timed out in the request queue");

@@ -39,7 +39,6 @@ use std::time::Duration;
 
 const SECRET_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The state that the cluster's tasks share with the rest of the node.
 pub struct ClusterContext {
     pub stop: Stop,
     pub halt: Halt,
@@ -57,7 +56,7 @@ pub struct ClusterContext {
 pub struct Node {
     pub settings: ClusterSettings,
     pub shared: ClusterContext,
-    pub me: Rc<LocalNode>,
+    pub local_node: Rc<LocalNode>,
     pub links: Rc<Links>,
     pub port: Rc<PeerPort>,
     pub prober: Rc<Prober>,
@@ -73,10 +72,8 @@ pub struct Node {
     listeners: Cell<Vec<TcpListener>>,
 }
 
-/// Handles console queries from other members.
 pub type ConsoleHandler = Rc<dyn Fn(Bytes) -> ResponseFuture>;
 
-/// Routes requests from other members to this node's components.
 struct Dispatcher {
     group: OnceCell<Group<Replica>>,
     distro: Rc<Distro>,
@@ -126,7 +123,7 @@ impl Node {
         listeners: Vec<TcpListener>,
         console: ConsoleHandler,
     ) -> io::Result<Rc<Self>> {
-        let me = Rc::new(LocalNode {
+        let local_node = Rc::new(LocalNode {
             address: settings.address.clone(),
             incarnation: u64::from_le_bytes(random()?),
             list_checksum: list_checksum(&settings.members),
@@ -138,7 +135,7 @@ impl Node {
             grace_ends_at: now() + REDO_WINDOW,
         });
         let secret = CurrentSecret::new(settings.secret.clone());
-        let links = Links::new(me.clone(), secret.clone());
+        let links = Links::new(local_node.clone(), secret.clone());
         let map = CoreMap { cores: shared.cores };
         let retention_ms = settings.unreachable_retention_ms;
         let (shard_client, core_links) = (shared.shard_client.clone(), shared.core_links.clone());
@@ -155,9 +152,9 @@ impl Node {
         Ok(Rc::new(Self {
             settings: settings.clone(),
             shared,
-            port: PeerPort::new(me.clone(), secret, dispatcher.clone()),
-            prober: Prober::new(me.clone(), links.clone()),
-            me,
+            port: PeerPort::new(local_node.clone(), secret, dispatcher.clone()),
+            prober: Prober::new(local_node.clone(), links.clone()),
+            local_node,
             links,
             distro,
             is_member: Cell::new(false),
@@ -172,7 +169,7 @@ impl Node {
     /// Starts to accept connections and to probe the listed nodes. `has_data` keeps empty nodes
     /// from bootstrapping while this one loads its store.
     pub fn listen(&self, has_data: bool) {
-        self.me.view.borrow_mut().is_loading = has_data;
+        self.local_node.view.borrow_mut().is_loading = has_data;
         for listener in self.listeners.take() {
             let port = self.port.clone();
             spawn(async move {
@@ -184,7 +181,6 @@ impl Node {
         self.prober.watch(self.settings.members.iter().cloned());
     }
 
-    /// Passes Raft requests to this group from now on.
     pub fn serve_raft(&self, group: &Group<Replica>) {
         self.dispatcher.group.get_or_init(|| group.clone());
     }
@@ -203,6 +199,10 @@ impl Node {
 
     pub fn peer_addresses(&self, status: &Status) -> Vec<String> {
         let addresses: BTreeSet<&String> = status.members.iter().map(|(_, at, _)| at).collect();
-        addresses.into_iter().filter(|address| **address != self.me.address).cloned().collect()
+        addresses
+            .into_iter()
+            .filter(|address| **address != self.local_node.address)
+            .cloned()
+            .collect()
     }
 }

@@ -5,7 +5,6 @@ use std::fs;
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
 
-/// The capabilities and limits of this process on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     /// The kernel release, as in `uname -r`.
@@ -170,7 +169,11 @@ mod tests {
         let configured = Some(Kind::IoUring);
         let mut engine = EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None };
         let report = check(&host, 1, &mut engine);
-        assert!(report.problems[0].what.contains("seccomp profile"), "{}", report.problems[0]);
+        assert!(
+            report.problems[0].description.contains("seccomp profile"),
+            "{}",
+            report.problems[0]
+        );
     }
 
     #[test]

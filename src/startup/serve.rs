@@ -43,7 +43,6 @@ use std::time::Duration;
 
 const GAUGE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Interval of checking whether the first administrator exists.
 const ADMIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct CoreResources {
@@ -268,7 +267,6 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     }
 }
 
-/// Serves HTTP connections of one listener until a stop is requested.
 async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
     let stopped = Box::pin(async move { drop(stop.requested(core).await) });
     if let Err(error) = api.listen(server, listener, stopped).await {
@@ -346,8 +344,8 @@ async fn open_store(
     let console: ConsoleHandler = Rc::new(move |request| api.handle_node_query(request));
     let cluster = it.map(|it| cluster::Node::new(it, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;
-    if let Some(me) = cluster.as_ref().map(|node| node.me.clone()) {
-        replica.on_cluster_version(move |version| me.cluster_version.set(version));
+    if let Some(local_node) = cluster.as_ref().map(|node| node.local_node.clone()) {
+        replica.on_cluster_version(move |version| local_node.cluster_version.set(version));
     }
     let others = (cluster, saved_instances, &shared.stop);
     let (stop, it) = (shared.stop.clone(), replica.clone());

@@ -19,11 +19,10 @@ pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
 pub struct Fixture {
     pub servers: Vec<Server>,
-    /// The console port and the registry port of each node.
     ports: Vec<[u16; 2]>,
     token: String,
     /// A self-reference, set only for the shared fixture so that its clients can keep it alive.
-    this: Weak<Fixture>,
+    weak_self: Weak<Fixture>,
     _home: Directory,
 }
 
@@ -35,7 +34,8 @@ pub fn shared() -> Arc<Fixture> {
         let registry =
             ["nacos.ai.mcp.registry.enabled=true", "nacos.ai.skill.registry.enabled=true"];
         let fixture = Fixture::node(&registry);
-        let fixture = Arc::new_cyclic(|this| Fixture { this: this.clone(), ..fixture });
+        let fixture =
+            Arc::new_cyclic(|weak_self| Fixture { weak_self: weak_self.clone(), ..fixture });
         *shared = Arc::downgrade(&fixture);
         fixture
     })
@@ -75,7 +75,7 @@ impl Fixture {
         let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(spawn).collect();
         servers.iter_mut().for_each(Server::wait);
         let mut fixture =
-            Self { servers, ports, token: String::new(), this: Weak::new(), _home: home };
+            Self { servers, ports, token: String::new(), weak_self: Weak::new(), _home: home };
         let first = fixture.anonymous(0);
         until("the first administrator is created", || {
             first.post("/v3/auth/user/admin", &[("password", PASSWORD)]).status != 503
@@ -96,7 +96,7 @@ impl Fixture {
             grpc_address: self.servers[node].grpc_address(),
             context_path: "/nacos",
             headers: Vec::new(),
-            fixture: self.this.upgrade(),
+            fixture: self.weak_self.upgrade(),
         }
     }
 
@@ -104,7 +104,6 @@ impl Fixture {
         self.anonymous(node).with_header("accessToken", &self.token)
     }
 
-    /// Returns an admin client for the console port.
     pub fn console(&self, node: usize) -> Http {
         Http { port: self.ports[node][0], context_path: "", ..self.admin(node) }
     }

@@ -39,15 +39,11 @@ fn log(node: &Server) -> String {
     fs::read_to_string(node.home().join("log")).expect("read the log")
 }
 
-/// The output of `nacre status`, and whether it succeeded.
 fn status(node: &Server) -> (String, bool) {
-    let mut command = Command::new(binary());
-    let output = command.arg("status").arg("--data").arg(node.home().join("data")).output();
-    let output = output.expect("run nacre");
+    let output = node.run_command(&["status"]);
     (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
 }
 
-/// The Raft files of a stopped node.
 fn raft_files(node: &Server) -> StoreContext {
     let directory = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
     StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }
@@ -262,9 +258,7 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
 }
 
 fn has_purged(node: &Server) -> bool {
-    let mut command = Command::new(binary());
-    command.args(["status", "--json", "--data"]).arg(node.home().join("data"));
-    let output = command.output().expect("run nacre").stdout;
+    let output = node.run_command(&["status", "--json"]).stdout;
     let status: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
     status["store"]["log_purged"].is_u64()
 }

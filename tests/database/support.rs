@@ -3,12 +3,10 @@
 use nacre_testkit::database::Engine;
 pub use nacre_testkit::http::metric;
 use nacre_testkit::http::{Response, send_with};
-use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server};
 pub use nacre_testkit::wait::{WAIT, until};
-use std::process::{Command, Output};
 use std::time::Duration;
 
-/// Starts a node that uses this database, with extra settings.
 pub fn node(engine: &Engine, more: &[&str]) -> Server {
     let settings = engine.settings();
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
@@ -16,7 +14,6 @@ pub fn node(engine: &Engine, more: &[&str]) -> Server {
     Server::start_with(&arguments)
 }
 
-/// Starts a node that uses this database, with an environment variable.
 pub fn node_with_variable(engine: &Engine, variable: (&str, &str)) -> Server {
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
@@ -67,18 +64,12 @@ pub fn publish_with(node: &Server, header: &str, form: &str) -> Response {
     send_with(node, "POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
 }
 
-fn run_status(node: &Server) -> Output {
-    let mut command = Command::new(binary());
-    command.args(["status", "--data"]).arg(node.home().join("data"));
-    command.output().expect("run nacre status")
-}
-
 pub fn status(node: &Server) -> String {
-    String::from_utf8_lossy(&run_status(node).stdout).into_owned()
+    String::from_utf8_lossy(&node.run_command(&["status"]).stdout).into_owned()
 }
 
 pub fn status_code(node: &Server) -> Option<i32> {
-    run_status(node).status.code()
+    node.run_command(&["status"]).status.code()
 }
 
 /// Waits until the node has polled all tables since this call, without changing any config.

@@ -2,9 +2,8 @@
 
 use crate::kubernetes::api_server::{ApiServer, NACRE_TOKEN};
 use nacre_testkit::http::{get_json, get_text, metric, send_ok};
-use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -38,8 +37,8 @@ pub struct Namespace {
 impl Namespace {
     /// Returns `None` if the test must be skipped; see [`ApiServer::shared`].
     pub fn create() -> Option<Self> {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let (api, number) = (ApiServer::shared()?, NEXT.fetch_add(1, Ordering::Relaxed));
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
+        let (api, number) = (ApiServer::shared()?, NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let name = format!("test-{number}");
         api.create("/api/v1/namespaces", &json!({"metadata": {"name": name}}));
         let namespace = Self { api, name, directory: Directory::new("kubeconfig") };
@@ -140,9 +139,7 @@ impl Namespace {
 
 /// Runs a `nacre` command on the node. Returns its output, as an error unless it exits with 0.
 pub fn run_command(node: &Server, arguments: &[&str]) -> Result<String, String> {
-    let mut command = Command::new(binary());
-    command.args(arguments).arg("--data").arg(node.home().join("data"));
-    let output = command.output().expect("run nacre");
+    let output = node.run_command(arguments);
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if output.status.success() { Ok(text) } else { Err(text) }
 }
@@ -162,7 +159,6 @@ pub fn wait_for_log(node: &Server, text: &str) {
     until(text, || node.log_tail().contains(text));
 }
 
-/// Sends a request to the v1 API that must succeed.
 pub fn request_ok(node: &Server, method: &str, target: &str) {
     send_ok(node, method, &format!("/nacos/v1/{target}"));
 }

@@ -10,6 +10,7 @@ use nacre_testkit::testbed::network::Link;
 use nacre_testkit::testbed::{
     DEADLINE, POLL_INTERVAL, Testbed, assert_throughout, wait_for, wait_until,
 };
+use nacre_testkit::wait::StopOnDrop;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -20,7 +21,6 @@ const SDKS: [&str; 3] = ["java-2.5.1", "go-2.3.2", "python-3.2.0"];
 /// An SDK whose instances are kept alive by HTTP heartbeats.
 const HTTP_SDK: &str = "java-1.4.8";
 
-/// The group in which the drivers register.
 const GROUP: &str = "JUDGED";
 
 const NODES: [usize; 3] = [0, 1, 2];
@@ -70,15 +70,6 @@ impl Plan {
             },
             Some(other) => panic!("NACRE_AVAILABILITY is {other:?}, expected long or saturated"),
         }
-    }
-}
-
-/// Stops the background threads, even if the test fails.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
     }
 }
 

@@ -87,7 +87,6 @@ fn health_flags(value: &Value) -> Vec<bool> {
     hosts.map(|host| host["healthy"].as_bool().unwrap_or_default()).collect()
 }
 
-/// Whether this is the Rust SDK, or a binding of it for another language.
 pub fn is_rust(sdk: &str) -> bool {
     sdk.contains("rust")
 }
@@ -135,7 +134,6 @@ impl SdkDriver {
         Self::launch(sdk, Command::new(driver_dir(sdk).join("run")), environment)
     }
 
-    /// Starts a Java SDK with extra classes for its service loader.
     pub fn start_with_classes(sdk: &str, classes: &Path) -> Self {
         let (classes, sdk_dir) = (classes.display(), driver_dir(sdk));
         let sdk_dir = sdk_dir.display();
@@ -210,7 +208,6 @@ impl SdkDriver {
         self.call_ok("deregister", instance_request(service, instance));
     }
 
-    /// Registers an instance that does not depend on the connection.
     pub fn register_persistent(
         &mut self,
         service: &str,
@@ -264,7 +261,6 @@ impl SdkDriver {
         }
     }
 
-    /// Waits until the SDK reports that its server is down.
     pub fn wait_for_outage(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
         while self.call_ok("status", json!({}))["up"] != false {
@@ -284,7 +280,6 @@ impl SdkDriver {
         );
     }
 
-    /// Waits until the SDK's listener of `service` gets one instance, with this health.
     pub fn wait_health(&mut self, service: &str, healthy: bool) {
         let expected = vec![healthy];
         let what = format!("healthy {expected:?} of {service}");

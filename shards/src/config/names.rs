@@ -157,7 +157,6 @@ impl Names {
     }
 }
 
-/// Writes blocks one after the other.
 #[derive(Debug, Default)]
 struct BlockWriter {
     blocks: Vec<Block>,
@@ -238,7 +237,6 @@ fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
     cursor.and_then(|mut cursor| cursor.step().then_some(cursor))
 }
 
-/// An iterator over the names.
 #[derive(Debug)]
 pub struct Scan<'a> {
     cursor: Option<Cursor<'a>>,

@@ -25,7 +25,6 @@ use std::sync::Arc;
 /// be the same on all nodes.
 pub const USERS_MAX: usize = 16_384;
 
-/// Maximum roles per user.
 pub const ROLES_PER_USER_MAX: usize = 256;
 
 /// Maximum permissions per role. Each request by a user with the role may compare all of them.
@@ -38,7 +37,6 @@ pub const ROLES_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct IdentityState {
     pub(super) working: Identities,
-    /// True if there are changes not yet published to readers.
     pub(super) is_dirty: bool,
 }
 
@@ -80,7 +78,7 @@ impl ResourceKind for IdentityState {
                 Ok(())
             }
             IdentityChange::OfferKey { key } => {
-                self.offer_key(key, records);
+                self.store_key_if_absent(key, records);
                 Ok(())
             }
         };
@@ -384,7 +382,7 @@ impl IdentityState {
     }
 
     /// Stores the signing key if there is none yet; concurrent offers of other nodes are ignored.
-    fn offer_key(&mut self, offered: &[u8], records: &mut Vec<Record>) {
+    fn store_key_if_absent(&mut self, offered: &[u8], records: &mut Vec<Record>) {
         if self.working.signing_key.is_some() {
             return;
         }

@@ -23,7 +23,7 @@ use table::{ClaimSelector, LockTable};
 
 /// How long a free lock is reserved for a Nacos waiter. Java's `LockService` polls every 2 s. Part
 /// of the replicated behaviour: changing it needs a new cluster version.
-pub const OFFER_MS: u32 = 5_000;
+pub const WAITER_RESERVATION_MS: u32 = 5_000;
 
 /// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
@@ -31,7 +31,6 @@ const HEADER_KEY: &[u8] = &[0];
 /// Cap on the clock value that raises fencing tokens, so that they stay exact as JSON numbers.
 const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
-/// State shared by all locks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockHeader {
     /// The highest fencing token, waiter number or version so far.
@@ -69,7 +68,6 @@ impl Locks {
     }
 }
 
-/// The context for applying one lock command.
 struct Transaction<'a> {
     locks: &'a mut Locks,
     records: &'a mut Vec<Record>,
@@ -184,7 +182,7 @@ impl Transaction<'_> {
         };
         let hold_count = if api == Api::Nacos { holder.hold_count - 1 } else { 0 };
         if hold_count > 0 {
-            // The version stays, so the lease does not restart.
+            // Keep the claim's version, so that the lease does not restart.
             self.locks.table.put(&key, Claim { hold_count, ..holder }, self.records);
         }
         self.advance(&key);
@@ -224,7 +222,10 @@ impl Transaction<'_> {
             Api::Typed => LockEvent::Granted { session, outcome: self.grant(key, first) },
             Api::Nacos => {
                 let owner = first.owner.clone();
-                self.put(key, Claim { is_offered: true, timeout_ms: OFFER_MS, ..first });
+                self.put(
+                    key,
+                    Claim { is_offered: true, timeout_ms: WAITER_RESERVATION_MS, ..first },
+                );
                 let version = self.locks.header.counter;
                 LockEvent::Offered { session, key: key.clone(), owner, version }
             }

@@ -6,7 +6,7 @@
 //! list: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
-use crate::distro::limits::{HANDOVER_MS, RETURN_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
+use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
 use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
@@ -28,16 +28,14 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 /// client that keeps registering on nodes that then stop would exhaust memory.
 pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_PER_CORE_MAX };
 
-/// The deadlines of retained publications on one owner core.
 #[derive(Debug, Default)]
 pub struct Retention {
-    /// Departed nodes whose clients' instances are still listed.
     departed: Vec<Peer>,
     /// Retained publications, keyed by their deadline in running time and a sequence number.
     deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
-    /// Publications of slow SDKs that superseded a retained one, each with the time until which a
-    /// disconnect counts as part of the same move.
+    /// Publications that slow SDKs have just re-registered, each with the time until which a
+    /// disconnect is treated as part of the same reconnect.
     resumed: HashMap<(ServiceId, ClientKey), u64>,
 }
 
@@ -46,7 +44,6 @@ pub struct Retention {
 struct MovingPublication {
     id: ServiceId,
     client: ClientKey,
-    /// The running time at which the publication was retained.
     since_ms: u64,
     cause: retention::Cause,
 }
@@ -163,7 +160,7 @@ impl Retention {
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
         let Some(service) = cx.services.peek(id) else { return false };
-        // In a larger service, the client's next registration would not find the copy.
+        // Skip large services: they are not searched, so the copy would never be replaced.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
@@ -176,7 +173,7 @@ impl Retention {
         is_copied
     }
 
-    /// A new key for a publication that no node replicates.
+    /// Allocates a client key for a publication that no node replicates.
     fn add_orphan(&mut self, cx: &mut Context<'_>, id: ServiceId, grace_ms: u64) -> ClientKey {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
@@ -221,9 +218,9 @@ impl Retention {
         let run_time_ms = cx.run_time_ms();
         self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
         let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
-        let returning_ms = match cx.env.reachability.awaits_clients {
+        let reconnect_until_ms = match cx.env.reachability.awaits_clients {
             true => RETURN_WAIT_MS_MAX,
-            false => (moving * RETURN_MS_PER_CLIENT).min(RETURN_WAIT_MS_MAX),
+            false => (moving * RECONNECT_MS_PER_CLIENT).min(RETURN_WAIT_MS_MAX),
         };
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
@@ -241,7 +238,7 @@ impl Retention {
             let retained = Retained {
                 cause,
                 is_slow_sdk: is_slow_sdk(client, version),
-                returning_ms,
+                reconnect_until_ms,
                 elapsed_ms: run_time_ms.saturating_sub(since_ms),
             };
             match decide(retained, cx.env.reachability.conditions) {
@@ -273,7 +270,10 @@ impl Retention {
         if let Some((origin, (version, publication))) =
             origin.zip(service.publishers.get_with_version(client))
         {
-            distro.send_first(&service.key, item::put(&service.key, origin, version, publication));
+            distro.send_with_priority(
+                &service.key,
+                item::put(&service.key, origin, version, publication),
+            );
         }
     }
 
@@ -308,7 +308,7 @@ impl Retention {
         if self.release(cx, key, ip, port)
             && let Some(distro) = cx.services.exchange_mut()
         {
-            distro.send_first(key, item::released(key, ip, port));
+            distro.send_with_priority(key, item::released(key, ip, port));
         }
     }
 
@@ -372,7 +372,6 @@ impl Retention {
         true
     }
 
-    /// Purges a peer's publications within `scope`, in one page of services.
     pub(super) fn purge_page(
         &mut self,
         cx: &mut Context<'_>,
@@ -399,7 +398,7 @@ impl Retention {
                     PurgeScope::Idle { idle_ms } => {
                         self.has_timed_out(cx.env, client, publication, idle_ms)
                     }
-                    PurgeScope::WithinLossLimit | PurgeScope::PromptRedo => {
+                    PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo => {
                         !is_slow_sdk(client, version)
                     }
                     PurgeScope::Slots(slots) => slots.contains(service.key.slot() as u16),

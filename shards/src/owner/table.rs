@@ -32,7 +32,7 @@ use crate::owner::events::EventRecorder;
 use crate::owner::exchange::Exchange;
 use crate::owner::list_readers::ListReaders;
 use crate::owner::listing::Listing;
-use crate::owner::unsaved::Unsaved;
+use crate::owner::unsaved::UnsavedPublications;
 use crate::time::Now;
 use std::collections::VecDeque;
 use std::ops::{Deref, Range};
@@ -55,13 +55,12 @@ pub struct ServiceTable {
     ledger: Ledger,
     /// The changes to replicate to other nodes. `None` on a standalone node.
     distro: Option<Exchange>,
-    unsaved: Unsaved,
+    unsaved: UnsavedPublications,
     events: EventRecorder,
     /// The identity epoch of the current pass of [`Self::announce_scopes`], and the slots left.
     scope_pass: (u64, Range<u32>),
 }
 
-/// Read-only lookups.
 impl Deref for ServiceTable {
     type Target = Services;
 
@@ -75,10 +74,9 @@ impl Deref for ServiceTable {
 struct ChangeQueues {
     /// Per home core, the services whose latest state is still to be sent. No duplicates.
     dirty: Vec<VecDeque<ServiceId>>,
-    /// The number of entries in `dirty`.
     dirty_count: usize,
     /// Services whose polling clients have not been sent the latest state. No duplicates.
-    polled: VecDeque<ServiceId>,
+    polled_services: VecDeque<ServiceId>,
     /// The highest revision given to a change.
     revision: u64,
     /// Exclusive lower bound for new revisions.
@@ -97,11 +95,11 @@ impl ChangeQueues {
         if service.has_copy || exports::needs_copy(&self.sharing, service) {
             self.exports.queue(&service.key);
         }
-        self.revise(now, id, service);
+        self.bump_revision(now, id, service);
     }
 
     /// Bumps a service's revision and queues it for interested home cores and polling clients.
-    fn revise(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+    fn bump_revision(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.advance(service.key.namespace());
@@ -112,7 +110,7 @@ impl ChangeQueues {
             }
         }
         if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
-            self.polled.push_back(id);
+            self.polled_services.push_back(id);
         }
     }
 }
@@ -124,7 +122,7 @@ impl ServiceTable {
             changes: ChangeQueues {
                 dirty: vec![VecDeque::new(); usize::from(env.map.cores)],
                 dirty_count: 0,
-                polled: VecDeque::new(),
+                polled_services: VecDeque::new(),
                 revision: 0,
                 floor: 0,
                 namespaces: Arc::default(),
@@ -139,7 +137,7 @@ impl ServiceTable {
             persistent_instances: 0,
             ledger: Ledger::default(),
             distro: None,
-            unsaved: Unsaved::default(),
+            unsaved: UnsavedPublications::default(),
             events: EventRecorder::new(env.core, env.hasher.clone()),
             scope_pass: (0, 0..0),
         }
@@ -218,7 +216,7 @@ impl ServiceTable {
             if let Some(id) = found.and_then(|it| self.services.find(&it.key))
                 && let Some(service) = self.services.get(id)
             {
-                self.changes.revise(now, id, service);
+                self.changes.bump_revision(now, id, service);
             }
         }
     }
@@ -443,8 +441,7 @@ impl ServiceTable {
         (id, old)
     }
 
-    /// Removes an empty service from the lists.
-    pub fn unlist(&mut self, now: Now, id: ServiceId) {
+    pub fn remove_from_lists(&mut self, now: Now, id: ServiceId) {
         let service = self.services.get(id).expect("indexed services exist");
         service.listed = false;
         service.persistent = false;
@@ -454,11 +451,11 @@ impl ServiceTable {
 
     /// The next service whose polling clients must be notified.
     pub fn next_polled(&mut self) -> Option<ServiceId> {
-        self.changes.polled.pop_front()
+        self.changes.polled_services.pop_front()
     }
 
     pub fn has_polled(&self) -> bool {
-        !self.changes.polled.is_empty()
+        !self.changes.polled_services.is_empty()
     }
 
     /// Encodes the changes for other nodes. `None` on a standalone node.
@@ -535,7 +532,6 @@ impl ServiceTable {
         paced
     }
 
-    /// Returns true if [`Self::drain`] or the journal has work.
     pub fn pending(&self, env: &Environment) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()

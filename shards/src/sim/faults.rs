@@ -27,7 +27,6 @@ pub struct Faults {
     pub no_ack_percent: u64,
     pub nack_percent: u64,
     pub ack_ms_max: u64,
-    /// Share of requests that are about configs.
     pub config_percent: u64,
     /// Maximum delay from a proposal to its batch, and the probability that it is rejected.
     pub log_ms_max: u64,
@@ -100,7 +99,6 @@ impl Faults {
         faults
     }
 
-    /// Configures many clients, few services, few cores, and few pushes per iteration.
     fn use_many_clients(&mut self, random: &mut Random) {
         self.cores = random.between(1, 2) as u16;
         self.clients = random.between(16, 30);
@@ -108,11 +106,11 @@ impl Faults {
         self.turn_pushes = random.pick(&[1, 2]);
     }
 
-    /// Injects a bug. `LeavingMovesCursor` needs many clients to unsubscribe from one service
+    /// Injects a bug. `UnsubscribeMovesCursor` needs many clients to unsubscribe from one service
     /// during a fan-out, so its parameters are fixed; random ones would take thousands of tries.
     pub fn plant_bug(&mut self, bug: Option<PlantedBug>) {
         self.settings.planted = bug;
-        if bug == Some(PlantedBug::LeavingMovesCursor) {
+        if bug == Some(PlantedBug::UnsubscribeMovesCursor) {
             self.cores = 1;
             self.clients = 30;
             self.services = 1;

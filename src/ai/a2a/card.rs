@@ -99,7 +99,7 @@ impl Content {
         // Completion duplicates the interfaces and security schemes, so reserve extra memory.
         let complete = move || {
             let bytes = work::tree_bytes(card.to_string().as_bytes());
-            let _reservation = work::reserve(bytes.saturating_mul(2 * work::COPIES))?;
+            let _reservation = work::reserve(bytes.saturating_mul(2 * work::TREE_COPIES_MAX))?;
             Self::new(card, registration)
         };
         work::compute(cx.is_large(), complete).await?
@@ -143,7 +143,6 @@ impl Content {
         self.card["version"].as_str().unwrap_or_default()
     }
 
-    /// The card with its `registrationType`.
     pub fn into_json(mut self) -> Value {
         self.card["registrationType"] = json!(self.registration);
         self.card

@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 /// How many configs are written or removed concurrently, so that they share a log sync.
 const BATCH_CONFIGS: usize = 32;
 
-/// A config with the MD5 of its content.
 type HashedFile = (ConfigFile, String);
 
 fn hash_files(files: Vec<ConfigFile>) -> Vec<HashedFile> {
@@ -41,7 +40,6 @@ pub(super) struct ReconcilePass<'a> {
     pub failures: Vec<(String, Error)>,
     /// The failed versions that lack a config, and that the index therefore must not list.
     incomplete: Vec<String>,
-    /// The work that is left for a later write.
     pub remaining: PendingWork,
     has_written: bool,
 }
@@ -74,7 +72,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let Some(mut work) = committed.pending.clone() else { return Ok(committed) };
         for attempt in 1..=ATTEMPTS_MAX {
             let mut pass = ReconcilePass::new(&snapshot, &mut work);
-            let result = self.project(&mut pass).await;
+            let result = self.write_projection(&mut pass).await;
             let ReconcilePass { failures, mut remaining, has_written, .. } = pass;
             remaining.versions.extend(failures.iter().map(|(version, _)| version.clone()));
             match result {
@@ -122,7 +120,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Writes the versions, then the index that refers to them, and removes the rest.
-    async fn project(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
+    async fn write_projection(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let record = &pass.snapshot.record;
         for version in record.versions.iter().filter(|it| it.status.is_published()) {
             if pass.work.versions.contains(&version.version) {

@@ -65,7 +65,6 @@ pub(super) fn attach(
     content.front_endpoints().iter().try_for_each(|it| FrontendSource::new(namespace, it).map(drop))
 }
 
-/// The source of a frontend endpoint's addresses.
 enum FrontendSource {
     Service(Service),
     Address(String, u16),
@@ -166,7 +165,6 @@ pub(super) fn fixed_service(
     })
 }
 
-/// Reconstructs the endpoint specification from a version's content.
 pub(super) fn specification(content: &Content) -> Value {
     match (&content.address, content.service_ref()) {
         (_, Value::Null) => Value::Null,
@@ -198,7 +196,7 @@ pub(crate) async fn list(
 ) -> Result<(Vec<Value>, Vec<Value>)> {
     let describe = |addresses: Vec<(String, u16)>, common: Value| -> Result<Vec<Value>> {
         let each = work::tree_bytes(common.to_string().as_bytes());
-        let _reservation = work::reserve(each * addresses.len() * work::COPIES)?;
+        let _reservation = work::reserve(each * addresses.len() * work::TREE_COPIES_MAX)?;
         let one = |(host, port): (String, u16)| {
             let mut endpoint = json!({"address": host, "port": port});
             document::merge(&mut endpoint, common.clone());

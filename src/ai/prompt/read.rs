@@ -12,7 +12,6 @@ async fn requested_record(cx: &Context) -> Result<Record> {
     Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
-/// Builds a document from a version's content, its MD5 and `members`.
 async fn document(
     cx: &Context,
     record: &Record,
@@ -20,7 +19,8 @@ async fn document(
     mut members: Value,
 ) -> Result<Document> {
     let encode = |content: Content| work::encode(b"", &content, b"").map(Entry::from_bytes);
-    let content = Resources::<Prompt>::new(cx).derived((record, version), "json", encode).await?;
+    let content =
+        Resources::<Prompt>::new(cx).cached_derivation((record, version), "json", encode).await?;
     members["md5"] = md5(version).into();
     Document::new(&content.encoded, &members)
 }

@@ -24,7 +24,6 @@ use std::rc::Rc;
 #[derive(Debug)]
 pub struct Input<'a> {
     pub form: Form<'a>,
-    /// Files of a multipart body.
     pub files: Vec<Part>,
     /// The raw body, without a byte-order mark.
     pub body: &'a [u8],
@@ -42,7 +41,6 @@ pub struct Input<'a> {
     pub accept: Option<&'a str>,
     pub method: Method,
     pub headers: &'a HeaderMap,
-    /// Whether a header indicates that a proxy has forwarded the request.
     pub forwarded: bool,
     /// The authenticated user, if the route requires one.
     pub claims: Option<Rc<Claims>>,
@@ -95,7 +93,6 @@ impl Input<'_> {
         self.source.is_loopback() && !self.forwarded
     }
 
-    /// A parameter that is present and not blank.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
     }
@@ -109,7 +106,6 @@ impl Input<'_> {
         self.get(name).unwrap_or_default().to_owned()
     }
 
-    /// A header that is present and not blank.
     pub fn header(&self, name: &str) -> Result<Option<&str>, CallError> {
         let Some(value) = self.headers.get(name) else { return Ok(None) };
         let text = value.to_str();
@@ -148,7 +144,7 @@ impl Input<'_> {
         Ok((page_no, page_size.min(size_max)))
     }
 
-    pub fn double(&self, name: &str) -> Result<Option<f64>, CallError> {
+    pub fn float(&self, name: &str) -> Result<Option<f64>, CallError> {
         let parse = |text: &str| text.trim().parse::<f64>().map_err(|_| invalid_number(text));
         self.get(name).map(parse).transpose()
     }
@@ -297,7 +293,7 @@ mod tests {
         assert!(params.flag("c").is_err());
         assert_eq!(params.integer("n", 0), Ok(12));
         assert_eq!(params.integer("d", 7), Ok(7));
-        assert_eq!(params.double("w"), Ok(Some(0.5)));
+        assert_eq!(params.float("w"), Ok(Some(0.5)));
         for wrong in ["m", "x", "c"] {
             let error = params.integer(wrong, 0).unwrap_err();
             assert!(error.text.starts_with("For input string: "), "{}", error.text);

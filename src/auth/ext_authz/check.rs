@@ -39,7 +39,7 @@ pub struct AuthzCheck {
     group: Box<str>,
     name: Box<str>,
     /// Further checks that must pass as well.
-    pub(super) further: Vec<Self>,
+    pub(super) additional_checks: Vec<Self>,
 }
 
 impl AuthzCheck {
@@ -68,11 +68,10 @@ impl AuthzCheck {
             namespace,
             group,
             name,
-            further: Vec::new(),
+            additional_checks: Vec::new(),
         })
     }
 
-    /// A check for everything in a namespace.
     pub fn for_namespace(principal: &Rc<Principal>, action: Action, namespace: &str) -> Self {
         let (group, name) = (WILDCARD.into(), WILDCARD.into());
         Self {
@@ -82,7 +81,7 @@ impl AuthzCheck {
             namespace: namespace.into(),
             group,
             name,
-            further: Vec::new(),
+            additional_checks: Vec::new(),
         }
     }
 

@@ -5,9 +5,13 @@ use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::key::PUBLIC;
 
-/// All sources count, also inactive ones: the caller may activate one after the check. A read of
-/// many names counts as a read of each source's whole namespace.
-pub fn of_read<'a>(rules: &'a Rules, action: Action, read: &Resource<'a>) -> Vec<Resource<'a>> {
+/// The linked resources that a read may return. Includes inactive sources, which may be activated
+/// after the check. A read of many names covers each source's whole namespace.
+pub fn linked_resources<'a>(
+    rules: &'a Rules,
+    action: Action,
+    read: &Resource<'a>,
+) -> Vec<Resource<'a>> {
     let Resource::Item { namespace, group, kind, name } = *read else { return Vec::new() };
     let shared = match (action, kind) {
         (Action::Read, ResourceKind::Config) => Kind::Config,

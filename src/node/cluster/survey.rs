@@ -123,7 +123,6 @@ impl<'a> ClusterSurvey<'a> {
         self.status.leader.filter(|leader| !self.peer(*leader).is_some_and(has_lost_quorum))
     }
 
-    /// The last response of a member.
     pub fn peer(&self, node: u64) -> Option<&'a Hello> {
         self.peers().find(|hello| hello.identity.is_some_and(|id| id.node == node))
     }
@@ -209,7 +208,7 @@ mod tests {
     use crate::cluster::hello::tests::member;
     use crate::cluster::probe::Observation;
     use nacre_runtime::executor::now;
-    use nacre_storage::raft::{Counted, Role, State};
+    use nacre_storage::raft::{CounterSnapshot, Role, State};
     use std::collections::BTreeMap;
     use std::time::Duration;
 
@@ -235,7 +234,7 @@ mod tests {
             applied: None,
             checkpointed: None,
             purged: None,
-            counters: Counted::default(),
+            counters: CounterSnapshot::default(),
         };
         let mut hello = member("c", 3, 7);
         (hello.view.voters, hello.view.membership_index) = (2, 5);

@@ -13,7 +13,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// Log lines per second on one node. Limited because a slow log reader blocks the cores.
 const LINES_PER_SECOND_MAX: u32 = 500;
 
-/// The monitored client addresses, shared by all cores.
 #[derive(Debug)]
 pub struct MonitoredClients {
     /// Whether the list is non-empty. While it is empty, requests read only this flag.

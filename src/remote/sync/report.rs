@@ -2,11 +2,10 @@
 
 use super::plan::{Action, Owner, UNMANAGED};
 use super::workspace::Item;
-use crate::error::{Error, listing};
+use crate::error::{Error, format_list};
 use crate::output::{Output, count, note};
 use serde_json::{Value, json};
 
-/// The items that were changed or kept so far.
 pub struct Report {
     output: Output,
     dry_run: bool,
@@ -25,7 +24,6 @@ pub fn change_json(item: &Item) -> Value {
     })
 }
 
-/// Describes a conflict for an error message.
 pub fn describe_conflict(item: &Item) -> String {
     let reason = item.action.reason().unwrap_or_default();
     match &item.versions.owner {
@@ -59,7 +57,7 @@ impl Report {
             return Ok(report);
         }
         report.changes = conflicts.map(change_json).collect();
-        let text = format!("{}\n{remedy}", listing("conflicts; nothing was changed", &lines));
+        let text = format!("{}\n{remedy}", format_list("conflicts; nothing was changed", &lines));
         report.finish(Err(Error::Conflict(text)), &[]).map(|()| report)
     }
 
@@ -73,7 +71,6 @@ impl Report {
         }
     }
 
-    /// Prints the summary and returns `result`.
     pub fn finish(&mut self, result: Result<(), Error>, pending: &[String]) -> Result<(), Error> {
         let Self { changes, unchanged, dry_run, .. } = &*self;
         let json = json!({

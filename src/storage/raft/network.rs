@@ -20,7 +20,7 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{self, Debug};
+use std::fmt::Debug;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -39,23 +39,15 @@ pub enum PeerChannel {
     Changes,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub enum CallError {
     NotSent(String),
     /// The request was sent, and may have been executed.
     NoResponse(String),
 }
 
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::NotSent(reason) | Self::NoResponse(reason)) = self;
-        f.write_str(reason)
-    }
-}
-
-/// Carries requests to other members.
 pub trait Transport: Debug {
-    /// Sends a request to the member `to`, which was last known at `address`.
     fn call(
         &self,
         to: u64,
@@ -95,9 +87,9 @@ pub struct Routes {
 
 /// Creates a [`Peer`] for each member. Clones share their state.
 #[derive(Clone)]
-pub struct Peers(Rc<Shared>);
+pub struct Peers(Rc<NetworkState>);
 
-struct Shared {
+struct NetworkState {
     transport: Rc<dyn Transport>,
     routes: RefCell<Routes>,
     /// When each member last accepted this node as its leader or candidate.
@@ -122,7 +114,7 @@ impl RaftNetworkFactory<Types> for Peers {
 impl Peers {
     pub fn new(transport: Rc<dyn Transport>) -> Self {
         let (routes, responses) = Default::default();
-        Self(Rc::new(Shared { transport, routes, last_responses: responses }))
+        Self(Rc::new(NetworkState { transport, routes, last_responses: responses }))
     }
 
     pub fn member(&self, node: u64, address: &str) -> Peer {

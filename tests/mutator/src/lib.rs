@@ -57,10 +57,10 @@ fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&
             bytes.splice(position..position, token);
         }
         Mutation::SetDelimiter(position, mark) => {
-            const MARKS: &[u8] = b"{}[],:";
-            let marks: Vec<_> = (0..length).filter(|at| MARKS.contains(&bytes[*at])).collect();
+            const DELIMITERS: &[u8] = b"{}[],:";
+            let marks: Vec<_> = (0..length).filter(|at| DELIMITERS.contains(&bytes[*at])).collect();
             if !marks.is_empty() {
-                bytes[marks[position % marks.len()]] = MARKS[mark % MARKS.len()];
+                bytes[marks[position % marks.len()]] = DELIMITERS[mark % DELIMITERS.len()];
             }
         }
         Mutation::Splice(position, other, from) => {
@@ -71,7 +71,6 @@ fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&
     }
 }
 
-/// Runs the target on mutated messages until the time budget is spent.
 pub fn fuzz(corpus: Vec<Vec<u8>>, tokens: &[&str], target: fn(&[u8])) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
     let replay = number("NACRE_FUZZ_SEED");

@@ -34,7 +34,6 @@ impl SdkDriver {
         assert_eq!(published, true, "{} publishes {data_id}", self.sdk);
     }
 
-    /// Publishes, retrying until the SDK has reconnected to its server.
     pub fn publish_with_retry(&mut self, data_id: &str, content: &str) {
         self.call_until("publish", publish_request(data_id, content), &json!(true));
     }
@@ -115,7 +114,6 @@ impl SdkDriver {
         self.wait_event(&what, read, &content.map(str::to_owned));
     }
 
-    /// Waits until the SDK's fuzzy watch reports this change of a config.
     pub fn wait_change(&mut self, data_id: &str, change: &str) {
         let what = format!("{change} of {data_id}");
         let read = |line: &Value| {

@@ -11,7 +11,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self as unix, UnixListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -72,7 +72,6 @@ impl Server {
         Self::spawn_as(binary(), http_port, arguments)
     }
 
-    /// Like [`Server::spawn_on`], with another server binary.
     pub fn spawn_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
@@ -113,7 +112,6 @@ impl Server {
         self.wait();
     }
 
-    /// Sets an environment variable for the next starts.
     pub fn add_variable(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
@@ -148,10 +146,15 @@ impl Server {
         }
     }
 
-    /// Sends SIGTERM and returns the exit status.
     pub fn terminate(&mut self) -> ExitStatus {
         self.send_sigterm();
         self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
+    }
+
+    /// Runs a `nacre` command on the server's data directory.
+    pub fn run_command(&self, arguments: &[&str]) -> Output {
+        let data = self.home().join("data");
+        Command::new(binary()).args(arguments).arg("--data").arg(data).output().expect("run nacre")
     }
 
     pub fn pid(&self) -> u32 {
@@ -211,7 +214,6 @@ impl Server {
         Err(format!("the server did not serve within {START_TIMEOUT:?}"))
     }
 
-    /// The server's stdout and stderr.
     pub fn log(&self) -> String {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
@@ -339,7 +341,7 @@ pub fn try_lock(name: &str) -> Option<UnixListener> {
 
 /// The first of this process's HTTP ports. Waits while other test processes hold all ranges.
 fn reserved_port_base() -> u16 {
-    static OWN: OnceLock<(u16, UnixListener)> = OnceLock::new();
+    static RESERVATION: OnceLock<(u16, UnixListener)> = OnceLock::new();
     let take = || loop {
         // Leave a gap after each range for the corresponding gRPC ports.
         let mut ranges = (PORT_FIRST..PORT_LAST).step_by(2 * usize::from(GRPC_PORT_OFFSET));
@@ -348,7 +350,7 @@ fn reserved_port_base() -> u16 {
             None => std::thread::sleep(Duration::from_millis(200)),
         }
     };
-    OWN.get_or_init(take).0
+    RESERVATION.get_or_init(take).0
 }
 
 fn is_ready(http_port: u16) -> bool {

@@ -25,7 +25,6 @@ fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
     call_with(server, path, &message.encode_to_vec(), "", what);
 }
 
-/// Like [`call`], with an encoded message and an access token.
 pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what: &str) {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).expect(what);
     let timeout = if token.is_empty() { "100m" } else { "2S" };
@@ -85,8 +84,8 @@ fn field_values(field: &FieldDescriptor, values: &mut Values) -> Vec<Field> {
     if field.is_map() {
         let pair =
             |key: &str, value: &str| (MapKey::String(key.into()), Field::String(value.into()));
-        let texts = values.boundary_strings();
-        let one = texts.iter().map(|text| Field::Map([pair(text, text)].into()));
+        let strings = values.boundary_strings();
+        let one = strings.iter().map(|text| Field::Map([pair(text, text)].into()));
         let many = (0..ELEMENTS_MAX).map(|key| pair(&key.to_string(), ""));
         return one.chain([Field::Map(many.collect())]).collect();
     }

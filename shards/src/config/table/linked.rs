@@ -1,4 +1,4 @@
-//! Clients' reads of configs, which follow links. All other methods of [`Tables`] see own data.
+//! Config reads that follow links to other namespaces. Other [`Tables`] methods ignore links.
 
 use super::{Slot, Tables};
 use crate::config::entry::Entry;
@@ -15,17 +15,17 @@ pub fn config_name([namespace, group, data_id]: Parts<'_>) -> ConfigName<'_> {
     ConfigName { data_id, group, namespace }
 }
 
-/// The config that a client is served, without a reference count. Drop it within the turn.
-pub struct Served {
+/// A short-lived reference to the config served to a client. Drop it within the loop iteration.
+pub struct ServedConfig {
     slot: Guard<Arc<Slot>>,
-    at: usize,
+    entry_index: usize,
     is_own: bool,
 }
 
-impl Served {
-    /// Its key may be that of a source, which must not reach the client.
+impl ServedConfig {
+    /// The config entry. Its key may be that of a link's source, which clients must not see.
     pub fn entry(&self) -> &Arc<Entry> {
-        &self.slot.entries[self.at]
+        &self.slot.entries[self.entry_index]
     }
 
     /// The key of the `requested` name.
@@ -36,19 +36,20 @@ impl Served {
 }
 
 impl Tables {
-    /// The named config if it has content for a client, or else the first source that has.
-    /// `has_gray` is called for configs without formal content.
+    /// Returns the named config if it has content for the client, else the first linked source with
+    /// content. `has_gray` is called for configs without formal content.
     pub fn resolve(
         &self,
         name: ConfigName<'_>,
         has_gray: impl Fn(&Entry) -> bool,
-    ) -> Option<Served> {
+    ) -> Option<ServedConfig> {
         let find = |name: ConfigName<'_>, is_own| {
             let hash = name.hash();
             let slot = self.slot(slot_of_hash(hash));
-            let at = slot.find(hash, name).ok()?;
-            let has_content = slot.entries[at].formal.is_some() || has_gray(&slot.entries[at]);
-            has_content.then_some(Served { slot, at, is_own })
+            let entry_index = slot.find(hash, name).ok()?;
+            let has_content =
+                slot.entries[entry_index].formal.is_some() || has_gray(&slot.entries[entry_index]);
+            has_content.then_some(ServedConfig { slot, entry_index, is_own })
         };
         find(name, true).or_else(|| {
             let (sharing, parts) =
@@ -82,7 +83,7 @@ impl Tables {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
-    /// The linked names that read `source`, because no config before it has formal content.
+    /// The linked names that resolve to `source`, because no preferred config has formal content.
     pub fn readers_of(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
         let source = [source.namespace, source.group, source.data_id];
         let mut names = rules.dependents(Kind::Config, source);

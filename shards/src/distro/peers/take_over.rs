@@ -21,9 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub struct RetainedTransfer {
     pub feed: u32,
     pub to: Run,
-    /// The nodes whose publications are still to be sent.
     pub remaining: Vec<Peer>,
-    /// True if the transfer responds to a [`Control::RelayRequest`].
     pub is_relay: bool,
 }
 
@@ -64,13 +62,11 @@ impl Peers {
         (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
     }
 
-    /// Records whether all instances were received during startup.
     pub fn finish_startup(&mut self, instances: InstanceSync) {
         self.is_starting = false;
         self.is_complete = instances == InstanceSync::Complete;
     }
 
-    /// The run that is currently sending from the address of a feed.
     fn connected_sender(&self, address: &str, feed: &Feed) -> Option<&Sender> {
         let is_current = |sender: &Sender| feed.identity.is_none_or(|peer| peer.run == sender.run);
         let is_match =
@@ -126,15 +122,15 @@ impl Peers {
     }
 
     /// Sends the publications of the transfer's next node, or the end marker if none is left.
-    pub(super) fn send_retained(&mut self, mut introduction: RetainedTransfer) {
-        let RetainedTransfer { feed: number, to, is_relay, .. } = introduction;
+    pub(super) fn send_retained(&mut self, mut retained_transfer: RetainedTransfer) {
+        let RetainedTransfer { feed: number, to, is_relay, .. } = retained_transfer;
         if self
             .feed_mut(number)
             .is_none_or(|feed| feed.identity.map(|identity| identity.run) != Some(to))
         {
             return;
         }
-        while let Some(peer) = introduction.remaining.pop() {
+        while let Some(peer) = retained_transfer.remaining.pop() {
             let Some(sender) = self.senders.get(&peer) else { continue };
             let (run, expiry) = (sender.run, sender.expiry(self.last_tick_ms));
             self.send_control(number, &Control::RetainedExpiry { run, expiry });
@@ -142,7 +138,7 @@ impl Peers {
                 (0..self.map.cores).map(|core| (Core(core), Request::Retained { peer, from: 0 }));
             let steps: Vec<_> = steps.collect();
             let (source, left_ms) = ((peer, run), expiry.left_ms);
-            self.start_job(JobKind::SendRetained { introduction, source, left_ms }, steps);
+            self.start_job(JobKind::SendRetained { retained_transfer, source, left_ms }, steps);
             return;
         }
         let end = RetainedEnd { is_complete: self.is_complete, is_relay };

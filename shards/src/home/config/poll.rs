@@ -67,7 +67,6 @@ struct PollLink {
 const _: () = assert!(Slab::<HeldPoll>::ENTRY_BYTES <= 64, "15,000 of them a core");
 const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a core");
 
-/// A config with held polls.
 #[derive(Debug)]
 struct PolledConfig {
     key: ConfigKey,
@@ -80,7 +79,6 @@ struct PolledConfig {
     cursor: u32,
 }
 
-/// All held polls of one core.
 #[derive(Debug)]
 pub struct Polls {
     held: Slab<HeldPoll>,
@@ -165,7 +163,6 @@ impl Polls {
         poll
     }
 
-    /// The index of a config in `configs`, if any poll waits for it.
     fn find_config(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.configs[at].key == *key)
     }
@@ -242,7 +239,6 @@ impl Polls {
         self.configs.get(index).map(|config| &config.key)
     }
 
-    /// Number of polls that wait for a config.
     pub(crate) fn count(&self, key: &ConfigKey) -> usize {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }

@@ -13,7 +13,6 @@ use std::num::NonZeroU64;
 /// Limits and delays of a module's messages, as in Nacos.
 #[derive(Debug, Clone, Copy)]
 pub struct FuzzyTiming {
-    /// Names in one batch of a synchronisation.
     pub batch_size: usize,
     /// Delay between the watch request and the first batch.
     pub first_delay_ms: u64,
@@ -39,8 +38,8 @@ pub struct ConnWatches<N> {
     /// verification round succeeds.
     unverified: Vec<N>,
     /// The matching names that could be private, and whether each was disclosed to the client.
-    pub(super) scoped: BTreeMap<N, bool>,
-    /// Scopes or users have changed since `scoped` was checked.
+    pub(super) disclosed_by_name: BTreeMap<N, bool>,
+    /// Scopes or users have changed since `disclosed_by_name` was checked.
     pub(super) needs_recheck: bool,
     pub(super) timer: Tick,
     /// True while the connection is queued in [`Patterns`](crate::home::fuzzy::patterns::Patterns).
@@ -49,12 +48,13 @@ pub struct ConnWatches<N> {
 
 impl<N> Default for ConnWatches<N> {
     fn default() -> Self {
-        let (watches, deliveries, unverified, scoped, needs_recheck) = Default::default();
+        let (watches, deliveries, unverified, disclosed_by_name, needs_recheck) =
+            Default::default();
         Self {
             watches,
             deliveries,
             unverified,
-            scoped,
+            disclosed_by_name,
             needs_recheck,
             timer: NO_TICK,
             queued: false,
@@ -86,7 +86,6 @@ pub(super) enum Payload<N> {
     Change { name: N, change: NameChange },
 }
 
-/// One batch of a synchronisation.
 #[derive(Debug)]
 pub(super) struct SyncBatch<N> {
     kind: SyncKind,
@@ -140,7 +139,8 @@ impl<N: Name + Ord> ConnWatches<N> {
             Payload::Sync(sync) => *sync.pattern != *removed.pattern,
             Payload::Change { name, .. } => remaining.iter().any(|pattern| pattern.matches(name)),
         });
-        self.scoped.retain(|name, _| remaining.iter().any(|pattern| pattern.matches(name)));
+        self.disclosed_by_name
+            .retain(|name, _| remaining.iter().any(|pattern| pattern.matches(name)));
         removed.active
     }
 
@@ -186,7 +186,6 @@ impl<N: Name + Ord> ConnWatches<N> {
         self.deliveries.push(Delivery::new(Payload::Sync(Box::new(sync)), due_ms));
     }
 
-    /// Queues the final message of an initial synchronisation.
     fn queue_finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
         let batches = (timing.finish_batches, timing.finish_batches);
         self.queue_batch(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);

@@ -32,7 +32,6 @@ struct Charge {
     charged_ms: u64,
 }
 
-/// The window of one module on one core.
 #[derive(Debug, Default)]
 pub struct Window {
     /// Unconfirmed pushes that count against the window, oldest first, which is roughly the order

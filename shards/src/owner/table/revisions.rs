@@ -75,7 +75,7 @@ impl ServiceTable {
         };
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
             // The publishers are the same, so the cleanup of an empty service is not postponed.
-            self.changes.revise(now, id, service);
+            self.changes.bump_revision(now, id, service);
         }
     }
 
@@ -107,7 +107,7 @@ impl ServiceTable {
             self.revisions.deferred.pop_front();
             self.revisions.deferred_ids.remove(&id);
             if let Some(service) = self.services.get(id) {
-                self.changes.revise(now, id, service);
+                self.changes.bump_revision(now, id, service);
             }
         }
     }

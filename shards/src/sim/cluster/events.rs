@@ -46,8 +46,7 @@ pub enum Event {
         number: u64,
         call: Call,
     },
-    /// A message of another node arrives.
-    Arrive {
+    MessageArrival {
         at: NodeRun,
         from: Caller,
         call: u64,
@@ -59,7 +58,6 @@ pub enum Event {
         connection: Connection,
         packet: Packet,
     },
-    /// A connection of another node has ended.
     PeerDisconnected {
         at: NodeRun,
         run: Run,
@@ -80,15 +78,13 @@ pub enum Event {
         host: usize,
     },
     Fault,
-    /// A client performs its next action.
-    Act(usize),
+    ClientStep(usize),
     /// A client without a connection looks for a node.
     Connect(usize),
     /// A client replaces its connection.
     Switch(usize),
     /// A client registers and subscribes again.
     Redo(usize),
-    /// An HTTP client sends its next call.
     HttpCall(usize),
     /// A message arrives at a client, if it still has that connection.
     Deliver {
@@ -137,7 +133,7 @@ impl Event {
             | Event::Retry { at, .. }
             | Event::End { at }
             | Event::Call { at, .. }
-            | Event::Arrive { at, .. }
+            | Event::MessageArrival { at, .. }
             | Event::Packet { at, .. }
             | Event::PeerDisconnected { at, .. }
             | Event::Response { at, .. }

@@ -20,13 +20,10 @@ use crate::sim::world::EPOCH_MS;
 use crate::time::Now;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Maximum number of messages that a core handles per event loop iteration.
 const TURN_INPUTS: usize = 16;
 
-/// Maximum number of pushes that a core sends per event loop iteration.
 const TURN_PUSHES: usize = 64;
 
-/// Maximum delay of a message between cores, ms.
 const QUEUE_MS_MAX: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +60,6 @@ pub struct FileTask {
     pub steps: VecDeque<(Core, Request)>,
     /// The pages read for the `instances` file.
     pub pages: Vec<Items>,
-    /// True if the task writes the file.
     pub writes: bool,
     /// Number of publications from the previous run that the sweep retained.
     kept: u32,
@@ -72,7 +68,6 @@ pub struct FileTask {
 pub struct Node {
     pub run: Run,
     began_ms: u64,
-    /// Offset of the node's wall clock.
     pub ahead_ms: u64,
     pub map: CoreMap,
     pub servers: Vec<Server>,
@@ -89,8 +84,7 @@ pub struct Node {
     pub requesters: BTreeMap<u32, Requester>,
     last_ticket: u32,
     pub file_task: Option<FileTask>,
-    /// The pending wake-ups of cores, with their times.
-    pub wakes: Vec<(Core, u64)>,
+    pub wakeups: Vec<(Core, u64)>,
 }
 
 impl Node {
@@ -128,7 +122,7 @@ impl Node {
             requesters: BTreeMap::new(),
             last_ticket: 0,
             file_task: None,
-            wakes: Vec::new(),
+            wakeups: Vec::new(),
         }
     }
 
@@ -141,13 +135,13 @@ impl Node {
         now_ms - self.began_ms
     }
 
-    pub fn serves(&self) -> bool {
+    pub fn is_serving(&self) -> bool {
         self.phase == Phase::Serving
     }
 
     pub fn enqueue(&mut self, core: Core, input: Input, now_ms: u64) {
         self.servers[usize::from(core.0)].inbox.push_back(input);
-        self.wakes.push((core, now_ms));
+        self.wakeups.push((core, now_ms));
     }
 
     /// Sends a call like the server's tasks do: via the Raft core, or via the core of a link.
@@ -209,7 +203,6 @@ impl Node {
         self.next_step(now_ms);
     }
 
-    /// Starts the task that writes the `instances` file.
     pub fn save(&mut self, now_ms: u64) {
         let read = |core| (Core(core), Request::Published { from: 0 });
         let steps = (0..self.map.cores).map(read).collect();
@@ -315,7 +308,7 @@ impl Node {
         let wake_ms = server.shard.next_wake().map(|tick_ms| tick_ms + self.began_ms);
         let next = [busy.then_some(now_ms), wake_ms, self.net.next_arrival_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
-            self.wakes.push((core, next_ms.max(now_ms + 1)));
+            self.wakeups.push((core, next_ms.max(now_ms + 1)));
         }
     }
 
@@ -341,7 +334,7 @@ impl Node {
             let addr = |core| ShardAddr { node: 0, core };
             let arrives_ms = now_ms + random.between(0, QUEUE_MS_MAX);
             let arrives_ms = self.net.send(addr(core), addr(to), message, arrives_ms)?;
-            self.wakes.push((to, arrives_ms));
+            self.wakeups.push((to, arrives_ms));
         }
         Ok(())
     }

@@ -18,7 +18,6 @@ use nacre_shards::validate::read::check_ready;
 use nacre_transport::http1::date::iso_date;
 use serde_json::json;
 
-/// Maximum length of a name in UTF-16 units.
 const NAME_UNITS_MAX: usize = 128;
 
 /// Nacos' defaults, shown if neither a quota nor a setting exists.
@@ -49,11 +48,7 @@ fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str),
 async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, CallError> {
     match query_state(api, StateQuery::Capacity { scope, id: id.into() }).await? {
         StateReply::Capacity(capacity) => Ok(capacity),
-        _ => Err(CallError::new(
-            ErrorKind::Failed,
-            Code::ServerError,
-            "internal error: unexpected response type",
-        )),
+        _ => Err(crate::http_api::unexpected_reply()),
     }
 }
 

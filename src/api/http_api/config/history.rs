@@ -6,7 +6,7 @@ use super::{HandlerError, HandlerResult, NameParams, render, required};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::unsent::exhausted;
+use crate::http_api::unsent::out_of_memory_error;
 use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
@@ -96,7 +96,6 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
 }
 
-/// Returns one history row with its content.
 pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = key(api, input)?;
     let number = id_param(input, "nid")?;
@@ -221,7 +220,7 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
             StateReply::Failed(reason) => {
                 Err(CallError::new(ErrorKind::Failed, Code::DataAccessError, reason))
             }
-            StateReply::NoMemory => Err(exhausted()),
+            StateReply::NoMemory => Err(out_of_memory_error()),
             reply => Ok(reply),
         },
         other => Err(unexpected_result(&other)),
@@ -230,9 +229,5 @@ pub async fn query_state(api: &Api, query: StateQuery) -> Result<StateReply, Cal
 
 fn unexpected_state_reply(reply: &StateReply) -> HandlerError {
     debug_assert!(false, "unexpected reply: {reply:?}");
-    HandlerError::Rejected(CallError::new(
-        ErrorKind::Failed,
-        Code::ServerError,
-        "internal error: unexpected response type",
-    ))
+    HandlerError::Rejected(crate::http_api::unexpected_reply())
 }

@@ -70,7 +70,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         hold_ms,
     });
     if hold_ms.is_some() {
-        return Ok(hold(api.clone(), poll, input));
+        return Ok(defer_poll(api.clone(), poll, input));
     }
     let user = input.claims.as_ref().map(|claims| &claims.user);
     let changed = changes(api, poll, user, false).await?;
@@ -82,7 +82,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Defers the response to a long poll, so that the request's memory is freed while it waits.
-fn hold(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
+fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
     let (claims, version, needs_quorum) =
         (input.claims.clone(), input.version, input.is_from_sdk());
     reply::deferred(async move {

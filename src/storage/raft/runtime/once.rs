@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 #[derive(Debug)]
-pub struct Once;
+pub struct LocalOneshot;
 
 #[derive(Debug)]
 struct Slot<T> {
@@ -42,7 +42,7 @@ pub fn once<T>() -> (OnceSender<T>, OnceReceiver<T>) {
     (OnceSender(slot.clone()), OnceReceiver(slot))
 }
 
-impl Oneshot for Once {
+impl Oneshot for LocalOneshot {
     type Sender<T> = OnceSender<T>;
     type Receiver<T> = OnceReceiver<T>;
     type ReceiverError = SenderDropped;
@@ -53,7 +53,6 @@ impl Oneshot for Once {
 }
 
 impl<T> OnceSender<T> {
-    /// Sends the value. Returns it if the receiver was dropped.
     pub fn put(self, value: T) -> Result<(), T> {
         let mut slot = self.0.borrow_mut();
         if slot.receiver_dropped {

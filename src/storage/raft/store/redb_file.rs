@@ -1,7 +1,7 @@
 //! A redb file. Every error from opening, writing or reading it becomes a [`StoreError`].
 
 use super::StoreContext;
-use super::early_open::Verified;
+use super::early_open::VerifiedSignal;
 use super::first_error::FirstError;
 use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
@@ -53,7 +53,6 @@ pub struct Identity {
 #[derive(Debug)]
 pub enum FileError {
     Redb(redb::Error),
-    /// The data that was read is invalid.
     Invalid(String),
 }
 
@@ -94,7 +93,6 @@ pub struct StoreFile {
     name: &'static str,
     size_gauge: fn(&Counters) -> &Count,
     db: Option<Database>,
-    /// True if the file has an older format version.
     needs_upgrade: bool,
     first_error: FirstError,
 }
@@ -161,7 +159,7 @@ impl StoreFile {
     ///
     /// # Errors
     /// Disk errors; a newer format; invalid contents.
-    pub fn open(&mut self, verified: Option<Verified>) -> Result<Identity, StoreError> {
+    pub fn open(&mut self, verified: Option<VerifiedSignal>) -> Result<Identity, StoreError> {
         self.first_error.clear();
         let file = self
             .files()
@@ -180,7 +178,7 @@ impl StoreFile {
     fn open_with(
         &mut self,
         file: Box<dyn StorageBackend>,
-        existing: Option<Option<Verified>>,
+        existing: Option<Option<VerifiedSignal>>,
     ) -> Result<(), StoreError> {
         let StoreContext { health, counters, .. } = self.shared.clone();
         let guard = GuardedFile::new(file, health, counters, self.size_gauge);

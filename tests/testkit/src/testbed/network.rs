@@ -68,7 +68,6 @@ struct State {
     /// The address and the process id of each running node.
     running: HashMap<usize, (Ipv4Addr, u32)>,
     firewall: Firewall,
-    /// Notifies the connections of a new rule.
     rule_added: watch::Sender<()>,
     hosts: u32,
 }
@@ -111,9 +110,9 @@ pub struct Network {
 impl Network {
     pub fn new() -> Arc<Self> {
         // Never reuse a subnet within a process: an earlier test's clients may still be running.
-        static NEXT: AtomicU32 = AtomicU32::new(0);
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
         let reserve = |_| {
-            let number = std::process::id() * 61 + NEXT.fetch_add(1, Ordering::Relaxed);
+            let number = std::process::id() * 61 + NEXT_ID.fetch_add(1, Ordering::Relaxed);
             let subnet = Ipv4Addr::new(127, 64 + (number >> 8) as u8 % 64, number as u8, 0);
             TcpListener::bind((subnet, HTTP_PORT)).ok()
         };
@@ -126,7 +125,6 @@ impl Network {
         Arc::new(Self { reservation, state, runtime: handle, keep_alive_task: lifetime, listeners })
     }
 
-    /// An unused address for a node to listen on.
     pub fn allocate_ip(&self) -> Ipv4Addr {
         let Ok(SocketAddr::V4(subnet)) = self.reservation.local_addr() else { unreachable!() };
         let mut state = self.state.lock();
@@ -208,7 +206,6 @@ impl Network {
         self.add_rule(Rule::DROP.from(from).to(to).age(ConnectionAge::New));
     }
 
-    /// Ends all faults.
     pub fn heal(&self) {
         let mut state = self.state.lock();
         state.links.clear();

@@ -84,7 +84,6 @@ impl Node {
         self.endpoint = Endpoint::new(self.network.allocate_ip());
     }
 
-    /// Deletes the data directory of a stopped node.
     pub fn wipe(&self) {
         assert!(self.process.is_none(), "node {} is running", self.index);
         remove_directory(&self.data);
@@ -151,7 +150,6 @@ impl Node {
         self.wait_exit()
     }
 
-    /// Builds the command `nacre ARGUMENTS --data DIR` for this node's data directory.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.args(arguments).arg("--data").arg(&self.data).stdin(Stdio::null());
