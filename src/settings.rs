@@ -148,7 +148,6 @@ pub struct TransportSettings {
     pub message_bytes_max: usize,
     pub keep_alive_time_ms: u32,
     pub keep_alive_timeout_ms: u32,
-    pub permit_keep_alive_ms: u32,
     pub reflection: bool,
     /// Maximum connections of the whole node.
     pub connections_max: u32,
@@ -425,7 +424,6 @@ impl Reader<'_> {
             message_bytes_max: self.integer(&keys::MESSAGE_BYTES) as usize,
             keep_alive_time_ms: self.integer(&keys::KEEP_ALIVE_TIME) as u32,
             keep_alive_timeout_ms: self.integer(&keys::KEEP_ALIVE_TIMEOUT) as u32,
-            permit_keep_alive_ms: self.integer(&keys::PERMIT_KEEP_ALIVE) as u32,
             reflection: self.flag(&keys::REFLECTION),
             connections_max: self.integer(&keys::CONNECTIONS) as u32,
             idle_ms: self.integer(&keys::IDLE) as u32,

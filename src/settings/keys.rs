@@ -254,9 +254,6 @@ keys! {
     KEEP_ALIVE_TIMEOUT = "nacos.remote.server.grpc.sdk.keep-alive-timeout", [],
         ms(100, DAY_MS), "20000",
         "Timeout of a keepalive ping.";
-    PERMIT_KEEP_ALIVE = "nacos.remote.server.grpc.sdk.permit-keep-alive-time", [],
-        ms(0, DAY_MS), "300000",
-        "Minimum interval between a client's pings. Violations cause GOAWAY too_many_pings.";
     REFLECTION = "nacre.grpc.reflection", [], ValueType::Flag, "true",
         "Enable gRPC server reflection, for tools such as grpcurl.";
     XDS_MODULE = "nacos.extension.naming.istio.enabled", [], ValueType::Flag, "false",

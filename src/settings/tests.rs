@@ -39,7 +39,6 @@ fn empty_file_yields_defaults() {
         message_bytes_max: 10_485_760,
         keep_alive_time_ms: 7_200_000,
         keep_alive_timeout_ms: 20_000,
-        permit_keep_alive_ms: 300_000,
         reflection: true,
         connections_max: 1_000_000,
         idle_ms: 20_000,

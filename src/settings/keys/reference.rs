@@ -19,6 +19,8 @@ pub const TOLERATED: &[(&str, ValueType)] = &[
     ("nacos.core.member.fail-access-cnt", count(1, 1_000)),
     ("nacos.core.remote.connection.generator", ValueType::Text("a name")),
     ("nacos.remote.cluster.server.rpc.protocol.negotiator.type", ValueType::Text("a name")),
+    // Frequent pings are harmless, and `http2::abuse` limits floods.
+    ("nacos.remote.server.grpc.sdk.permit-keep-alive-time", ms(0, DAY_MS)),
     ("notifyConnectTimeout", ms(0, DAY_MS)),
     ("notifySocketTimeout", ms(0, DAY_MS)),
     ("isHealthCheck", ValueType::Flag),
