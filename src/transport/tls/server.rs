@@ -59,6 +59,8 @@ impl ServerOptions<'_> {
         config.alpn_protocols = vec![self.alpn.as_bytes().to_vec()];
         // Session tickets let reconnecting clients resume without a signature.
         config.ticketer = ring::Ticketer::new()?;
+        // A `Session` keeps only the keys after the handshake.
+        config.enable_secret_extraction = true;
         Ok(config)
     }
 }

@@ -1,3 +1,5 @@
+mod established;
+
 use super::*;
 use crate::tls::{ClientAuth, GeneratedCert, Identity, ServerOptions, certificates, create};
 use rand::rngs::StdRng;

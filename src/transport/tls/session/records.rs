@@ -1,0 +1,223 @@
+//! The records of an established TLS 1.3 session (RFC 8446, sections 4.6.3, 5 and 6).
+//!
+//! A rustls connection keeps its handshake state and queues, which take more memory than its keys.
+//! This module replaces it after the handshake. rustls still derives every key, and encrypts and
+//! authenticates every record.
+//!
+//! Invariant: a key encrypts under each sequence number at most once, and below its suite's limit.
+
+use super::{Data, OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus};
+use rustls::crypto::cipher::{
+    AeadKey, InboundOpaqueMessage, Iv, MessageDecrypter, MessageEncrypter, OutboundPlainMessage,
+};
+use rustls::kernel::KernelConnection;
+use rustls::server::UnbufferedServerConnection;
+use rustls::{
+    AlertDescription, ConnectionTrafficSecrets, ContentType, Error, ProtocolVersion,
+    Tls13CipherSuite,
+};
+
+const HEADER_BYTES: usize = 5;
+const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
+
+/// Consecutive records without application data. They cost CPU, but no limit of HTTP/2 sees them.
+pub(super) const CONTROL_RECORDS_MAX: u8 = 32;
+
+/// The only handshake message that a client may still send. A last byte of 1 requests a response.
+const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
+
+const WARNING: u8 = 1;
+const FATAL: u8 = 2;
+
+/// Must be dropped after an error.
+pub(super) struct Records {
+    encrypter: Box<dyn MessageEncrypter>,
+    decrypter: Box<dyn MessageDecrypter>,
+    /// The next sequence numbers.
+    sent: u64,
+    received: u64,
+    /// The records that one key may encrypt.
+    pub(super) sent_max: u64,
+    control_records: u8,
+    /// The received length of a key update that spans records.
+    key_update_bytes: usize,
+    suite: &'static Tls13CipherSuite,
+    secrets: Box<KernelConnection<Data>>,
+}
+
+impl Records {
+    /// `tls` must have no unprocessed input and no queued output.
+    pub fn new(tls: UnbufferedServerConnection) -> Result<Self, Error> {
+        let (keys, secrets) = tls.dangerous_into_kernel_connection()?;
+        let suite = secrets.negotiated_cipher_suite().tls13().ok_or(Error::EncryptError)?;
+        let ((tx_key, tx_iv), (rx_key, rx_iv)) = (key_and_iv(keys.tx.1)?, key_and_iv(keys.rx.1)?);
+        Ok(Self {
+            encrypter: suite.aead_alg.encrypter(tx_key, tx_iv),
+            decrypter: suite.aead_alg.decrypter(rx_key, rx_iv),
+            sent: keys.tx.0,
+            received: keys.rx.0,
+            sent_max: suite.common.confidentiality_limit,
+            control_records: 0,
+            key_update_bytes: 0,
+            suite,
+            secrets: Box::new(secrets),
+        })
+    }
+
+    /// Processes the complete records in `input` and returns the number of bytes consumed.
+    pub fn receive(
+        &mut self,
+        input: &mut [u8],
+        plain: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+        status: &mut ReceiveStatus,
+    ) -> Result<usize, Error> {
+        let mut consumed = 0;
+        while let [kind, _, _, high, low, rest @ ..] = &mut input[consumed..] {
+            let length = usize::from(u16::from_be_bytes([*high, *low]));
+            if ContentType::from(*kind) != ContentType::ApplicationData {
+                return Err(self.reject(AlertDescription::UnexpectedMessage, out));
+            }
+            if length > CIPHERTEXT_BYTES_MAX {
+                return Err(self.reject(AlertDescription::RecordOverflow, out));
+            }
+            let Some(record) = rest.get_mut(..length) else { break };
+            consumed += HEADER_BYTES + length;
+            status.has_ended = self.open(record, plain, out)?;
+            if status.has_ended {
+                return Ok(input.len());
+            }
+        }
+        Ok(consumed)
+    }
+
+    /// Decrypts and handles one record. Returns whether the client has closed its side.
+    fn open(
+        &mut self,
+        record: &mut [u8],
+        plain: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, Error> {
+        let (kind, version) = (ContentType::ApplicationData, ProtocolVersion::TLSv1_2);
+        let record = InboundOpaqueMessage::new(kind, version, record);
+        let message = self.decrypter.decrypt(record, self.received).map_err(|error| {
+            let alert = match error {
+                Error::DecryptError => AlertDescription::BadRecordMac,
+                Error::PeerSentOversizedRecord => AlertDescription::RecordOverflow,
+                _ => AlertDescription::UnexpectedMessage,
+            };
+            self.reject(alert, out)
+        })?;
+        self.received = self.received.checked_add(1).ok_or(Error::DecryptError)?;
+        let has_data = message.typ == kind && !message.payload.is_empty();
+        self.control_records = if has_data { 0 } else { self.control_records + 1 };
+        let is_interleaved = self.key_update_bytes > 0 && message.typ != ContentType::Handshake;
+        if is_interleaved || self.control_records > CONTROL_RECORDS_MAX {
+            return Err(self.reject(AlertDescription::UnexpectedMessage, out));
+        }
+        match (message.typ, message.payload) {
+            (ContentType::ApplicationData, data) => plain.extend_from_slice(data),
+            (ContentType::Handshake, part @ [_, ..]) => self.on_key_update(part, out)?,
+            (ContentType::Alert, &[_, alert]) => match AlertDescription::from(alert) {
+                AlertDescription::CloseNotify => return Ok(true),
+                // Java sends this before `close_notify`.
+                AlertDescription::UserCanceled => {}
+                alert => return Err(Error::AlertReceived(alert)),
+            },
+            _ => return Err(self.reject(AlertDescription::UnexpectedMessage, out)),
+        }
+        Ok(false)
+    }
+
+    /// A key update must end its record, because the following bytes need the new key.
+    fn on_key_update(&mut self, part: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
+        let header_rest = &KEY_UPDATE[self.key_update_bytes..KEY_UPDATE.len() - 1];
+        if header_rest.starts_with(part) {
+            self.key_update_bytes += part.len();
+            return Ok(());
+        }
+        match part.strip_prefix(header_rest) {
+            Some([0]) => {}
+            Some([1]) => self.update_own_key(out)?,
+            Some([_]) => return Err(self.reject(AlertDescription::IllegalParameter, out)),
+            _ => return Err(self.reject(AlertDescription::UnexpectedMessage, out)),
+        }
+        let (sequence, secret) = self.secrets.update_rx_secret()?;
+        let (key, iv) = key_and_iv(secret)?;
+        (self.decrypter, self.received) = (self.suite.aead_alg.decrypter(key, iv), sequence);
+        self.key_update_bytes = 0;
+        Ok(())
+    }
+
+    fn update_own_key(&mut self, out: &mut Vec<u8>) -> Result<(), Error> {
+        self.write(ContentType::Handshake, &KEY_UPDATE, out)?;
+        let (sequence, secret) = self.secrets.update_tx_secret()?;
+        let (key, iv) = key_and_iv(secret)?;
+        (self.encrypter, self.sent) = (self.suite.aead_alg.encrypter(key, iv), sequence);
+        Ok(())
+    }
+
+    /// Replaces `out[start..]` with its records. No plaintext remains, even after an error.
+    pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
+        // Nearly every message fits one record, and needs no copy of the plaintext.
+        if out.len() - start <= RECORD_BYTES_MAX && !self.needs_new_key() {
+            let record = self.encrypt(ContentType::ApplicationData, &out[start..]);
+            out.truncate(start);
+            out.extend_from_slice(&record?);
+            return Ok(());
+        }
+        let plain = out.split_off(start);
+        out.reserve(plain.len() + plain.len().div_ceil(RECORD_BYTES_MAX) * OVERHEAD_BYTES);
+        plain.chunks(RECORD_BYTES_MAX).try_for_each(|part| {
+            if self.needs_new_key() {
+                self.update_own_key(out)?;
+            }
+            self.write(ContentType::ApplicationData, part, out)
+        })
+    }
+
+    /// A key's last record is reserved for its update or an alert.
+    fn needs_new_key(&self) -> bool {
+        self.sent >= self.sent_max - 1
+    }
+
+    pub fn close(&mut self, out: &mut Vec<u8>) {
+        self.alert(WARNING, AlertDescription::CloseNotify, out);
+    }
+
+    #[cold]
+    fn reject(&mut self, alert: AlertDescription, out: &mut Vec<u8>) -> Error {
+        self.alert(FATAL, alert, out);
+        Error::General(format!("invalid TLS record: {alert:?}"))
+    }
+
+    fn alert(&mut self, level: u8, alert: AlertDescription, out: &mut Vec<u8>) {
+        // The session ends with or without the alert.
+        let _ = self.write(ContentType::Alert, &[level, alert.into()], out);
+    }
+
+    fn write(&mut self, typ: ContentType, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
+        out.extend_from_slice(&self.encrypt(typ, bytes)?);
+        Ok(())
+    }
+
+    fn encrypt(&mut self, typ: ContentType, bytes: &[u8]) -> Result<Vec<u8>, Error> {
+        let sequence = self.sent;
+        if sequence >= self.sent_max {
+            return Err(Error::EncryptError);
+        }
+        self.sent += 1;
+        let message =
+            OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_2, payload: bytes.into() };
+        Ok(self.encrypter.encrypt(message, sequence)?.encode())
+    }
+}
+
+pub(super) fn key_and_iv(secret: ConnectionTrafficSecrets) -> Result<(AeadKey, Iv), Error> {
+    match secret {
+        ConnectionTrafficSecrets::Aes128Gcm { key, iv }
+        | ConnectionTrafficSecrets::Aes256Gcm { key, iv }
+        | ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => Ok((key, iv)),
+        _ => Err(Error::General("unsupported cipher".to_owned())),
+    }
+}

@@ -1,0 +1,159 @@
+//! TLS 1.3 after the server has released its rustls connection.
+
+use super::*;
+use crate::tls::session::records::{CONTROL_RECORDS_MAX, key_and_iv};
+use rustls::ContentType::{self, Alert, ApplicationData, ChangeCipherSpec, Handshake};
+use rustls::crypto::cipher::OutboundPlainMessage;
+
+const SUITES: [&str; 3] =
+    ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
+
+type Record<'a> = (ContentType, &'a [u8]);
+
+fn handshake(ciphers: &str) -> (Session, ClientConnection) {
+    let [ca, cert, _] = generate_certs();
+    let (identity, clients) = (identity(&cert), ClientAuth::Disabled);
+    let options = ServerOptions { identity, clients, versions: "TLSv1.3", ciphers, alpn: "h2" };
+    let mut server = Session::new(Arc::new(options.config().unwrap())).unwrap();
+    let mut config = client_config(&ca, None);
+    Arc::make_mut(&mut config).enable_secret_extraction = true;
+    let mut client = connect(config);
+    exchange(&mut server, &mut client, 1_000).unwrap();
+    (server, client)
+}
+
+fn establish(ciphers: &str) -> (Session, ClientConnection) {
+    let (mut server, mut client) = handshake(ciphers);
+    deliver(&mut server, &mut client, b"preface");
+    assert!(matches!(server.layer, Layer::Records(_)));
+    (server, client)
+}
+
+/// Returns the number of bytes on the wire.
+fn deliver(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
+    let mut out = data.to_vec();
+    server.seal(&mut out, 0);
+    assert_eq!(client_read(client, &out).unwrap(), data);
+    out.len()
+}
+
+fn encrypt(client: &mut ClientConnection, data: &[u8]) -> Vec<u8> {
+    let mut sent = Vec::new();
+    client.writer().write_all(data).unwrap();
+    while client.wants_write() {
+        client.write_tls(&mut sent).unwrap();
+    }
+    sent
+}
+
+/// Sends authentic records under the client's first key. Returns the data, and whether it ended.
+fn receive_records(records: &[Record<'_>]) -> Result<(Vec<u8>, bool), Error> {
+    let (mut server, client) = establish("");
+    let suite = client.negotiated_cipher_suite().unwrap().tls13().unwrap();
+    let (first, secret) = client.dangerous_extract_secrets().unwrap().tx;
+    let (key, iv) = key_and_iv(secret).unwrap();
+    let mut encrypter = suite.aead_alg.encrypter(key, iv);
+    let (mut sent, mut plain) = (Vec::new(), Vec::new());
+    for (sequence, &(typ, bytes)) in (first..).zip(records) {
+        let message =
+            OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_2, payload: bytes.into() };
+        sent.extend(encrypter.encrypt(message, sequence).unwrap().encode());
+    }
+    let status = server.receive(&sent, &mut plain, &mut Vec::new())?;
+    Ok((plain, status.has_ended))
+}
+
+#[test]
+fn every_suite_transfers_data_across_key_updates() {
+    let data: Vec<u8> = (0..40_000).map(|at| (at % 251) as u8).collect();
+    for suite in SUITES {
+        let (mut server, mut client) = establish(suite);
+        for chunk in [1, 100, 100_000] {
+            client.writer().write_all(&data).unwrap();
+            client.refresh_traffic_keys().unwrap();
+            assert_eq!(exchange(&mut server, &mut client, chunk).unwrap(), data);
+            assert_eq!(server.buffered.capacity(), 0);
+            deliver(&mut server, &mut client, &data);
+        }
+    }
+}
+
+#[test]
+fn pending_input_and_key_update_survive_the_release() {
+    for received in [0, 3] {
+        let (mut server, mut client) = handshake("");
+        client.refresh_traffic_keys().unwrap();
+        exchange(&mut server, &mut client, 1_000).unwrap();
+        let (sent, mut plain) = (encrypt(&mut client, b"hello"), Vec::new());
+        for part in [&sent[..received], &sent[received..], &[]] {
+            let mut out = Vec::new();
+            server.receive(part, &mut plain, &mut out).unwrap();
+            client_read(&mut client, &out).unwrap();
+            deliver(&mut server, &mut client, b"response");
+        }
+        assert!(plain == b"hello" && matches!(server.layer, Layer::Records(_)));
+    }
+}
+
+#[test]
+fn key_is_replaced_before_its_limit() {
+    let (mut server, mut client) = establish(SUITES[0]);
+    client.refresh_traffic_keys().unwrap();
+    exchange(&mut server, &mut client, 1_000).unwrap();
+    let Layer::Records(records) = &mut server.layer else { unreachable!() };
+    assert_eq!(std::mem::replace(&mut records.sent_max, 3), 1 << 24);
+    let sizes = [0; 5].map(|_| deliver(&mut server, &mut client, b"x"));
+    assert_eq!(sizes, [23, 23, 50, 23, 50], "a key update takes 27 bytes");
+}
+
+#[test]
+fn modified_replayed_and_unencrypted_records_end_the_session() {
+    type Damage = fn(Vec<u8>, Vec<u8>) -> Vec<u8>;
+    let cases: [(Damage, &str); 5] = [
+        (|previous, _| previous, "BadRecordMac"),
+        (|_, next| [&next[..5], &[!next[5]], &next[6..]].concat(), "BadRecordMac"),
+        (|_, _| vec![23, 3, 3, 0, 0], "BadRecordMac"),
+        (|_, _| vec![21, 3, 3, 0, 2, 1, 0], "UnexpectedMessage"),
+        (|_, _| vec![23, 3, 3, 0x41, 1], "RecordOverflow"),
+    ];
+    for (damage, alert) in cases {
+        let (mut server, mut client) = establish("");
+        let (first, second) = (encrypt(&mut client, b"one"), encrypt(&mut client, b"two"));
+        let (mut plain, mut out) = (Vec::new(), Vec::new());
+        server.receive(&first, &mut plain, &mut out).unwrap();
+        assert!(server.receive(&damage(first, second.clone()), &mut plain, &mut out).is_err());
+        assert!(client_read(&mut client, &out).unwrap_err().contains(alert), "{alert}");
+        assert!(server.receive(&second, &mut plain, &mut out).is_err());
+        assert_eq!(plain, b"one");
+        server.seal(&mut plain, 0);
+        assert_eq!(plain, b"");
+    }
+}
+
+#[test]
+fn control_records_follow_the_protocol() {
+    let (data, empty): (Record<'_>, Record<'_>) = ((ApplicationData, b"x"), (ApplicationData, b""));
+    let closing = [data, (Alert, &[1, 90]), (Alert, &[1, 0]), data];
+    assert_eq!(receive_records(&closing), Ok((b"x".to_vec(), true)));
+    let flood = [empty; CONTROL_RECORDS_MAX as usize + 1];
+    let tolerated = [&flood[1..], &[data], &flood[1..]].concat();
+    assert_eq!(receive_records(&tolerated), Ok((b"x".to_vec(), false)));
+    let cases: [(&[Record<'_>], &str); 11] = [
+        (&flood, "UnexpectedMessage"),
+        // The fragmented update is accepted, so the old key is no longer valid.
+        (&[(Handshake, &[24]), (Handshake, &[0, 0, 1]), (Handshake, &[0]), data], "BadRecordMac"),
+        (&[(Handshake, &[24]), data], "UnexpectedMessage"),
+        (&[(Handshake, &[24, 0, 0, 1, 0, 24])], "UnexpectedMessage"),
+        (&[(Handshake, &[24, 0, 0, 1, 2])], "IllegalParameter"),
+        (&[(Handshake, &[1, 0, 0, 1, 0])], "UnexpectedMessage"),
+        (&[(Handshake, &[])], "UnexpectedMessage"),
+        (&[(ChangeCipherSpec, &[1])], "UnexpectedMessage"),
+        (&[(Alert, &[1])], "UnexpectedMessage"),
+        (&[(Alert, &[2, 80])], "InternalError"),
+        (&[(ApplicationData, &[7; RECORD_BYTES_MAX + 1])], "RecordOverflow"),
+    ];
+    for (records, expected) in cases {
+        let error = receive_records(records).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{error} instead of {expected}");
+    }
+}
