@@ -120,6 +120,7 @@ fn production_load_is_served_with_authentication_and_tls() {
         Target { token: Some(token), tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
     // The first deployment and config change are due immediately, on a host of any speed.
     let plan = production::Plan {
+        keeps_configs: false,
         applications: 40,
         deploy_rate: 10,
         publish_rate: 10,

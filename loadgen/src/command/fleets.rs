@@ -76,6 +76,9 @@ pub(super) struct Production {
     /// Timeout without progress while waiting for clients and the final state
     #[arg(long, default_value = "60s", value_parser = parse_duration)]
     patience: Duration,
+    /// Do not remove the configs at the end
+    #[arg(long)]
+    keep_configs: bool,
 }
 
 impl Production {
@@ -89,6 +92,7 @@ impl Production {
                 warmup: self.warmup,
                 hold: self.hold,
                 timeout: self.patience,
+                keeps_configs: self.keep_configs,
                 run: run_name("production", round),
             };
             production::run(&plan, target)

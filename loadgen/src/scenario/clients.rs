@@ -200,6 +200,11 @@ impl ClientGroup {
         self.oracle.set_steady(self.oracle.count_stale(|_| true) == 0);
     }
 
+    pub(super) fn set_keepalive(&mut self, period: Duration, now_ns: u64) {
+        self.settings.keepalive = period;
+        self.keepalives = Schedule::new(period, self.requested, now_ns);
+    }
+
     pub(super) fn clients(&self) -> usize {
         self.topology.clients
     }

@@ -43,6 +43,13 @@ const STARTS_PER_TURN: usize = 1_024;
 /// Calls in progress while configs are created and removed.
 const IN_FLIGHT: usize = 64;
 
+/// Clients that connect, or read their configs, together. Nacos queues only 16,384 requests.
+const SETUP_BATCH: usize = 256;
+
+/// Keep-alives are this many times rarer during the setup, which they would slow down. Without
+/// any, a busy Nacos disconnects the waiting clients.
+pub(super) const SETUP_KEEPALIVE_FACTOR: u32 = 2;
+
 /// Limited by the 24 bits for the config index in a call's tag.
 pub const CONFIGS_MAX: usize = 1 << 24;
 
@@ -213,7 +220,12 @@ impl<'a> ConfigClients<'a> {
     /// Connects the clients, creates the configs, and waits until every listener has its content.
     pub(super) fn set_up(plan: &'a Plan, drive: &mut EventLoop) -> io::Result<Self> {
         let mut clients = Self::new(plan);
-        drive.open(plan.clients, &mut clients)?;
+        let period = plan.keepalive * SETUP_KEEPALIVE_FACTOR;
+        clients.keepalives = Schedule::new(period, plan.clients, drive.now_ns());
+        for first in (0..plan.clients).step_by(SETUP_BATCH) {
+            drive.open(plan.clients.min(first + SETUP_BATCH), &mut clients)?;
+            clients.send_keepalives(drive);
+        }
         if let (lost @ 1.., reasons) = drive.lost() {
             return Err(io::Error::other(format!("{lost} clients failed to connect: {reasons:?}")));
         }
@@ -264,6 +276,7 @@ impl<'a> ConfigClients<'a> {
                 }
                 started += 1;
             }
+            self.send_keepalives(drive);
             drive.run_once(Duration::from_millis(100), self)?;
             progress.update(self.completed as u64, drive.now_ns());
             if self.completed != last_change.0 {
@@ -287,14 +300,13 @@ impl<'a> ConfigClients<'a> {
             let message = self.first_listen(client);
             let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
             self.buffer_full += u64::from(!started && drive.is_ready(client as u32));
-            if client % STARTS_PER_TURN == 0 {
-                drive.run_once(Duration::ZERO, self)?;
+            let listening = client + 1;
+            if (listening.is_multiple_of(SETUP_BATCH) || listening == self.plan.clients)
+                && let behind @ 1.. = self.wait_for_contents(listening, drive)?
+            {
+                let reason = format!("{behind} listeners have no content: {:?}", self.first_wrong);
+                return Err(io::Error::other(reason));
             }
-        }
-        let behind = self.wait_for_convergence(drive)?;
-        if behind > 0 {
-            let reason = format!("{behind} listeners have no content: {:?}", self.first_wrong);
-            return Err(io::Error::other(reason));
         }
         Ok(())
     }
@@ -304,11 +316,7 @@ impl<'a> ConfigClients<'a> {
         let second = Duration::from_secs(1);
         self.publishes = Schedule::new(second, plan.publish_rate, now_ns);
         self.queries = Schedule::new(second, plan.query_rate, now_ns);
-        self.start_keepalives(drive);
-    }
-
-    pub(super) fn start_keepalives(&mut self, drive: &EventLoop) {
-        self.keepalives = Schedule::new(self.plan.keepalive, self.plan.clients, drive.now_ns());
+        self.keepalives = Schedule::new(plan.keepalive, plan.clients, now_ns);
     }
 
     pub(super) fn start_measurement(&mut self, drive: &mut EventLoop) {
@@ -357,13 +365,7 @@ impl<'a> ConfigClients<'a> {
             let tag = TAG_SCHEDULED_QUERY | (at as u32) << 8 | seen << 16;
             self.call(client as u32, &message, tag, intended_ns, drive);
         }
-        for _ in 0..STARTS_PER_TURN {
-            let Some((number, intended_ns)) = self.keepalives.pop_due(now_ns) else { break };
-            let client = (number % self.plan.clients as u64) as u32;
-            let message = std::mem::take(&mut self.health_check);
-            self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
-            self.health_check = message;
-        }
+        self.send_keepalives(drive);
         // A publish that loses its connection would have an unknown outcome.
         let is_eligible = |client| {
             self.listeners
@@ -380,6 +382,20 @@ impl<'a> ConfigClients<'a> {
         }
         let calls_ns = self.publishes.due_ns().min(self.queries.due_ns());
         calls_ns.min(self.keepalives.due_ns()).min(self.deployments.due_ns())
+    }
+
+    fn send_keepalives(&mut self, drive: &mut EventLoop) {
+        let now_ns = drive.now_ns();
+        for _ in 0..STARTS_PER_TURN {
+            let Some((number, intended_ns)) = self.keepalives.pop_due(now_ns) else { break };
+            let client = (number % self.plan.clients as u64) as u32;
+            if client as usize >= drive.opened() {
+                continue;
+            }
+            let message = std::mem::take(&mut self.health_check);
+            self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
+            self.health_check = message;
+        }
     }
 
     fn call(
@@ -415,10 +431,16 @@ impl<'a> ConfigClients<'a> {
         self.publishes = Schedule::new(Duration::ZERO, 0, 0);
         self.queries = self.publishes;
         self.deployments.stop();
+        self.wait_for_contents(self.plan.clients, drive)
+    }
+
+    /// Waits for the listeners of the first `clients`. Returns how many are still stale.
+    fn wait_for_contents(&mut self, clients: usize, drive: &mut EventLoop) -> io::Result<usize> {
         let (mut left, mut progress_ns) = (usize::MAX, drive.now_ns());
         loop {
             let now = self.listeners.count_stale(|client| {
-                drive.is_ready(client) || self.deployments.is_restarting(client)
+                (client as usize) < clients
+                    && (drive.is_ready(client) || self.deployments.is_restarting(client))
             });
             if now < left {
                 (left, progress_ns) = (now, drive.now_ns());

@@ -38,6 +38,8 @@ pub struct Plan {
     pub hold: Duration,
     /// Maximum time without progress while waiting for clients to complete setup or converge.
     pub timeout: Duration,
+    /// Whether the configs stay on the server after the run.
+    pub keeps_configs: bool,
     pub run: String,
 }
 
@@ -83,7 +85,7 @@ fn run_naming(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         per_client: REGISTRATIONS,
         per_service: REPLICAS,
         metadata_bytes: METADATA_BYTES,
-        keepalive: plan.keepalive,
+        keepalive: plan.keepalive * config::SETUP_KEEPALIVE_FACTOR,
         changers: 0,
         change_period: Duration::ZERO,
         timeout: plan.timeout,
@@ -94,6 +96,7 @@ fn run_naming(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     group.connect_up_to(plan.applications, drive)?;
     group.wait_for_convergence(drive)?;
     group.barrier(&target.team, drive)?;
+    group.set_keepalive(plan.keepalive, drive.now_ns());
     group.deployments.start(plan.deploy_rate, drive.now_ns());
     group.hold(plan.warmup, drive)?;
 
@@ -131,7 +134,6 @@ fn run_config(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         run: plan.run.clone(),
     };
     let mut clients = ConfigClients::set_up(&settings, drive)?;
-    clients.start_keepalives(drive);
     clients.barrier(&target.team, drive)?;
     clients.barrier(&target.team, drive)?;
     clients.start_load(drive);
@@ -150,5 +152,5 @@ fn run_config(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     clients.deployments.report("config", report);
     clients.report(behind, drive, report);
     clients.barrier(&target.team, drive)?;
-    clients.remove_configs(drive)
+    if plan.keeps_configs { Ok(()) } else { clients.remove_configs(drive) }
 }
