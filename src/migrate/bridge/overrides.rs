@@ -1,7 +1,8 @@
-//! Tracks the operators' overrides of ephemeral instances on Nacos, which does not report them.
+//! Keeps an operator's override on Nacos from expiring with a copy. Nacos reports no overrides.
 //!
 //! All registrations at an address share one override. So the bridge registers a *probe* beside a
-//! gRPC client: an unhealthy instance that keeps its own values only if no override exists.
+//! gRPC client: a disabled instance that keeps its own values only if no override exists. A probe
+//! can expire like a copy, so it is used only while the override is saved.
 //!
 //! Nacos deletes an override a minute after a copy at its address has expired, even if a client is
 //! there. Registering the probe cancels that deletion. If it comes too late, the override is
@@ -39,8 +40,8 @@ const TIME_STEP_MS: u64 = 60_000;
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 struct Known {
     values: Override,
-    /// When a copy or probe was last at the address (Unix ms); `None` once it is safely removed.
-    copied_ms: Option<u64>,
+    /// When a copy or probe was last at the address (Unix ms).
+    copied_ms: u64,
 }
 
 type Saved = Vec<(ServiceName, InstanceKey, Known)>;
@@ -89,7 +90,7 @@ impl Entry {
 
     /// Records an override that applies to a copy or probe.
     fn set_copied(&mut self, copy: &Instance, now: Time) {
-        let copied_ms = Some(now.unix_ms.next_multiple_of(TIME_STEP_MS));
+        let copied_ms = now.unix_ms.next_multiple_of(TIME_STEP_MS);
         self.known = Some(Known { values: Override::from_instance(copy), copied_ms });
         self.is_lost = false;
     }
@@ -114,16 +115,15 @@ impl Entry {
             self.checked = None;
             return Vec::new();
         }
-        let Some(client) = listed.client.filter(|it| self.known.is_some() || !it.enabled) else {
+        let Some(client) = listed.client.filter(|_| self.known.is_some()) else {
             // A client that registers later cancels the deletion itself.
             *self = Self { probed_ms: self.probed_ms, ..Self::default() };
             return Vec::new();
         };
         let values = Override::from_instance(client);
         if self.checked == Some(values) {
-            if let Some(known) = self.known.as_mut().filter(|it| it.values == values) {
-                known.copied_ms = None;
-            }
+            // The override is safe once the probe that confirmed it has gone.
+            self.known.take_if(|it| it.values == values);
             return Vec::new();
         }
         if self.is_pending && self.is_probed_within(PROBE_TIMEOUT_MS, now) {
@@ -145,15 +145,13 @@ impl Entry {
             self.set_copied(probe, now);
             return None;
         }
-        // Without a copy, the override has expired because its client was absent.
-        self.known = self.known.filter(|it| it.copied_ms.is_some());
         let known = self.known?;
-        self.is_lost = now.unix_ms > known.copied_ms?.saturating_add(RETENTION_MS);
+        self.is_lost = now.unix_ms > known.copied_ms.saturating_add(RETENTION_MS);
         (!self.is_lost && !is_repeated).then(|| OverrideStep::Restore(client.clone(), known.values))
     }
 }
 
-/// Has one entry for each listed address that is offline or has a known override.
+/// Has one entry for each listed address that has a known override.
 #[derive(Default)]
 pub struct OverrideTracker {
     entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, Entry>>,
@@ -205,7 +203,7 @@ impl OverrideTracker {
         lost.collect()
     }
 
-    /// Plans the steps for one service. Removes the probes from its list, and adds the overrides.
+    /// Plans the steps for one service. Removes the probes from its list.
     pub fn plan(
         &mut self,
         name: &ServiceName,
@@ -218,7 +216,8 @@ impl OverrideTracker {
         let is_recent = |it: &Entry| it.is_probed_within(EXPIRED_MS, now);
         let is_probe = |it: &mut Instance| {
             it.metadata.contains_key(PROBE_MARK)
-                && (!it.healthy || entries.get(&it.key()).is_some_and(is_recent))
+                && (!it.healthy
+                    || entries.get(&it.key()).is_some_and(|it| it.known.is_some() || is_recent(it)))
         };
         let probes: Vec<_> = list.extract_if(.., is_probe).collect();
         let mut addresses: HashMap<_, Listed<'_>> = entries
@@ -242,19 +241,11 @@ impl OverrideTracker {
                 records.get(&key).and_then(CopyRecord::live_copy),
                 now,
             ));
-            if entry.known.is_some() || entry.checked.is_some() || is_recent(&entry) {
+            if entry.known.is_some() || is_recent(&entry) {
                 entries.insert(key, entry);
             }
         }
         if !entries.is_empty() {
-            for client in list.iter_mut().filter(|it| it.ephemeral && !is_copy(it)) {
-                let values = Override::from_instance(client);
-                let entry = entries.get(&client.key()).filter(|it| it.checked == Some(values));
-                let known = entry.filter(|it| !it.is_lost).and_then(|it| it.known);
-                if known.is_some_and(|it| it.values == values) {
-                    client.overridden = values;
-                }
-            }
             self.entries.insert(name.clone(), entries);
         }
         steps
@@ -265,10 +256,7 @@ impl OverrideTracker {
         let entry = self.entries.get_mut(name).and_then(|it| it.get_mut(&step.key()));
         match (entry, step, was_sent) {
             // An HTTP client replaces the copy, which therefore has not expired beside it.
-            (Some(entry), OverrideStep::Probe(client), Some(false)) => {
-                *entry =
-                    Entry { checked: Some(Override::from_instance(client)), ..Entry::default() };
-            }
+            (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = Entry::default(),
             (Some(entry), _, None) => entry.checked = None,
             _ => {}
         }
@@ -282,6 +270,8 @@ fn probe(client: &Instance) -> Instance {
         port,
         cluster,
         weight: PROBE_WEIGHT,
+        // An override can enable the probe, which then counts for the protection threshold.
+        healthy: client.enabled && client.healthy,
         ephemeral: true,
         ..Instance::default()
     };
@@ -308,10 +298,14 @@ impl OverrideStep {
                 }
                 target.register(service, &probe(client))?;
             }
-            Self::RemoveProbe { probe, has_client } => {
-                if !has_client && interval()?.is_none() {
+            // A plain removal lets the override of a departed client expire.
+            Self::RemoveProbe { has_client: false, .. } => {
+                if interval()? != Some(PROBE_INTERVAL_MS) {
                     return Ok(false);
                 }
+                target.remove_mirror(service, &key)?;
+            }
+            Self::RemoveProbe { probe, .. } => {
                 let writer = CopyWriter { target, side_name: SIDE_NAMES[0], service, record: None };
                 writer.remove_duplicate(probe)?;
             }

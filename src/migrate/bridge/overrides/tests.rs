@@ -32,7 +32,7 @@ impl Nacos {
         self.probe.clone().into_iter().chain([client]).map(apply).collect()
     }
 
-    /// Runs rounds until one has no steps. Returns the override that the client's copy gets.
+    /// Runs rounds until one has no steps. Returns the override on Nacos.
     fn settle(&mut self, tracker: &mut OverrideTracker, unix_ms: u64) -> Override {
         let name = fixture().remove(0).0;
         for elapsed_ms in 0..10 {
@@ -42,7 +42,7 @@ impl Nacos {
             assert_eq!(list.len(), 1, "the probe is hidden");
             if steps.is_empty() {
                 assert_eq!(self.probe, None);
-                return list[0].overridden;
+                return self.overridden;
             }
             for step in steps {
                 match &step {
@@ -83,7 +83,6 @@ fn a_restarted_bridge_restores_a_deleted_override_but_keeps_an_edited_one() {
             nacos.settle(&mut OverrideTracker::from_saved(fixture()), RETENTION_MS),
             expected
         );
-        assert_eq!(nacos.overridden, expected);
         assert!(nacos.probes > 0, "a pending deletion is cancelled");
     }
 }
@@ -91,7 +90,7 @@ fn a_restarted_bridge_restores_a_deleted_override_but_keeps_an_edited_one() {
 #[test]
 fn an_old_override_is_reported_until_an_operator_sets_one() {
     let (mut nacos, tracker) = (Nacos::default(), &mut OverrideTracker::from_saved(fixture()));
-    assert!(nacos.settle(tracker, 2 * RETENTION_MS).is_empty() && nacos.overridden.is_empty());
+    assert!(nacos.settle(tracker, 2 * RETENTION_MS).is_empty());
     assert!(tracker.describe_lost()[0].contains("override (weight=3 enabled=false)"));
     nacos.overridden = OFFLINE;
     assert_eq!(nacos.settle(tracker, 2 * RETENTION_MS), OFFLINE);
@@ -100,17 +99,21 @@ fn an_old_override_is_reported_until_an_operator_sets_one() {
 
 #[test]
 fn an_override_that_expired_without_a_copy_is_not_restored() {
-    let mut tracker = OverrideTracker::default();
+    let mut tracker = OverrideTracker::from_saved(fixture());
     assert_eq!(Nacos { overridden: OFFLINE, ..Nacos::default() }.settle(&mut tracker, 0), OFFLINE);
     let mut restarted = OverrideTracker::from_saved(tracker.known(|_| true));
     assert!(Nacos::default().settle(&mut restarted, 0).is_empty());
 }
 
 #[test]
-fn only_an_offline_client_is_probed_and_its_own_values_are_no_override() {
-    for (is_drained, uses_http, probes) in [(false, false, 0), (true, false, 1), (true, true, 1)] {
-        let mut nacos = Nacos { is_drained, uses_http, ..Nacos::default() };
-        assert!(nacos.settle(&mut OverrideTracker::default(), 0).is_empty());
-        assert_eq!(nacos.probes, probes);
-    }
+fn only_a_client_with_a_saved_override_is_probed() {
+    let mut nacos = Nacos { is_drained: true, ..Nacos::default() };
+    nacos.settle(&mut OverrideTracker::default(), 0);
+    assert_eq!(nacos.probes, 0);
+}
+
+#[test]
+fn no_override_is_restored_for_an_http_client() {
+    let mut nacos = Nacos { uses_http: true, ..Nacos::default() };
+    assert!(nacos.settle(&mut OverrideTracker::from_saved(fixture()), 0).is_empty());
 }
