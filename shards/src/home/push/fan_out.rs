@@ -6,6 +6,7 @@
 //! whether it missed something. Large topics are also paced by the
 //! [window](crate::home::push::window).
 
+use crate::auth::{Resource, ResourceKind};
 use crate::containers::slab::END;
 use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::context::Context;
@@ -25,9 +26,15 @@ impl<M: PushModule> Subscriptions<M> {
     /// Returns whether the subscriber may get a push; if not, marks the subscription withheld.
     pub(crate) fn may_be_pushed(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
-        if cx.conns.authorize_push(&cx.env, self.records[index].conn, &M::resource(key))
-            || M::is_withdrawn(cx, self.records[index].conn, key)
-        {
+        let (slot, resource) = (self.records[index].conn, M::resource(key));
+        let is_allowed = match resource {
+            // A notification has no content, and the query that follows it is authorized.
+            Resource::Item { kind: ResourceKind::Config, .. } => {
+                cx.conns.may_read(cx.conns.at(slot), &cx.env.config_tables, &resource)
+            }
+            _ => cx.conns.authorize_push(&cx.env, slot, &resource),
+        };
+        if is_allowed || M::is_withdrawn(cx, slot, key) {
             return true;
         }
         let subscription = &mut self.records[index];
