@@ -57,3 +57,17 @@ fn restoring_a_file_cancels_its_rollout() {
     cli.ok("config apply configs");
     assert_eq!(cli.json("change show 1")["state"], "rolled-back");
 }
+
+#[test]
+fn applying_one_group_does_not_block_the_proposal_of_its_revision() {
+    let (_server, cli) = start();
+    cli.write("configs/X/a", "1");
+    cli.write("configs/Y/b", "1");
+    cli.ok("config apply configs --revision old");
+    cli.write("configs/X/a", "2");
+    for flags in ["--propose", "-g Y", "--propose"] {
+        std::fs::remove_dir_all(cli.path("configs/.nacre")).ok();
+        cli.ok(&format!("config apply configs --revision new {flags}"));
+    }
+    assert_eq!(cli.json("change list").as_array().unwrap().len(), 1);
+}

@@ -151,7 +151,17 @@ impl Workspace {
             && writes.iter().all(|Item { versions, .. }| {
                 versions.server.is_some() && versions.record.base == versions.server
             });
-        let has_seen = |it: &Applied| had_all || self.state.applied.as_ref() == Some(&it.digest);
+        let revision = &self.candidate.checkout.revision;
+        // An apply of one group of this revision is not reverted by writes in other groups.
+        let is_unaffected = |it: &Applied| {
+            !it.group.is_empty()
+                && !revision.id.is_empty()
+                && it.revision == revision.to_string()
+                && writes.iter().all(|item| item.key.group != it.group)
+        };
+        let has_seen = |it: &Applied| {
+            had_all || self.state.applied.as_ref() == Some(&it.digest) || is_unaffected(it)
+        };
         self.outdated = self.candidate.check(&self.applies, &has_seen).filter(|_| !force);
         if let Some(outdated) = self.outdated {
             writes.iter_mut().for_each(|item| item.action = Action::Conflict(outdated.reason()));

@@ -160,7 +160,7 @@ export const t = defineTexts(
       TCP: "Healthy if the port accepts a connection.",
       HTTP: "Healthy if a GET request returns 200.",
       MYSQL:
-        "Healthy if the login and the query succeed. Users who may read this service can read the password.",
+        "Healthy if the login and the query succeed. Users who may edit this service can read the password.",
       NONE: "Instances keep their current health until it is set through the API.",
     },
     checksHint:
@@ -360,7 +360,7 @@ export const t = defineTexts(
     checkerHints: {
       TCP: "端口可以连接即为健康。",
       HTTP: "GET 请求返回 200 即为健康。",
-      MYSQL: "登录和查询成功即为健康。有权读取此服务的用户可以读取该密码。",
+      MYSQL: "登录和查询成功即为健康。有权修改此服务的用户可以读取该密码。",
       NONE: "实例保持当前的健康状态，直到通过 API 修改。",
     },
     checksHint: "检查适用于此集群的所有实例。未通过检查的实例会变为不健康，不再接收流量。",
