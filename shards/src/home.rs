@@ -201,21 +201,10 @@ impl HomeState {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
             }
             CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated } => {
-                self.subscriptions.on_subscribed(
-                    &mut self.cx,
-                    waiter,
-                    &service,
-                    *filter,
-                    view,
-                    turn,
-                );
+                let cx = &mut self.cx;
+                self.subscriptions.on_subscribed(cx, waiter, &service, *filter, view, turn);
                 if may_be_outdated {
-                    self.subscriptions.postpone_first_push(
-                        &mut self.cx,
-                        waiter.conn,
-                        &service,
-                        turn,
-                    );
+                    self.subscriptions.postpone_first_push(cx, waiter.conn, &service, turn);
                 }
             }
             CoreReply::Changed { service, view } => {
