@@ -180,6 +180,7 @@ impl Client {
         self.is_offline.send_replace(false);
         self.report.event(Event::Connected, &authority);
         self.report.clear_all(Component::Server);
+        let (mut next_probe, mut backoff) = (Instant::now(), Backoff::long());
         loop {
             sleep(KEEPALIVE_INTERVAL).await;
             let health = self.health(&connection).await?;
@@ -189,8 +190,12 @@ impl Client {
             }
             if health == Health::NoQuorum {
                 self.report.fail(Component::Server, &authority, CallError::NoQuorum);
-                self.prefer_quorum(&connection).await?;
+                if Instant::now() >= next_probe {
+                    self.prefer_quorum(&connection).await?;
+                    next_probe = Instant::now() + backoff.next_delay();
+                }
             } else {
+                backoff = Backoff::long();
                 self.report.clear(Component::Server, &authority);
             }
         }
