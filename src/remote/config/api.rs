@@ -116,7 +116,11 @@ pub fn warn_about_orphaned_grays(session: &Session, key: &Key) {
 /// Warns if deleting a config affects links. Servers without links have no such route.
 pub fn warn_about_links(session: &Session, key: &Key) {
     let path = format!("{CONFIG_PATH}/sources");
-    let links: Value = session.client.get(&path, &key.query_params(session)).unwrap_or_default();
+    let links: Value = match session.client.get_if_supported(&path, &key.query_params(session)) {
+        Ok(links) => links.unwrap_or_default(),
+        // The user may be allowed to delete the config, but not to read it.
+        Err(error) => return note(&format!("failed to check the links of {key}: {error}")),
+    };
     if let Some(source) = links["activatedByDeletion"]["namespaceId"].as_str() {
         note(&format!("without {key}, its clients receive the config of namespace {source}"));
     }
