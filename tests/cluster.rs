@@ -18,6 +18,7 @@ mod hooks;
 mod hosts;
 mod identity;
 mod instances;
+mod isolated_xds;
 mod leadership;
 mod linearizable;
 mod listeners;

@@ -90,9 +90,12 @@ pub const STORM_SERVICE_MS: u32 = 5_000;
 /// and the Python binding of the Rust SDK cannot receive a push while it waits for a response.
 pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 
-/// How long a client that has moved to an isolated node keeps its own list of an unchanged service.
-/// The node redirects its clients at least this often.
+/// How long a Java client that has moved to an isolated node keeps its own list of an unchanged
+/// service. It has no list if its first subscription failed, so the push cannot be omitted.
 pub const OUTDATED_LIST_DELAY_MS: u32 = 120_000;
+
+/// A client may have missed the changes of this period while it was reconnecting.
+pub const RECONNECT_MS: u64 = 30_000;
 
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
 /// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.

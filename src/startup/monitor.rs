@@ -163,6 +163,7 @@ impl Monitor {
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
         readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
+        readiness.set_isolated(assessment.visibility == Visibility::Isolated);
         readiness.impair(Impairment::Forked, cluster.status.is_forked);
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.impair(Impairment::Foreign, is_superseded);

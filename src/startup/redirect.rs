@@ -1,7 +1,7 @@
 //! Redirects clients to other nodes, to balance the load or because this node is degraded.
 
 use crate::startup::cluster::Node;
-use nacre_node::cluster::balance::{Backoff, surplus};
+use nacre_node::cluster::balance::{Backoff, ROUND_SECONDS, surplus};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::State;
@@ -12,8 +12,6 @@ use nacre_shards::message::reset::{Reset, ResetScope, ServerAddr};
 use nacre_storage::raft::Group;
 use std::rc::Rc;
 use std::time::Duration;
-
-const ROUND_SECONDS: u64 = 2;
 
 pub async fn run(node: Rc<Node>, group: Group<Replica>) {
     let mut backoff = Backoff::default();

@@ -243,9 +243,13 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
         metrics: shared.metrics.core(core),
         redo: shared.redo.clone(),
         readiness: shared.readiness.clone(),
+        epoch: shared.epoch,
     };
     let xds = nacre_xds::Xds::new(parts);
     reactor.core_state.task_calls.add_handler(nacre_xds::FIRST_METHOD_ID, xds.clone());
+    if shared.settings.cluster.is_some() {
+        executor::spawn(xds.clone().redirect_while_isolated()).detach();
+    }
     shed_streams(shared, move |_| xds.wake_streams());
 }
 

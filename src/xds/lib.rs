@@ -13,6 +13,7 @@ mod bodies;
 mod cluster_names;
 mod endpoints;
 mod fields;
+mod isolation;
 pub mod limits;
 mod list_changes;
 mod names;
@@ -41,10 +42,11 @@ use nacre_node::reactor::task_calls::{Call, CallOutput, Client, Handler, Inbox};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics;
+use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor::sleep;
 use nacre_shards::config::table::Tables;
-use nacre_transport::grpc::{Kind, Method};
+use nacre_transport::grpc::{Kind, Method, Status};
 use names::ResourceNames;
 use rule_cache::RuleCache;
 use service_names::ServiceCatalog;
@@ -125,6 +127,7 @@ pub struct XdsParams<'a> {
     pub metrics: metrics::Core,
     pub redo: RedoWindow,
     pub readiness: Readiness,
+    pub epoch: Epoch,
 }
 
 /// All streams of one core.
@@ -139,7 +142,11 @@ pub struct Xds {
     metrics: metrics::Core,
     redo: RedoWindow,
     readiness: Readiness,
+    epoch: Epoch,
     streams: Cell<u64>,
+    /// How often the streams were redirected. A stream ends when this changes.
+    redirects: Cell<u64>,
+    was_isolated: Cell<bool>,
 }
 
 type Outcome<T> = Result<T, RpcError>;
@@ -171,6 +178,9 @@ impl Handler for Xds {
             let result = result.await;
             client.end(match result {
                 Ok(()) => CallOutput::Finish,
+                Err(RpcError { status: Status::Unavailable, text, .. }) => {
+                    CallOutput::Redirect { text }
+                }
                 Err(RpcError { status, text, details }) => {
                     CallOutput::Fail { status, text, details }
                 }
@@ -203,7 +213,7 @@ impl Drop for StreamGuard<'_> {
 impl Xds {
     pub fn new(params: XdsParams<'_>) -> Rc<Self> {
         let XdsParams { shard_client, authenticator, tables, cores, domain, .. } = params;
-        let XdsParams { anonymous, metrics, redo, readiness, .. } = params;
+        let XdsParams { anonymous, metrics, redo, readiness, epoch, .. } = params;
         let names = ResourceNames::new(domain);
         Rc::new(Self {
             services: ServiceCache::new(shard_client.clone(), names.clone()),
@@ -216,7 +226,10 @@ impl Xds {
             metrics,
             redo,
             readiness,
+            epoch,
             streams: Cell::new(0),
+            redirects: Cell::new(0),
+            was_isolated: Cell::new(false),
         })
     }
 
@@ -249,7 +262,7 @@ impl Session {
     async fn serve(&mut self, inbox: &mut Inbox, client: &Client) -> Outcome<()> {
         let mut inbox = Some(inbox);
         loop {
-            self.xds.readiness.check_lists()?;
+            self.check_node()?;
             client.ready().await;
             while let Some(response) = self.next_response() {
                 client.push(response).await;

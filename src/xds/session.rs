@@ -45,6 +45,8 @@ pub struct Session {
     pub cluster_names: ClusterNames,
     /// End of the [`RECONNECT_GRACE`] in which a reconnecting proxy may report its cluster names.
     pub grace_end: Option<Instant>,
+    pub started_unix_ms: u64,
+    pub redirects_at_start: u64,
     responses: u64,
 }
 
@@ -95,6 +97,8 @@ impl Session {
         access: StreamAccess,
     ) -> Self {
         Self {
+            started_unix_ms: xds.epoch.unix_ms(),
+            redirects_at_start: xds.redirects.get(),
             xds,
             protocol,
             fixed_type,
@@ -336,6 +340,9 @@ impl Session {
             self.is_withholding.set(true);
             return Lookup::Unknown;
         }
+        if self.keeps_resource(watch, entry) {
+            return Lookup::Unknown;
+        }
         let resource = match watch.kind {
             Kind::Cluster if entry.is_wildcard && state.port == 0 => None,
             Kind::Cluster if entry.is_wildcard => {
@@ -458,9 +465,10 @@ impl Session {
         let may_name_clusters = watch.kind == Kind::Cluster && watch.is_wildcard;
         let must_wait =
             self.xds.is_warming_up() || (may_name_clusters && !self.withholding_left().is_zero());
-        if watch.initial_sum.is_some_and(|sum| sum != watch.version_sum) && must_wait {
+        let differs = watch.initial_sum.is_some_and(|sum| sum != watch.version_sum);
+        if differs && (must_wait || self.keeps_resource_set(watch)) {
             // The client has a resource that this node lacks so far, or names differently.
-            self.is_withholding.set(true);
+            self.is_withholding.update(|is_withholding| is_withholding || must_wait);
             return None;
         }
         watch.initial_sum = None;
@@ -535,11 +543,11 @@ impl Session {
     }
 
     /// Removes resources that the client has from an earlier stream and that no longer exist,
-    /// unless their providers may still be re-registering.
+    /// unless their providers may still be re-registering, or may be on unreachable nodes.
     fn remove_stale(&self, watch: &mut Watch, removed: &mut Vec<Rc<str>>) {
         if !watch.initial_versions.is_empty() && self.xds.is_warming_up() {
             self.is_withholding.set(true);
-        } else {
+        } else if !self.xds.is_isolated() {
             removed.extend(watch.initial_versions.drain().map(|(name, _)| name));
         }
     }

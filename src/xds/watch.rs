@@ -86,11 +86,13 @@ pub struct Entry {
     pub is_wildcard: bool,
     /// True if the resource must be sent even if the client has it, or else be reported as missing.
     pub must_send: bool,
+    /// True if the client has the resource from an earlier stream.
+    pub is_resumed: bool,
 }
 
 impl Entry {
     pub fn new(service: Option<Rc<WatchedService>>, is_wildcard: bool) -> Self {
-        Self { service, sent: None, is_wildcard, must_send: !is_wildcard }
+        Self { service, sent: None, is_wildcard, must_send: !is_wildcard, is_resumed: false }
     }
 }
 
@@ -133,6 +135,14 @@ impl Watch {
     /// Whether the client reconnected with resources from an earlier stream.
     pub fn is_resumed(&self) -> bool {
         self.initial_sum.is_some() || !self.initial_versions.is_empty()
+    }
+
+    /// Marks the entries that the client has from an earlier stream. Call it after the first request.
+    pub fn mark_resumed_entries(&mut self) {
+        for (name, entry) in &mut self.entries {
+            entry.is_resumed =
+                self.initial_sum.is_some() || self.initial_versions.contains_key(name);
+        }
     }
 
     /// Records the resource that was sent for an entry. Returns the previous one.

@@ -136,6 +136,9 @@ impl Session {
                 self.add(at, name, None)?;
             }
         }
+        if is_new {
+            self.watches[at].mark_resumed_entries();
+        }
         Ok(())
     }
 
@@ -192,6 +195,9 @@ impl Session {
             } else {
                 self.add(at, &name, None)?;
             }
+        }
+        if is_new {
+            self.watches[at].mark_resumed_entries();
         }
         Ok(())
     }

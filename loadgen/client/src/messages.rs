@@ -95,6 +95,11 @@ impl<R: Message + Default> GrpcStream<R> {
         })
     }
 
+    /// Waits for a GOAWAY and returns its error code. Frames before it are discarded.
+    pub fn expect_goaway(&mut self, timeout: Duration) -> Result<u32, RawError> {
+        self.peer.expect_goaway(timeout)
+    }
+
     /// Waits for the server to end the stream and returns `"<grpc-status> <grpc-message>"`.
     pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
         let response = self.peer.read_response(STREAM_ID, timeout)?;

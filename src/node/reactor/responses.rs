@@ -97,6 +97,10 @@ impl CoreState {
                     CallOutput::Fail { status, text, details } => {
                         grpc.fail_with(stream, (*status, text, details), codec, out)
                     }
+                    CallOutput::Redirect { text } => {
+                        grpc.go_away("use another node", out);
+                        grpc.fail_with(stream, (grpc::Status::Unavailable, text, &[]), codec, out)
+                    }
                 };
             });
             self.after_send(sends, conn, backlog, outcome);

@@ -7,7 +7,7 @@ use nacre_shards::message::result::CallError;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 /// Interval at which streams of instance lists are ended while the lists are incomplete.
@@ -24,6 +24,7 @@ struct Flags {
     impairments: AtomicU8,
     /// A node whose instance lists are correct, while this node's may not be.
     replacement: ArcSwapOption<ServerAddr>,
+    is_isolated: AtomicBool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,6 +97,15 @@ impl Readiness {
 
     pub fn replacement(&self) -> Option<ServerAddr> {
         self.0.replacement.load().as_deref().cloned()
+    }
+
+    pub fn set_isolated(&self, is_isolated: bool) {
+        self.0.is_isolated.store(is_isolated, Ordering::Release);
+    }
+
+    /// Whether this node serves without contact with a quorum, so other nodes may have newer lists.
+    pub fn is_isolated(&self) -> bool {
+        self.0.is_isolated.load(Ordering::Acquire)
     }
 
     /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.

@@ -3,26 +3,27 @@
 use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
 use crate::distro::retention::Visibility;
-use crate::limits::{CHANGES_PER_TURN_MAX, OUTDATED_LIST_DELAY_MS};
+use crate::limits::{CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_MS};
 use crate::naming::services::ServiceId;
 use crate::owner::environment::Environment;
 use crate::time::Now;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 /// A floor that is ahead of the clock advances this many times slower than the clock. Revisions
 /// then still order the changes on different nodes, and the clock catches up.
 const FLOOR_SLOWDOWN: u64 = 2;
 
-/// A client may have missed the changes of this period while it was reconnecting.
-const RECONNECT_MS: u64 = 30_000;
+/// Time after the end of an isolation in which the instances retained during it are removed.
+const CLEANUP_MS: u64 = DISTRO_COMPARE_MS + 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Revisions {
     /// The tick time up to which the floor has advanced.
     floor_tick_ms: Option<u64>,
-    /// The services whose new subscribers keep their own lists, each until a tick time.
-    deferred: VecDeque<(u64, ServiceId)>,
-    deferred_ids: BTreeSet<ServiceId>,
+    /// The services whose new subscribers keep their own lists, by slot of the service table.
+    deferred: BTreeMap<u32, ServiceId>,
+    /// The tick time from which the deferred revisions are assigned.
+    deferred_until_ms: u64,
 }
 
 fn is_isolated(env: &Environment) -> bool {
@@ -91,21 +92,21 @@ impl ServiceTable {
         if now.tick_ms < changed_ms + RECONNECT_MS {
             return false;
         }
-        if self.revisions.deferred_ids.insert(id) {
-            let until_ms = now.tick_ms + u64::from(OUTDATED_LIST_DELAY_MS);
-            self.revisions.deferred.push_back((until_ms, id));
-        }
+        self.revisions.deferred.insert(id.slot(), id);
         true
     }
 
     /// Advances the floor, and assigns the deferred revisions that are due.
     pub fn tick_revisions(&mut self, now: Now, env: &Environment) {
         self.advance_floor(now);
+        if is_isolated(env) {
+            self.revisions.deferred_until_ms = now.tick_ms + CLEANUP_MS;
+        }
+        if now.tick_ms < self.revisions.deferred_until_ms {
+            return;
+        }
         for _ in 0..CHANGES_PER_TURN_MAX {
-            let is_due = |next: &&(u64, _)| now.tick_ms >= next.0 || !is_isolated(env);
-            let Some(&(_, id)) = self.revisions.deferred.front().filter(is_due) else { break };
-            self.revisions.deferred.pop_front();
-            self.revisions.deferred_ids.remove(&id);
+            let Some((_, id)) = self.revisions.deferred.pop_first() else { break };
             if let Some(service) = self.services.get(id) {
                 self.changes.bump_revision(now, id, service);
             }

@@ -1,0 +1,84 @@
+//! How a node that is isolated from the quorum treats its streams.
+//!
+//! It ends them with backoff, so that their clients try the other nodes. A client that arrives with
+//! resources may have newer ones than this node, and keeps each until its service changes here.
+
+use super::Xds;
+use super::session::Session;
+use super::watch::{Entry, Kind, Watch};
+use nacre_api::typed_api::RpcError;
+use nacre_node::cluster::balance::{Backoff, ROUND_SECONDS};
+use nacre_runtime::executor::sleep;
+use nacre_shards::limits::RECONNECT_MS;
+use nacre_transport::grpc::Status;
+use std::rc::Rc;
+use std::time::Duration;
+
+impl Xds {
+    /// Redirects this core's streams while the node is isolated. Never returns.
+    pub async fn redirect_while_isolated(self: Rc<Self>) {
+        let mut backoff = Backoff::default();
+        loop {
+            sleep(Duration::from_secs(ROUND_SECONDS)).await;
+            if self.is_isolated() {
+                if backoff.is_due(self.streams.get()) {
+                    self.redirects.update(|count| count + 1);
+                    self.wake_streams();
+                }
+            } else if self.was_isolated.take() {
+                backoff = Backoff::default();
+                // Sends the resources that were withheld.
+                self.wake_streams();
+            }
+        }
+    }
+
+    /// Also records a positive result, so that the streams are woken even after a short isolation.
+    pub(crate) fn is_isolated(&self) -> bool {
+        let is_isolated = self.readiness.is_isolated();
+        self.was_isolated.update(|was_isolated| was_isolated || is_isolated);
+        is_isolated
+    }
+}
+
+impl Session {
+    /// Fails if the client must use another node.
+    pub fn check_node(&self) -> Result<(), RpcError> {
+        self.xds.readiness.check_lists()?;
+        match self.xds.redirects.get() == self.redirects_at_start {
+            true => Ok(()),
+            false => {
+                Err(RpcError::new(Status::Unavailable, "this node has no quorum; use another node"))
+            }
+        }
+    }
+
+    /// Whether the client keeps the resource that it has from an earlier stream.
+    pub fn keeps_resource(&self, watch: &Watch, entry: &Entry) -> bool {
+        entry.is_resumed
+            && entry.sent.is_none()
+            && matches!(watch.kind, Kind::Endpoints | Kind::Routes)
+            && self.xds.is_isolated()
+            && !self.has_changed(entry)
+    }
+
+    /// Whether the client keeps the differing set of resources that it has from an earlier stream.
+    /// A ServiceEntry contains its endpoints, so a change of any service releases that set.
+    pub fn keeps_resource_set(&self, watch: &Watch) -> bool {
+        watch.is_wildcard
+            && self.xds.is_isolated()
+            && (watch.kind == Kind::Cluster
+                || !watch.entries.values().any(|entry| self.has_changed(entry)))
+    }
+
+    /// Whether the entry's service has changed on this node since the client may have lost its
+    /// previous stream.
+    fn has_changed(&self, entry: &Entry) -> bool {
+        let Some(service) = &entry.service else { return false };
+        service.state().is_some_and(|state| {
+            // A watch creates an unknown service, with the current time as its revision.
+            let is_unknown = state.is_empty && state.revision() == service.first_seen_ms();
+            !is_unknown && state.revision() + RECONNECT_MS > self.started_unix_ms
+        })
+    }
+}
