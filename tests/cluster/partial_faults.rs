@@ -210,7 +210,7 @@ fn agent_leaves_an_isolated_node() {
 }
 
 /// Applies `rule` in one direction between each pair of nodes, so that no node is complete.
-fn check_dead_providers_expire_in_a_ring(rule: Rule) {
+fn check_lists_converge_in_a_ring(rule: Rule) {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
     let providers = ALL.map(|node| register_provider(&bed, node, &format!("dead-{node}")));
     let _live = register_provider(&bed, 0, "live");
@@ -219,19 +219,24 @@ fn check_dead_providers_expire_in_a_ring(rule: Rule) {
     }
     ALL.into_iter().for_each(|node| bed.network.add_rule(rule.from(node).to((node + 1) % 3)));
     drop(providers);
+    let _new = register_provider(&bed, 0, "new");
     for service in ["dead-0", "dead-1", "dead-2"] {
         wait_listed(&bed, &ALL, service, 0);
     }
+    for service in ["live", "new"] {
+        wait_listed(&bed, &ALL, service, 1);
+    }
     bed.network.heal();
-    wait_listed(&bed, &ALL, "live", 1);
+    bed.wait_healthy(&ALL);
+    assert_listed(&bed, &ALL, "live", 1);
 }
 
 #[test]
-fn dead_providers_expire_with_one_way_cuts_in_a_ring() {
-    check_dead_providers_expire_in_a_ring(Rule::DROP);
+fn lists_converge_with_one_way_cuts_in_a_ring() {
+    check_lists_converge_in_a_ring(Rule::DROP);
 }
 
 #[test]
-fn dead_providers_expire_with_failing_core_links_in_a_ring() {
-    check_dead_providers_expire_in_a_ring(Rule::DROP.kind(ConnectionKind::CoreLink));
+fn lists_converge_with_failing_core_links_in_a_ring() {
+    check_lists_converge_in_a_ring(Rule::DROP.kind(ConnectionKind::CoreLink));
 }

@@ -101,6 +101,8 @@ pub struct Assessment {
     /// This node has no quorum, and other nodes may have one.
     pub is_in_minority: bool,
     pub visibility: Visibility,
+    /// Every voter is serving, and this node has its current instances.
+    pub is_synced: bool,
     /// The serving voters whose instances have not arrived for a while.
     pub missing: Vec<u64>,
     /// The voters whose instances do not arrive, until the retention time has passed.
@@ -338,6 +340,11 @@ impl Assessment {
             && matches!(self.visibility, Visibility::Complete | Visibility::MemberUnreachable)
     }
 
+    /// The voters whose instances this node must poll, because it keeps serving without them.
+    pub fn polled(&self) -> &[u64] {
+        if self.replacements.is_empty() { &self.missing } else { &[] }
+    }
+
     /// Returns true if a client may arrive with a list that differs from this node's: a voter is
     /// unreachable or does not report complete lists, or did so until just now.
     pub fn peers_may_differ(&self) -> bool {
@@ -377,10 +384,12 @@ impl Assessment {
         };
         let is_unready = inputs.is_serving && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
         let sources = inputs.nodes(is_source);
+        let is_synced = sources.len() == inputs.voters.len();
         Self {
             has_quorum,
             is_in_minority: !has_quorum && inputs.voters.iter().any(may_have_quorum),
             visibility: inputs.visibility(now_ms, &timers, !unreachable.is_empty()),
+            is_synced,
             missing: match is_unready {
                 _ if timers.stays_fragmented() => timers.absent_since_ms.keys().copied().collect(),
                 true => non_empty_or(missing, &self.missing),
@@ -395,9 +404,7 @@ impl Assessment {
             better_leader: better_leader.filter(|_| {
                 timers.better_leader_since_ms.is_some_and(|at| now_ms >= at + LEADER_TRANSFER_MS)
             }),
-            may_clean_up: is_leader
-                && lists == ListState::Complete
-                && sources.len() == inputs.voters.len(),
+            may_clean_up: is_leader && lists == ListState::Complete && is_synced,
             report: AssessmentReport {
                 lists,
                 links,

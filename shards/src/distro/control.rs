@@ -13,6 +13,7 @@ const RETAINED_EXPIRY: u8 = 10;
 const RELAY_REQUEST: u8 = 11;
 const SHUTDOWN: u8 = 12;
 const CORE_LINKS: u8 = 14;
+const POLL: u8 = 15;
 
 /// Which of a departed node's publications are still listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +59,8 @@ pub enum Control {
     Shutdown,
     /// The sender's changes follow on core links. Also repeated as the sender's heartbeat.
     CoreLinks,
+    /// Requests the receiver's publications from this slot on, because its changes do not arrive.
+    Poll { first: u16 },
 }
 
 impl Control {
@@ -86,6 +89,10 @@ impl Control {
             }
             Self::Shutdown => bytes.put_u8(SHUTDOWN),
             Self::CoreLinks => bytes.put_u8(CORE_LINKS),
+            Self::Poll { first } => {
+                bytes.put_u8(POLL);
+                bytes.put_u16_le(*first);
+            }
         }
         (slot, bytes.into())
     }
@@ -121,6 +128,7 @@ impl Control {
             }
             SHUTDOWN => Some(Self::Shutdown),
             CORE_LINKS => Some(Self::CoreLinks),
+            POLL => Some(Self::Poll { first: item.try_get_u16_le().ok()? }),
             _ => None,
         }
     }
@@ -166,6 +174,7 @@ mod tests {
             (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
             (Control::Shutdown, vec![12]),
             (Control::CoreLinks, vec![14]),
+            (Control::Poll { first: 2_048 }, vec![15, 0, 8]),
         ] {
             assert_eq!(control.to_item(0).1, bytes);
             assert!(item::read(&bytes).is_err(), "{control:?}");

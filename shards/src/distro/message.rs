@@ -2,6 +2,7 @@
 
 use super::Digests;
 use super::item::{self, Items};
+use super::link::SlotRange;
 use crate::key::{Core, CoreMap, SLOTS};
 use bytes::{Buf, BufMut, Bytes};
 
@@ -111,9 +112,46 @@ impl Differences {
     }
 }
 
+/// The response to a [`Control::Poll`](super::control::Control::Poll).
+#[derive(Debug, PartialEq, Eq)]
+pub struct PolledPage {
+    pub slots: SlotRange,
+    /// All publications of the responder's own clients in these slots.
+    pub items: Items,
+}
+
+impl PolledPage {
+    /// The first byte. The other responses start with 0, 1 or 2.
+    const TAG: u8 = 3;
+
+    pub fn encode(&self) -> Bytes {
+        [vec![Self::TAG], self.slots.encode(), item::pack(&self.items)].concat().into()
+    }
+
+    /// Decodes a page; `None` for any other response.
+    pub fn decode(response: &Bytes) -> Option<Self> {
+        let (&Self::TAG, rest) = response.split_first()? else { return None };
+        let slots = SlotRange::decode(rest)?;
+        let items = item::unpack(&mut response.slice(1 + size_of::<SlotRange>()..))?;
+        Some(Self { slots, items })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn polled_page_encoding_is_stable_and_distinct_from_other_responses() {
+        let items = vec![(2_048, Bytes::from_static(b"x"))];
+        let page = PolledPage { slots: SlotRange { first: 2_048, end: 4_096 }, items };
+        let bytes = page.encode();
+        assert_eq!(bytes[..], *b"\x03\0\x08\0\x10\x01\0\0\0\0\x08\x01\0\0\0x");
+        assert_eq!(PolledPage::decode(&bytes), Some(page));
+        assert!((0..bytes.len()).all(|end| PolledPage::decode(&bytes.slice(..end)).is_none()));
+        let differences = Differences { has_compared: true, slots: vec![0, 1, 0, 0] };
+        assert_eq!(PolledPage::decode(&differences.encode()), None);
+    }
 
     #[test]
     fn messages_round_trip_and_truncation_is_rejected() {

@@ -8,11 +8,13 @@
 //! * A starting node first receives what the others retain of departed nodes, including its own
 //!   previous run: those clients may not have reconnected yet.
 //! * From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
+//! * A node that keeps serving without a member's changes fetches its slots: see `polling`.
 //! * What a departed node has sent stays listed for a time: see `retention`.
 
 mod feed;
 mod job;
 mod links;
+mod polling;
 mod retention;
 mod sender;
 mod take_over;
@@ -22,7 +24,7 @@ pub use feed::PeerIdentity;
 use super::control::Control;
 use super::item::{self, Items, Run};
 use super::link::{self, LinkRequest, SlotRange};
-use super::message::{self, Differences, EncodedDigests};
+use super::message::{self, Differences, EncodedDigests, PolledPage};
 use super::queue::QueueEntry;
 use super::retention::Departure;
 use super::{ForwardedCall, Members, PurgeScope, Reachability, Reply, Request};
@@ -102,6 +104,8 @@ pub struct Peers {
     reachability: Reachability,
     /// The nodes that must not own health checks.
     excluded: Vec<u64>,
+    /// The nodes whose instances this node polls.
+    polled: Vec<u64>,
     /// `nacre.naming.unreachable-retention-ms`.
     retention_ms: u64,
     /// True if this node received every instance from its peers at startup.
@@ -133,6 +137,7 @@ impl Peers {
             members: Members::default(),
             reachability: Reachability::default(),
             excluded: Vec::new(),
+            polled: Vec::new(),
             retention_ms,
             is_complete: false,
             first_tick_ms: None,
@@ -188,6 +193,7 @@ impl Peers {
         self.update_senders(now_ms);
         self.update_members(now_ms);
         self.request_relay(now_ms);
+        self.send_polls(now_ms);
         self.sweep_departed(now_ms);
     }
 
@@ -235,6 +241,11 @@ impl Peers {
         let expected = state.identity.map(|expected| expected.run.incarnation);
         match response.filter(|(_, incarnation)| expected == Some(*incarnation)) {
             Some((response, _)) => {
+                if let Some(page) = PolledPage::decode(&response) {
+                    state.on_response();
+                    self.on_polled(now_ms, feed, page);
+                    return self.send_next(feed);
+                }
                 let cores = link::decode_cores(&response);
                 let response = Differences::decode(response);
                 state.on_response();
@@ -268,6 +279,11 @@ impl Peers {
         let Some((peer, (items, digests))) = self.resolve_peer(now_ms, from).zip(message) else {
             return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
         };
+        if let [(_, item)] = &items[..]
+            && let Some(Control::Poll { first }) = Control::decode(item)
+        {
+            return self.on_poll(number, first);
+        }
         let is_heartbeat = items == [Control::CoreLinks.to_item(0)];
         let mut steps = VecDeque::new();
         let items = self.apply_control(now_ms, peer, items, &mut steps);
@@ -502,6 +518,16 @@ impl Peers {
         Some(peer)
     }
 
+    /// Whether the cores are applying items of this run that did not arrive on a core link.
+    fn is_applying(&self, run: Run) -> bool {
+        self.jobs.values().any(|job| match job.kind {
+            JobKind::Apply { peer, .. } | JobKind::ApplyPolled { peer } => {
+                self.senders.get(&peer).is_some_and(|sender| sender.run == run)
+            }
+            _ => false,
+        })
+    }
+
     fn unused_peer_id(&self) -> Option<Peer> {
         (1..PEERS_MAX).map(Peer).find(|peer| !self.senders.contains_key(peer))
     }
@@ -546,6 +572,9 @@ impl Peers {
             }
             (JobKind::Execute { number }, Reply::Executed { response }) => {
                 self.actions.push_back(PeerAction::Respond { number: *number, response });
+            }
+            (JobKind::Poll { number, slots }, Reply::Slots { items, next }) => {
+                self.respond_to_poll(*number, *slots, (items, next));
             }
             (
                 JobKind::SendRetained { retained_transfer, source, left_ms },
@@ -649,7 +678,11 @@ impl Peers {
 
     fn finish_job(&mut self, now_ms: u64, kind: JobKind) {
         match kind {
-            JobKind::CollectChanges | JobKind::Notify | JobKind::Execute { .. } => {}
+            JobKind::CollectChanges
+            | JobKind::Notify
+            | JobKind::Execute { .. }
+            | JobKind::Poll { .. }
+            | JobKind::ApplyPolled { .. } => {}
             JobKind::Apply { number, peer, digests, mismatched } => {
                 if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
                     sender.on_compared(digests, &mismatched);

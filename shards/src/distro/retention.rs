@@ -6,7 +6,7 @@ use super::control::{Expiry, RetentionStage};
 use super::limits::{HANDOVER_MS, IDLE_SWEEP_MS};
 use super::returns::ReconnectProgress;
 use crate::key::ClientKey;
-use crate::limits::{DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
+use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
 use crate::naming::version::Flags;
 
 /// How much of the cluster this node can reach. A missing client may be on an unreachable member.
@@ -38,6 +38,8 @@ pub enum Cause {
     /// An HTTP client was dropped by its node, so another node may have taken it over. If that
     /// node is unreachable, the client turns to the quorum within its heartbeat timeout.
     Handover { timeout_ms: u64 },
+    /// A repair has revealed that a gRPC client has left its node, possibly for another one.
+    Repair,
 }
 
 /// The inputs of [`decide`] that describe one publication.
@@ -55,6 +57,9 @@ pub struct Retained {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conditions {
     pub visibility: Visibility,
+    /// This node has the current instances of every voter, even if `visibility` is still within the
+    /// grace period after an outage.
+    pub is_synced: bool,
     /// `nacre.naming.unreachable-retention-ms`.
     pub retention_ms: u64,
 }
@@ -76,8 +81,11 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::SuddenLoss => DISTRO_EXPIRY_MS.max(reconnect_until_ms) + DISTRO_EXPIRY_MS,
         Cause::HeartbeatTimeout { timeout_ms } => timeout_ms,
         Cause::Handover { .. } => HANDOVER_MS,
+        Cause::Repair => DISTRO_COMPARE_MS.max(reconnect_until_ms),
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
+        // The client's own node has given up on it, and no other node has it.
+        (_, Cause::Handover { .. } | Cause::Repair) if conditions.is_synced => 0,
         // An isolated node rejects heartbeats, so its HTTP clients fail over to the majority.
         (Visibility::Complete, _)
         | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,

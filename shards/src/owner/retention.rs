@@ -164,7 +164,8 @@ impl Retention {
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
-        let (key, orphan) = (service.key.clone(), self.add_orphan(cx, id, HANDOVER_MS));
+        let cause = retention::Cause::Redirect { grace_ms: HANDOVER_MS };
+        let (key, orphan) = (service.key.clone(), self.add_orphan(cx, id, cause));
         let version = Flags::RETAINED.to_version(1);
         let is_copied = cx.put_version(&key, orphan, Box::new(publication), version).is_ok();
         if is_copied {
@@ -174,11 +175,16 @@ impl Retention {
     }
 
     /// Allocates a client key for a publication that no node replicates.
-    fn add_orphan(&mut self, cx: &mut Context<'_>, id: ServiceId, grace_ms: u64) -> ClientKey {
+    fn add_orphan(
+        &mut self,
+        cx: &Context<'_>,
+        id: ServiceId,
+        cause: retention::Cause,
+    ) -> ClientKey {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
-        let cause = retention::Cause::Redirect { grace_ms };
-        self.expire_at(since_ms + grace_ms, MovingPublication { id, client, since_ms, cause });
+        let due_ms = since_ms + DISTRO_COMPARE_MS;
+        self.expire_at(due_ms, MovingPublication { id, client, since_ms, cause });
         client
     }
 
@@ -367,7 +373,7 @@ impl Retention {
         if client.uses_heartbeats() || !may_move || self.has_moved(service, client, publication) {
             return false;
         }
-        let orphan = self.add_orphan(cx, id, DISTRO_COMPARE_MS);
+        let orphan = self.add_orphan(cx, id, retention::Cause::Repair);
         cx.services.rename_remote(id, client, orphan, Flags::RETAINED.to_version(1));
         true
     }

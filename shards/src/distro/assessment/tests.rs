@@ -99,6 +99,7 @@ fn followers_that_lose_each_other_become_unready_after_a_delay() {
     cluster.run_for(2 * STEP_MS);
     assert_eq!(cluster.readiness(), [true, false, false]);
     assert_eq!(cluster.nodes[1].missing, [2]);
+    assert_eq!(cluster.nodes[1].polled(), [0; 0], "a complete node has its clients");
     assert_eq!(cluster.nodes[0].better_leader, None);
     cluster.blocked.clear();
     cluster.run_for(STEP_MS);
@@ -305,6 +306,7 @@ fn one_way_cuts_in_a_ring_are_reported_as_missing_members() {
     cluster.blocked = vec![(0, 1), (1, 2), (2, 0)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
     assert_eq!(cluster.per_node(|node| node.missing.clone()), [[2], [0], [1]]);
+    assert_eq!(cluster.per_node(|node| node.polled().to_vec()), [[2], [0], [1]]);
     assert_eq!(cluster.per_node(Assessment::has_complete_lists), [false; 3]);
 }
 

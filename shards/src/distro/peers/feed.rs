@@ -1,5 +1,6 @@
 //! The outgoing queue and connection state for one node.
 
+use super::polling::PollCursor;
 use crate::distro::item::Run;
 use crate::distro::link::SlotRange;
 use crate::distro::message::Differences;
@@ -56,6 +57,7 @@ pub struct Feed {
     /// The node has accepted core links since the last handshake.
     pub has_links: bool,
     pub next_heartbeat_ms: u64,
+    pub poll: PollCursor,
 }
 
 impl Feed {
@@ -76,6 +78,7 @@ impl Feed {
             next_relay_request_ms: 0,
             has_links: false,
             next_heartbeat_ms: 0,
+            poll: PollCursor::default(),
         }
     }
 

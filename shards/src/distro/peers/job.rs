@@ -2,6 +2,7 @@
 
 use super::take_over::RetainedTransfer;
 use crate::distro::item::Run;
+use crate::distro::link::SlotRange;
 use crate::distro::{Digests, PurgeScope, Request};
 use crate::key::{Core, Peer};
 use std::collections::VecDeque;
@@ -20,6 +21,10 @@ pub enum JobKind {
     Notify,
     /// Apply a message of another node, and respond.
     Apply { number: u64, peer: Peer, digests: Option<Digests>, mismatched: Vec<u16> },
+    /// Read a page of slots for a node that polls, and respond.
+    Poll { number: u64, slots: SlotRange },
+    /// Apply a page that this node has polled.
+    ApplyPolled { peer: Peer },
     /// Execute a call of another node, and respond.
     Execute { number: u64 },
     /// Send a starting node the retained publications of one departed node, then of the rest.

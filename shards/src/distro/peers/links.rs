@@ -8,7 +8,6 @@
 //! 3. A peer is in contact only while its links cover all slots. Its other slots may hold the new
 //!    registration of a retained instance, so nothing expires until then.
 
-use super::job::JobKind;
 use super::sender::Sender;
 use super::{PeerAction, Peers};
 use crate::distro::Request;
@@ -16,7 +15,7 @@ use crate::distro::control::Control;
 use crate::distro::item::Run;
 use crate::distro::limits::{LINK_HANDSHAKES_MAX, LINK_HEARTBEAT_MS};
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
-use crate::key::{Core, CoreMap, Peer};
+use crate::key::{Core, CoreMap};
 use crate::limits::HELLO_RETRY_MS;
 
 #[derive(Debug)]
@@ -60,13 +59,10 @@ impl Peers {
     pub fn on_link_request(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
         self.check_stall(now_ms);
         // Reject the link while a message from the peer's control connection is being applied.
-        let is_applying = |peer: Peer| {
-            let mut jobs = self.jobs.values();
-            jobs.any(|job| matches!(job.kind, JobKind::Apply { peer: from, .. } if from == peer))
-        };
-        let sender = self.senders.iter_mut().find(|(peer, sender)| {
-            sender.run == run && sender.accepts_links() && !is_applying(**peer)
-        });
+        let is_applying = self.is_applying(run);
+        let mut senders = self.senders.iter_mut();
+        let sender =
+            senders.find(|(_, sender)| sender.run == run && sender.accepts_links() && !is_applying);
         let Some(((&peer, sender), core)) = sender.zip(slots.owner(self.map)) else {
             return self.actions.push_back(PeerAction::Admit { connection, core: None });
         };

@@ -61,7 +61,11 @@ impl Peers {
         let awaits_clients = self.awaits_clients();
         let reachability = Reachability {
             has_started: !self.is_starting,
-            conditions: Conditions { visibility, retention_ms: self.retention_ms },
+            conditions: Conditions {
+                visibility,
+                is_synced: assessment.is_synced,
+                retention_ms: self.retention_ms,
+            },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
             is_excluded: assessment.excluded.contains(&self.local_node),
             awaits_clients,
@@ -70,6 +74,7 @@ impl Peers {
             is_in_minority: assessment.is_in_minority,
         };
         self.excluded.clone_from(&assessment.excluded);
+        self.polled = if self.uses_links { assessment.polled().to_vec() } else { Vec::new() };
         if self.reachability != reachability {
             self.notify_cores(|| Request::Reachability(reachability.clone()));
             self.reachability = reachability;

@@ -5,7 +5,8 @@ use crate::distro::Digests;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
 use crate::limits::{
-    DISTRO_EXPIRY_MS, RELAY_REQUEST_DELAY_MS, TAKE_OVER_MS, UNREACHABLE_RETENTION_MS,
+    DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, RELAY_REQUEST_DELAY_MS, TAKE_OVER_MS,
+    UNREACHABLE_RETENTION_MS,
 };
 
 const TICK_MS: u64 = 100;
@@ -22,6 +23,8 @@ struct Node {
     /// The number of slots, from the first one, whose digests arrive.
     compared_slots: usize,
     purged_slots: Vec<SlotRange>,
+    /// The first slot of each poll that this node has sent.
+    polls: Vec<u16>,
 }
 
 fn first_run(node: u64) -> Run {
@@ -34,7 +37,7 @@ impl Node {
         peers.start(1);
         peers.set_addresses(0, &["2".to_owned(), "3".to_owned()]);
         let live = live.iter().copied().map(first_run).collect();
-        let (assessment, dropped_ms, purged_slots) = Default::default();
+        let (assessment, dropped_ms, purged_slots, polls) = Default::default();
         Self {
             peers,
             now_ms: 0,
@@ -43,6 +46,7 @@ impl Node {
             dropped_ms,
             compared_slots: SLOTS as usize,
             purged_slots,
+            polls,
         }
     }
 
@@ -120,12 +124,26 @@ impl Node {
                         run.map(|run| PeerIdentity { run: *run, is_settled: true, serves: true });
                     self.peers.on_hello(self.now_ms, feed, identity);
                 }
+                PeerAction::Send { feed, message, .. } if self.peers.uses_links => {
+                    let response = self.respond(message);
+                    self.peers.on_sent(self.now_ms, feed, Some((response, 1)));
+                }
                 PeerAction::Dropped { node, .. } => {
                     _ = self.dropped_ms.entry(node).or_insert(self.now_ms)
                 }
                 _ => {}
             }
         }
+    }
+
+    /// Responds to a poll with an empty page of half the slots.
+    fn respond(&mut self, message: Bytes) -> Bytes {
+        let (items, _) = message::decode(message).expect("a message");
+        let Some(Control::Poll { first }) = Control::decode(&items[0].1) else {
+            return Bytes::new();
+        };
+        self.polls.push(first);
+        PolledPage { slots: SlotRange { first, end: first + 2_048 }, items: Vec::new() }.encode()
     }
 
     fn make_unreachable(&mut self, node: u64) {
@@ -226,6 +244,21 @@ fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
     assert_eq!(node.dropped_ms, BTreeMap::from([(2, node.now_ms), (3, node.now_ms)]));
     node.run_for(UNREACHABLE_RETENTION_MS);
     assert_eq!(node.purged_slots, [SlotRange { first: 2_048, end: 4_096 }]);
+}
+
+#[test]
+fn polled_member_is_not_purged_and_still_counts_as_failing() {
+    let mut node = Node::starting(&[2]);
+    node.peers.enable_links();
+    node.execute_actions();
+    node.peers.finish_startup(InstanceSync::Complete);
+    node.open_links(&[0]);
+    node.compared_slots = 2_048;
+    node.run_for(2 * UNREACHABLE_RETENTION_MS);
+    assert_eq!(node.polls[..3], [0, 2_048, 0]);
+    assert!(node.polls.len() as u64 <= 4 * UNREACHABLE_RETENTION_MS / DISTRO_COMPARE_MS);
+    assert_eq!(node.purged_slots, []);
+    assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
 }
 
 #[test]

@@ -90,6 +90,18 @@ impl Sender {
         (self.connection, self.last_seen_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
 
+    /// Records that these slots were polled, which postpones their expiry like a comparison.
+    pub fn on_polled(&mut self, slots: SlotRange) {
+        // Polls do not replace the links, so the node is assessed as lacking them.
+        self.links_since_ms.get_or_insert(0);
+        self.compared_ms[usize::from(slots.first)..usize::from(slots.end)]
+            .fill(Some(self.last_seen_ms));
+    }
+
+    pub fn connection(&self) -> u64 {
+        self.connection
+    }
+
     /// Returns true if `connection` is the sender's latest one, or newer.
     pub fn is_current(&self, connection: u64) -> bool {
         connection >= self.connection
@@ -114,6 +126,10 @@ impl Sender {
 
     pub fn remove_link(&mut self, connection: u64) {
         self.links.retain(|(other, _)| *other != connection);
+    }
+
+    pub fn has_link_for(&self, slot: u16) -> bool {
+        self.links.iter().any(|(_, slots)| slots.contains(slot))
     }
 
     /// Removes all links. Returns true if there were any.

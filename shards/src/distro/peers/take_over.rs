@@ -175,6 +175,8 @@ impl Peers {
                         sender.links_since_ms.get_or_insert(now_ms);
                     }
                 }
+                // A poll is valid only as the sole item of its message.
+                Some(Control::Poll { .. }) => {}
                 Some(Control::RelayRequest { synced }) => self.relay(from, &synced),
                 Some(Control::RetainedEnd(end)) => {
                     if let Some(sender) = self.senders.get_mut(&from) {

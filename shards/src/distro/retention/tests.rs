@@ -11,7 +11,7 @@ const VISIBILITIES: [Visibility; 5] = [
 ];
 
 fn conditions(visibility: Visibility) -> Conditions {
-    Conditions { visibility, retention_ms: 180_000 }
+    Conditions { visibility, is_synced: false, retention_ms: 180_000 }
 }
 
 /// The expected values are those of the table in `docs/instance-availability.md`, in seconds.
@@ -27,6 +27,7 @@ fn retention_time_depends_on_cause_and_visibility() {
         (Cause::Handover { timeout_ms: 3_000 }, false, 0, [8, 8, 180, 180, NEVER_S]),
         (Cause::Handover { timeout_ms: 15_000 }, false, 0, [8, 15, 180, 180, NEVER_S]),
         (Cause::Handover { timeout_ms: 60_000 }, false, 0, [8, 60, 180, 180, NEVER_S]),
+        (Cause::Repair, false, 0, [3, 180, 180, 180, NEVER_S]),
         (redirect, true, 0, [120, 180, 180, 180, NEVER_S]),
         (Cause::Departure, true, 0, [120, 180, 180, 180, NEVER_S]),
         (redirect, false, 300_000, [300, 300, 300, 300, NEVER_S]),
@@ -41,6 +42,19 @@ fn retention_time_depends_on_cause_and_visibility() {
             assert_eq!(until_ms / 1_000, seconds, "{cause:?}, {visibility:?}");
             assert_eq!((at(until_ms - 1), at(until_ms)), (at(0), Decision::Expire));
         }
+    }
+}
+
+#[test]
+fn grace_period_after_an_outage_does_not_cover_clients_that_their_node_has_dropped() {
+    let recovering = Conditions { is_synced: true, ..conditions(Visibility::Isolated) };
+    for (cause, until_ms) in [
+        (Cause::Repair, 3_000),
+        (Cause::Handover { timeout_ms: 15_000 }, 8_000),
+        (Cause::Redirect { grace_ms: 30_000 }, u64::MAX),
+        (Cause::Departure, u64::MAX),
+    ] {
+        assert_eq!(decide(Retained::new(cause, 0), recovering), Decision::Keep { until_ms });
     }
 }
 

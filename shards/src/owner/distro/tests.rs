@@ -315,7 +315,7 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
         (Visibility::Incomplete, true),
     ] {
         let (mut local, mut quorum) = (node(), node());
-        let conditions = Conditions { visibility, retention_ms: 180_000 };
+        let conditions = Conditions { visibility, is_synced: false, retention_ms: 180_000 };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
         execute(&mut local, Request::Reachability(reachability));
         register_over_http(&mut local, 80, Route::MULTIPLE_NODES);
@@ -369,8 +369,8 @@ fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
 fn handover_waits_for_the_heartbeat_timeout_while_a_member_is_unreachable() {
     for (timeout_ms, expected_ms) in [(3_000, 8_000), (15_000, 15_000), (25_000, 25_000)] {
         let mut owner = node_after_handover(1, timeout_ms);
-        let conditions =
-            Conditions { visibility: Visibility::MemberUnreachable, retention_ms: 180_000 };
+        let visibility = Visibility::MemberUnreachable;
+        let conditions = Conditions { visibility, is_synced: false, retention_ms: 180_000 };
         let reachability = Reachability { conditions, ..Reachability::default() };
         execute(&mut owner, Request::Reachability(reachability));
         let removed_ms = (0..60_000).step_by(500).find(|ms| {
@@ -461,9 +461,12 @@ fn isolated_node_raises_an_old_revision_only_after_the_partition() {
     let raised = subscribe(&mut owner, 10_000, 0).revision;
     assert_eq!(raised, now(10_000).unix_ms, "the client may have missed a recent change");
     assert_eq!(subscribe(&mut owner, 40_000, 0).revision, raised);
+    owner.tick(now(600_000));
     execute(&mut owner, Request::Reachability(Reachability::default()));
-    owner.tick(now(41_000));
-    assert_eq!(owner.service(&service(1)).unwrap().revision, now(41_000).unix_ms);
+    owner.tick(now(603_000));
+    assert_eq!(owner.service(&service(1)).unwrap().revision, raised, "retention is still ending");
+    owner.tick(now(604_000));
+    assert_eq!(owner.service(&service(1)).unwrap().revision, now(604_000).unix_ms);
 }
 
 /// The items of all pages of a snapshot or of the unsaved changes.
