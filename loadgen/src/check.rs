@@ -15,7 +15,6 @@ const CACHED_BYTES_MAX: usize = 16 << 10;
 /// An additional check of the body of a successful response.
 pub type BodyCheck = Box<dyn Fn(&[u8]) -> Result<(), String>>;
 
-/// Checks responses and counts the wrong ones.
 pub struct ResponseChecker {
     /// Expected response type; `None` if the responses are not a `Payload`.
     kind: Option<&'static str>,
@@ -90,12 +89,11 @@ impl ResponseChecker {
     }
 
     /// Returns the number of wrong responses so far, and resets it.
-    pub fn take_wrong(&mut self) -> u64 {
+    pub fn take_wrong_count(&mut self) -> u64 {
         self.first_error = None;
         std::mem::take(&mut self.wrong_count)
     }
 
-    /// The number of wrong responses, and the reason of the first.
     pub fn wrong(&self) -> (u64, Option<&str>) {
         (self.wrong_count, self.first_error.as_deref())
     }

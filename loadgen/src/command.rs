@@ -180,8 +180,8 @@ fn print(text: &str) -> io::Result<()> {
 }
 
 impl CommonArgs {
-    /// Runs a scenario against each target in every round, and prints and stores the reports.
-    /// Odd rounds reverse the target order, so that no target always profits from a warm machine.
+    /// Runs a scenario against each target in every round, and prints and stores the reports. Odd
+    /// rounds reverse the target order, so that no target always benefits from a warm machine.
     fn run_rounds(
         &self,
         scenario: &str,

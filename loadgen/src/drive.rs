@@ -42,13 +42,11 @@ pub struct EventContext<'a> {
 }
 
 impl EventContext<'_> {
-    /// [`Session::call`] on this connection.
     #[must_use]
     pub fn call(&mut self, message: &[u8], tag: u32, intended_ns: u64) -> bool {
         self.session.call(self.script, message, tag, intended_ns)
     }
 
-    /// [`Session::acknowledge`] on this connection.
     pub fn acknowledge(&mut self, push_kind: &str, request_id: &str) -> bool {
         self.session.acknowledge(self.script, push_kind, request_id)
     }
@@ -100,9 +98,9 @@ pub struct EventLoop {
     loss_reasons: BTreeMap<String, u64>,
     lost_count: u64,
     traffic: Traffic,
-    longest_turn_ns: u64,
+    max_poll_gap_ns: u64,
     poll_gap_ns: u64,
-    sends_per_turn: usize,
+    sends_per_iteration: usize,
 }
 
 impl EventLoop {
@@ -129,9 +127,9 @@ impl EventLoop {
             loss_reasons: BTreeMap::new(),
             lost_count: 0,
             traffic: Traffic::default(),
-            longest_turn_ns: 0,
+            max_poll_gap_ns: 0,
             poll_gap_ns: 0,
-            sends_per_turn: usize::MAX,
+            sends_per_iteration: usize::MAX,
         })
     }
 
@@ -139,7 +137,7 @@ impl EventLoop {
     /// about 10 µs (on loopback the kernel delivers within the send), which matters when many
     /// clients respond at once. The limit also gives the server less work at a time.
     pub fn limit_sends(&mut self, sends: usize) {
-        self.sends_per_turn = sends.max(1);
+        self.sends_per_iteration = sends.max(1);
     }
 
     /// Nanoseconds since the start of the run, as of the last iteration.
@@ -151,8 +149,7 @@ impl EventLoop {
         self.ready
     }
 
-    /// Number of connections being set up.
-    pub fn connecting(&self) -> usize {
+    pub fn connecting_count(&self) -> usize {
         self.connecting
     }
 
@@ -161,7 +158,7 @@ impl EventLoop {
     }
 
     /// Connections that were closed by the server or failed: the total, and the count per reason.
-    pub fn lost(&self) -> (u64, &BTreeMap<String, u64>) {
+    pub fn lost_connections(&self) -> (u64, &BTreeMap<String, u64>) {
         (self.lost_count, &self.loss_reasons)
     }
 
@@ -185,10 +182,10 @@ impl EventLoop {
         !link.closed && (link.dirty || link.sending)
     }
 
-    /// The longest time between two reads of the sockets since the last call. The generator itself
-    /// may have delayed responses and acknowledgements by that much.
-    pub fn take_longest_turn_ns(&mut self) -> u64 {
-        std::mem::take(&mut self.longest_turn_ns)
+    /// The longest time between two socket reads since the last call. The generator itself may have
+    /// delayed responses and acknowledgements by that much.
+    pub fn take_max_poll_gap_ns(&mut self) -> u64 {
+        std::mem::take(&mut self.max_poll_gap_ns)
     }
 
     /// Returns true after Ctrl-C, which ends the run with a partial report.
@@ -210,8 +207,8 @@ impl EventLoop {
         started
     }
 
-    /// Connects and sets up clients until there are `until`. A failed connection counts as lost and
-    /// is not retried. Returns an error when nothing changes for ten seconds. Ctrl-C ends it early.
+    /// Connects and sets up clients until their number reaches `until`. A failed connection counts
+    /// as lost and is not retried. Fails after ten seconds without progress. Ctrl-C ends it early.
     pub fn open(&mut self, until: usize, scenario: &mut impl Scenario) -> io::Result<()> {
         let mut progress = Progress::new("clients", self.ready as u64, until as u64, self.now_ns);
         let mut last_change = (self.ready, self.lost_count, self.now_ns);
@@ -244,8 +241,7 @@ impl EventLoop {
         }
     }
 
-    /// The number of clients that have begun to connect.
-    pub fn opened(&self) -> usize {
+    pub fn opened_count(&self) -> usize {
         self.opened
     }
 
@@ -288,10 +284,10 @@ impl EventLoop {
 
     /// Runs one iteration: sends, waits at most `wait`, reads the clock, handles the events.
     pub fn run_once(&mut self, wait: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
-        let sends = self.send();
+        let sends = self.submit_sends();
         let wait = if self.dirty.is_empty() { wait } else { Duration::ZERO };
         let busy_ns = self.epoch.elapsed().as_nanos() as u64 - self.now_ns;
-        self.longest_turn_ns = self.longest_turn_ns.max(busy_ns);
+        self.max_poll_gap_ns = self.max_poll_gap_ns.max(busy_ns);
         let polled_ns = self.now_ns;
         self.engine.wait(wait)?;
         self.now_ns = self.epoch.elapsed().as_nanos() as u64;
@@ -299,7 +295,7 @@ impl EventLoop {
         let slept = sends == 0 && !wait.is_zero();
         self.poll_gap_ns = if slept { busy_ns } else { self.now_ns - polled_ns };
         let mut closing = Vec::new();
-        self.reap(scenario, &mut closing);
+        self.dispatch_events(scenario, &mut closing);
         for client in closing {
             self.engine.close(client);
             scenario.on_lost(client, self.now_ns);
@@ -307,10 +303,10 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Submits one send per client with output, up to `sends_per_turn`. Returns how many.
-    fn send(&mut self) -> usize {
+    /// Submits one send per client with output, up to `sends_per_iteration`. Returns how many.
+    fn submit_sends(&mut self) -> usize {
         let mut sends = 0;
-        for _ in 0..self.sends_per_turn {
+        for _ in 0..self.sends_per_iteration {
             let Some(client) = self.dirty.pop() else { break };
             let link = &mut self.links[client as usize];
             link.dirty = false;
@@ -332,7 +328,7 @@ impl EventLoop {
         sends
     }
 
-    fn reap(&mut self, scenario: &mut impl Scenario, closing: &mut Vec<u32>) {
+    fn dispatch_events(&mut self, scenario: &mut impl Scenario, closing: &mut Vec<u32>) {
         let Self {
             engine,
             script,
@@ -425,13 +421,11 @@ impl EventLoop {
         true
     }
 
-    /// Whether a client is connected and set up.
     pub fn is_ready(&self, client: u32) -> bool {
         let at = client as usize;
         at < self.links.len() && !self.links[at].closed && self.sessions[at].is_ready()
     }
 
-    /// Runs the event loop for `time`, or until Ctrl-C.
     pub fn run_for(&mut self, time: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
         let end_ns = self.now_ns + time.as_nanos() as u64;
         while self.now_ns < end_ns && !self.is_interrupted() {

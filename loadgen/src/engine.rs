@@ -42,7 +42,6 @@ pub enum Event<'a> {
     Lost(Option<io::Error>),
 }
 
-/// All rings of this thread.
 pub struct Engine {
     rings: Vec<Ring>,
     ring_sockets: usize,
@@ -141,7 +140,6 @@ pub fn require_io_uring() -> io::Result<()> {
     })
 }
 
-/// The soft limit of open files.
 fn nofile_limit() -> io::Result<usize> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the pointer is to a live rlimit that the call fills.
@@ -181,8 +179,8 @@ mod tests {
     /// Much longer than a few connects take.
     const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
-    /// A connect has five steps. The kernel runs only some of them per call and does not signal the
-    /// rest, so the engine must not sleep on them.
+    /// A connect has five steps. The kernel runs only some of them per call and gives no wake-up
+    /// for the rest, so the engine must not sleep while any are pending.
     #[test]
     fn connects_on_several_rings_do_not_stall() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

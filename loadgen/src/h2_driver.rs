@@ -28,7 +28,6 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The gRPC methods of Nacos.
 pub const UNARY_PATH: &str = "/Request/request";
 const STREAM_PATH: &str = "/BiRequestStream/requestBiStream";
 
@@ -38,7 +37,6 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// Maximum size of a response or push: Nacos' own limit.
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
-/// Number of entries in each io_uring of the executor.
 const RING_DEPTH: usize = 1_024;
 
 /// glommio 0.9 parks with runnable tasks if its preemption timer expires just before it would run
@@ -96,8 +94,9 @@ pub async fn timeout<T>(
     future::or(work, expiry).await
 }
 
-/// The number of lost connections, and how many were lost for each reason.
-pub fn losses<'a>(all: impl IntoIterator<Item = &'a Connection>) -> (u64, BTreeMap<String, u64>) {
+pub fn count_losses<'a>(
+    all: impl IntoIterator<Item = &'a Connection>,
+) -> (u64, BTreeMap<String, u64>) {
     let mut reasons = BTreeMap::new();
     for reason in all.into_iter().filter_map(|connection| connection.lost.get()) {
         count_reason(&mut reasons, reason.clone());
@@ -116,7 +115,6 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to any gRPC server.
     pub async fn open(address: SocketAddr, path: &str) -> io::Result<Self> {
         let socket = timeout(CONNECT_TIMEOUT, "connect", Socket::connect(address)).await?;
         let mut builder = h2::client::Builder::new();

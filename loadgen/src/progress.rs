@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal, Write};
 
-/// Interval between updates on a terminal.
 const REDRAW_INTERVAL_NS: u64 = 200_000_000;
 
 /// Interval between plain lines, and the time before the first.
@@ -22,14 +21,12 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts at `done` of `total` steps.
     pub fn new(label: &'static str, done: u64, total: u64, now_ns: u64) -> Self {
         let terminal = io::stderr().is_terminal();
         let (start, last_shown) = ((now_ns, done), (now_ns, done));
         Self { label, total, start, last_shown, is_terminal: terminal, drawn: false }
     }
 
-    /// Shows the progress if the interval has passed.
     pub fn update(&mut self, done: u64, now_ns: u64) {
         let every_ns = if self.is_terminal { REDRAW_INTERVAL_NS } else { LOG_INTERVAL_NS };
         if now_ns.saturating_sub(self.last_shown.0) < every_ns {

@@ -63,18 +63,18 @@ impl Report {
     }
 
     /// Adds a figure: its JSON name and value, and its label and text in the table.
-    pub fn figure(&mut self, name: &str, value: f64, label: &str, text: String) {
+    pub fn add_figure(&mut self, name: &str, value: f64, label: &str, text: String) {
         self.figures.insert(name.to_owned(), json!(value));
         self.add_line(label, text, RowSource::Figure(name.to_owned()));
     }
 
     pub fn count(&mut self, name: &str, value: u64, label: &str) {
-        self.hidden_figure(name, value as f64);
+        self.add_hidden_figure(name, value as f64);
         self.add_line(label, value.to_string(), RowSource::Count(name.to_owned()));
     }
 
     /// Adds a figure to the file but not to the table.
-    pub fn hidden_figure(&mut self, name: &str, value: f64) {
+    pub fn add_hidden_figure(&mut self, name: &str, value: f64) {
         self.figures.insert(name.to_owned(), json!(value));
     }
 
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn failure_fails_the_run_but_note_does_not() {
         let mut report = Report::new("nacre", "test", "one thing".into());
-        report.figure("x", 1.5, "an x", "1.5".into());
+        report.add_figure("x", 1.5, "an x", "1.5".into());
         report.note("look here".into());
         assert!(report.is_success());
         report.fail("lost 1".into());

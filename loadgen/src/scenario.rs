@@ -48,13 +48,9 @@ pub enum Driver {
 /// The server or cluster under test, and how to connect.
 #[derive(Debug, Clone)]
 pub struct Target {
-    /// The target's name in reports.
     pub name: String,
-    /// The gRPC address.
     pub address: SocketAddr,
-    /// The gRPC addresses of the other nodes of a cluster.
     pub other_nodes: Vec<SocketAddr>,
-    /// The number of threads that share the clients.
     pub threads: usize,
     /// Only `unary` and `fanout` support [`Driver::H2`].
     pub driver: Driver,
@@ -156,11 +152,10 @@ impl Target {
 
 /// Reports lost connections, which fail every scenario.
 fn report_lost_connections(drive: &EventLoop, report: &mut Report) {
-    let (lost, reasons) = drive.lost();
+    let (lost, reasons) = drive.lost_connections();
     report_losses(lost, reasons, report);
 }
 
-/// Fails the run if any connection was lost.
 fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
     if lost > 0 {
         report.fail(format!("{lost} connections lost: {reasons:?}"));
@@ -174,7 +169,7 @@ fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
     }
 }
 
-/// Fails the run if any response was wrong. `failure` is the fallback for the first one's reason.
+/// Fails the run if any response was wrong. `failure` is reported if the checker has no reason.
 fn report_wrong_responses(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
     if let (count @ 1.., reason) = checker.wrong() {
         let reason = reason.or(failure).unwrap_or_default();

@@ -12,10 +12,8 @@ const SIGNIFICANT_DIGITS: u8 = 3;
 /// Approximate maximum number of intervals of a long run.
 const SLICES_MAX: u64 = 120;
 
-/// The shortest interval.
 const SLICE_NS_MIN: u64 = 1_000_000_000;
 
-/// Creates an empty histogram of latencies in nanoseconds.
 pub fn latency_histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_NS_MAX, SIGNIFICANT_DIGITS).expect("constant bounds")
 }
@@ -73,7 +71,7 @@ impl Default for Series {
 }
 
 impl Series {
-    /// Discards what was recorded and restarts; the intervals fit a run of about this length.
+    /// Discards all samples and restarts, with intervals sized for a run of about `time`.
     pub fn begin(&mut self, now_ns: u64, time: Duration) {
         self.total.reset();
         self.current.reset();
@@ -82,7 +80,6 @@ impl Series {
         self.interval_ns = (time.as_nanos() as u64 / SLICES_MAX).max(SLICE_NS_MIN);
     }
 
-    /// Records a latency that ended now.
     pub fn record(&mut self, now_ns: u64, latency_ns: u64) {
         if now_ns >= self.current_from_ns + self.interval_ns {
             self.rotate(now_ns);

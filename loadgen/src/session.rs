@@ -88,7 +88,6 @@ enum Phase {
     Ready,
 }
 
-/// A unary call in progress.
 #[derive(Debug)]
 struct Call {
     stream: u32,
@@ -98,7 +97,6 @@ struct Call {
     body: Vec<u8>,
 }
 
-/// A header block that is still incomplete.
 #[derive(Debug)]
 struct PartialHeaderBlock {
     stream: u32,
@@ -199,7 +197,7 @@ impl Session {
         debug_assert!(tag < TAG_INTERNAL);
         let with_token = script.token.as_ref().and_then(|token| token.attach(message));
         let message = with_token.as_deref().unwrap_or(message);
-        let fits = match upload::is_needed(message) {
+        let fits = match upload::needs_chunking(message) {
             true => self.upload.is_none(),
             false => self.window.min(self.stream_window) >= message.len() as i64,
         };
@@ -220,7 +218,7 @@ impl Session {
         let block = script.unary_block(self.no_dynamic_table, self.sent_literals);
         self.sent_literals = true;
         self.put_headers(stream, block);
-        if upload::is_needed(message) {
+        if upload::needs_chunking(message) {
             self.begin_upload(stream, message);
         } else {
             self.put_data(stream, flag::END_STREAM, message);

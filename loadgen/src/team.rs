@@ -121,18 +121,18 @@ impl Team {
         Ok(arrived)
     }
 
-    /// Waits for the other threads. `turn` serves this thread's clients meanwhile, for at most
+    /// Waits for the other threads. Meanwhile `poll` serves this thread's clients, for at most
     /// [`POLL_INTERVAL`] at a time.
-    pub fn barrier(&self, mut turn: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+    pub fn barrier(&self, mut poll: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         self.arrive();
         while !self.all_arrived()? {
-            turn()?;
+            poll()?;
         }
         Ok(())
     }
 }
 
-/// The kind of error of a thread that ends because another one has failed.
+/// The error kind of a thread that stops because another thread has failed.
 const ABORTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 /// Splits `total` into `parts` almost equal shares and returns the size of share `index`.

@@ -14,7 +14,6 @@ use std::sync::Arc;
 
 const ALPN_HTTP2: &[u8] = b"h2";
 
-/// The TLS client settings for one server.
 #[derive(Debug, Clone)]
 pub struct Tls {
     config: Arc<ClientConfig>,
@@ -94,7 +93,6 @@ impl TlsLayer {
         output
     }
 
-    /// Decrypts received bytes for the session.
     pub(crate) fn decrypt<'a>(&'a mut self, client: u32, bytes: &'a [u8]) -> io::Result<&'a [u8]> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return Ok(bytes) };
         let mut rest = bytes;

@@ -7,21 +7,31 @@ use std::{fmt, io, time::Duration};
 pub enum ClientError {
     /// TCP or the HTTP/2 handshake failed.
     Connect(io::Error),
-    /// No response or push came in time.
-    Timeout { waiting_for: &'static str, after: Duration },
+    Timeout {
+        waiting_for: &'static str,
+        after: Duration,
+    },
     /// The connection is closed; the text gives the reason.
     Closed(String),
     /// A gRPC status other than 0, or an HTTP status other than 200 (`status` -1).
-    Grpc { status: i32, message: String },
+    Grpc {
+        status: i32,
+        message: String,
+    },
     /// A Nacos response whose `resultCode` is not 200.
-    Rejected { kind: String, result_code: i32, error_code: i32, message: String },
-    /// The response type does not match the request.
-    WrongKind { expected: &'static str, got: String },
+    Rejected {
+        kind: String,
+        result_code: i32,
+        error_code: i32,
+        message: String,
+    },
+    WrongKind {
+        expected: &'static str,
+        got: String,
+    },
     /// A successful response lacks a required JSON field.
     Missing(&'static str),
-    /// The response is not a valid `Payload`.
     Envelope(EnvelopeError),
-    /// The body of the response is not the expected JSON.
     Json(serde_json::Error),
 }
 

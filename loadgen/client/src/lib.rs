@@ -123,11 +123,9 @@ pub enum AckMode {
 pub struct Push {
     /// `Metadata.type`.
     pub kind: String,
-    /// The JSON text.
     pub body: Vec<u8>,
     /// `requestId` of the body; `None` on a `SetupAckRequest`.
     pub request_id: Option<String>,
-    /// Time at which the push was read from the socket.
     pub at: Instant,
 }
 
@@ -146,7 +144,6 @@ impl Push {
 pub struct CallResponse {
     /// `Metadata.type`.
     pub kind: String,
-    /// The JSON text.
     pub body: Vec<u8>,
 }
 
@@ -257,7 +254,6 @@ impl Client {
         self.session.local_addr()
     }
 
-    /// Sets the timeout of further calls ([`CALL_TIMEOUT`] by default).
     pub fn set_call_timeout(&mut self, timeout: Duration) {
         self.call_timeout = timeout;
     }
@@ -324,7 +320,6 @@ impl Client {
         self.session.ack_policy().set_answer_detection(enabled);
     }
 
-    /// Acknowledges a push as successful.
     pub fn ack(&self, push: &Push) -> Result<(), ClientError> {
         let id = push.request_id.as_deref().unwrap_or_default();
         self.send_on_stream(&stream::ack_kind(&push.kind), &stream::ack_body(id, 200))
@@ -367,7 +362,6 @@ impl Client {
         }
     }
 
-    /// All pushes that have arrived.
     pub fn drain_pushes(&self) -> Vec<Push> {
         self.pushes.try_iter().collect()
     }
@@ -386,7 +380,6 @@ impl Client {
         self.session.socket().set_reading(true);
     }
 
-    /// Whether the connection is known to be closed.
     pub fn is_closed(&self) -> bool {
         self.session.close_reason().is_some()
     }

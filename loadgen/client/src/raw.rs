@@ -41,7 +41,6 @@ pub enum RawError {
     Closed,
     /// The peer sent RST.
     Reset,
-    /// The deadline passed.
     Timeout,
     Io(io::Error),
 }
@@ -74,7 +73,6 @@ impl From<io::Error> for RawError {
 pub struct RawResponse {
     /// Fields of the response head, then of the trailers.
     pub headers: Vec<(String, String)>,
-    /// The bytes of all DATA frames.
     pub data: Vec<u8>,
     /// The error code if a RST_STREAM ended the response.
     pub reset: Option<u32>,
@@ -97,7 +95,6 @@ pub struct RawPeer {
 }
 
 impl RawPeer {
-    /// Opens a TCP connection and sends nothing.
     pub fn connect(addr: SocketAddr) -> io::Result<Self> {
         Self::from_stream(TcpStream::connect(addr)?)
     }
@@ -144,7 +141,6 @@ impl RawPeer {
         self.send(&bytes)
     }
 
-    /// Sends a complete unary request in one write.
     pub fn send_unary(&mut self, stream: u32, kind: &str, body: &[u8]) -> Result<(), RawError> {
         self.send(&unary_frames(stream, kind, body))
     }
@@ -208,7 +204,6 @@ impl RawPeer {
         }
     }
 
-    /// Reads frames until GOAWAY and returns its error code.
     pub fn expect_goaway(&mut self, timeout: Duration) -> Result<u32, RawError> {
         let frame = self.expect(timeout, |frame| frame.is(kind::GOAWAY, 0))?;
         Ok(frame.error_code().unwrap_or(u32::MAX))

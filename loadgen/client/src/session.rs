@@ -62,7 +62,7 @@ impl Session {
         shared_runtime().spawn(async move {
             let result = tokio::time::timeout(CONNECT_TIMEOUT, handshake(addr)).await;
             let timeout = ClientError::Timeout { waiting_for: "connect", after: CONNECT_TIMEOUT };
-            // If the test no longer waits, the receiver is gone and the connection is dropped here.
+            // If the test has stopped waiting, the send fails and the connection is dropped here.
             let _ = reply.send(result.unwrap_or(Err(timeout)));
         });
         let (requests, connection, socket) =

@@ -137,7 +137,7 @@ mod tests {
     fn table_has_one_column_of_medians_per_target() {
         let report = |target: &str, value: f64| {
             let mut report = Report::new(target, "test", String::new());
-            report.hidden_figure("x", value);
+            report.add_hidden_figure("x", value);
             report
         };
         let reports =

@@ -60,7 +60,7 @@ mod tests {
     fn encodes_ipv4_and_ipv6_in_network_order() {
         let four = Address::from("127.0.0.1:8848".parse::<SocketAddr>().unwrap());
         assert_eq!((four.family(), four.raw().1), (libc::AF_INET, 16));
-        // SAFETY: made from an IPv4 address.
+        // SAFETY: the union was built from an IPv4 address.
         let inner = unsafe { four.four };
         assert_eq!(inner.sin_port.to_ne_bytes(), 8848u16.to_be_bytes());
         assert_eq!(inner.sin_addr.s_addr.to_ne_bytes(), [127, 0, 0, 1]);

@@ -63,7 +63,7 @@ pub(super) struct Ring {
     completed: Vec<cqueue::Entry>,
     /// Sockets whose receive has ended and is to be started again, with their generation.
     rearm: VecDeque<(u32, u16)>,
-    /// Addresses of abandoned connects, which entries that are not yet submitted may point to.
+    /// Addresses of abandoned connects. Kept alive because unsubmitted entries may point to them.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
     retired_addresses: Vec<Box<(Address, Option<Address>)>>,
     /// Whether a poll for completions of the other rings is active.
@@ -143,8 +143,8 @@ impl Ring {
         self.queue_linked(at, socket);
         self.set_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
         if let Some((from_raw, from_len)) = from_raw {
-            // The kernel then chooses the port at connect, so that only the pair of addresses must
-            // be unique, not the source alone.
+            // Defer the port choice to the connect, so that only the (source, destination) pair
+            // must be unique, not the source alone.
             self.set_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
             self.queue_linked(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
         }

@@ -41,15 +41,14 @@ const COMPARED_FIGURES: [(&str, bool); 4] = [
 #[derive(Debug)]
 pub struct Comparison {
     pub text: String,
-    /// The number of lines that regressed by more than allowed.
+    /// The number of figures that regressed by more than the threshold.
     pub regressions: usize,
     /// Number of figures present on both sides.
     compared: usize,
 }
 
-/// The comparison of one figure between the old and new runs.
 #[derive(Debug)]
-struct Line {
+struct FigureDiff {
     label: String,
     old: f64,
     new: f64,
@@ -59,7 +58,7 @@ struct Line {
     spread: f64,
 }
 
-impl Line {
+impl FigureDiff {
     /// Compares the samples of both sides; `None` if they cannot be compared.
     fn new(
         label: String,
@@ -157,7 +156,7 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
     let (scenario, workload) = (&new[0].scenario, &new[0].workload);
     let counts = (old.len(), new.len());
     result.text += &format!("{scenario}: {workload} ({} old, {} new)\n", counts.0, counts.1);
-    let mut add_line = |line: Option<Line>, human: fn(f64) -> String| {
+    let mut add_line = |line: Option<FigureDiff>, human: fn(f64) -> String| {
         let Some(line) = line else { return };
         let is_worse = !line.is_within_noise() && line.ratio > fail_over;
         result.compared += 1;
@@ -170,7 +169,7 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
         for (label, quantile) in QUANTILES.iter().take(QUANTILES.len() - 1) {
             let label = format!("{name} {label}");
             let samples = (old.quantile(*quantile), new.quantile(*quantile));
-            add_line(Line::new(label, &samples.0, &samples.1, single, false), |ns| {
+            add_line(FigureDiff::new(label, &samples.0, &samples.1, single, false), |ns| {
                 human_ns(ns as u64)
             });
         }
@@ -184,7 +183,8 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
         let values = |runs: &[&Run]| -> Vec<f64> {
             runs.iter().filter_map(|run| run.figures.get(name)?.as_f64()).collect()
         };
-        let line = Line::new(name.clone(), &values(old), &values(new), single, *higher_is_better);
+        let line =
+            FigureDiff::new(name.clone(), &values(old), &values(new), single, *higher_is_better);
         add_line(line, |value| format!("{value:.1}"));
     }
     for run in old.iter().chain(new) {
@@ -245,7 +245,7 @@ mod tests {
         }
         let mut report = Report::new("t", "unary", "w".into());
         report.series("latency", "latency", &series);
-        report.figure("requests_per_s", 1e9 / ns as f64, "r", String::new());
+        report.add_figure("requests_per_s", 1e9 / ns as f64, "r", String::new());
         // Tests create identical runs in parallel, so each file gets its own directory.
         static NEXT_DIR: AtomicU64 = AtomicU64::new(0);
         let number = NEXT_DIR.fetch_add(1, Ordering::Relaxed);

@@ -13,7 +13,6 @@ const MARGIN: f64 = 80.0;
 const PANEL_GAP: f64 = 70.0;
 const LEGEND_LINE_HEIGHT: f64 = 18.0;
 
-/// Maximum length of a curve's name in characters.
 const LEGEND_COLUMNS: usize = 115;
 
 /// The percentile axis ends at five nines: 99.999 %.
@@ -31,7 +30,6 @@ const COLOURS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00
 
 struct Curve<'a> {
     name: String,
-    /// Merged histogram of all repeats.
     total: Histogram<u64>,
     /// Intervals of the first run only; overlaid repeats would be unreadable.
     slices: &'a [TimeSlice],
@@ -46,7 +44,7 @@ struct LogAxis {
 }
 
 impl LogAxis {
-    fn spanning(values: impl Iterator<Item = u64>) -> Self {
+    fn from_values(values: impl Iterator<Item = u64>) -> Self {
         let (mut min, mut max) = (f64::MAX, f64::MIN);
         for value in values {
             let log = (value.max(1) as f64).log10();
@@ -114,7 +112,7 @@ pub fn svg(runs: &[Run]) -> String {
 fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let totals = curves.iter().map(|curve| &curve.total);
     let extremes = totals.flat_map(|total| [total.value_at_quantile(0.0), total.max()]);
-    let axis = LogAxis::spanning(extremes);
+    let axis = LogAxis::from_values(extremes);
     draw_frame("latency by percentile", &axis, top, out);
     let x = |nines: f64| MARGIN + WIDTH * nines / NINES_MAX;
     for (nines, label) in
@@ -128,7 +126,7 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
         let points = (0..=CURVE_POINTS).filter_map(|at| {
             let nines = NINES_MAX * at as f64 / CURVE_POINTS as f64;
             let beyond = 10f64.powf(-nines);
-            // The curve ends where less than one value is left above the percentile.
+            // End the curve where less than one sample is above the percentile.
             (total.len() as f64 * beyond >= 1.0)
                 .then(|| (x(nines), top + axis.y(total.value_at_quantile(1.0 - beyond))))
         });
@@ -151,7 +149,7 @@ fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
         }
         drawn.push(points);
     }
-    let axis = LogAxis::spanning(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
+    let axis = LogAxis::from_values(drawn.iter().flatten().flat_map(|point| [point.1, point.2]));
     draw_frame("latency over time: p50 thin, p99 thick", &axis, top, out);
     let x = |at: f64| MARGIN + WIDTH * at / seconds.max(1e-9);
     for part in 0..=4 {

@@ -13,7 +13,6 @@ use serde_json::{Map, Value, json};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Prefix of the comment line that holds the JSON.
 const COMMENT_PREFIX: &str = "#nacre-loadgen ";
 
 /// The log's fourth column has the largest value, in milliseconds by convention.
@@ -21,7 +20,6 @@ const NS_PER_MS: f64 = 1e6;
 
 pub const EXTENSION: &str = "hlog";
 
-/// Maximum depth of nested result directories.
 const DEPTH_MAX: usize = 3;
 
 const FILE_BYTES_MAX: u64 = 256 << 20;
@@ -153,7 +151,6 @@ impl Run {
         format!("{} {}: {}", self.target, self.scenario, self.workload)
     }
 
-    /// All figures and percentiles as a table.
     pub fn text(&self) -> String {
         let mut lines = Vec::new();
         for (name, value) in &self.figures {
@@ -199,7 +196,6 @@ fn collect_result_files(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> i
     Ok(())
 }
 
-/// Parses the histograms of a log, grouped by tag.
 fn parse_series(bytes: &[u8]) -> Result<Vec<(String, Vec<TimeSlice>)>, String> {
     let mut all: Vec<(String, Vec<TimeSlice>)> = Vec::new();
     for entry in IntervalLogIterator::new(bytes) {
@@ -267,7 +263,7 @@ mod tests {
         }
         let mut report = Report::new("nacre", "test", "x".into());
         report.series("latency", "latency", &series);
-        report.figure("requests_per_s", 4.25, "requests/s", "4".into());
+        report.add_figure("requests_per_s", 4.25, "requests/s", "4".into());
         report.fail("something".into());
         let run = Run::parse(Path::new("f"), &report.encode_log().unwrap()).unwrap();
         assert_eq!(run.title(), report.title());

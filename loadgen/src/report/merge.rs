@@ -4,12 +4,11 @@ use super::{Report, RowSource, TableRow, human_bytes, merge_histograms};
 use crate::series::TimeSlice;
 use std::collections::BTreeMap;
 
-/// How the threads' values of a figure are combined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MergeRule {
     /// Counts and rates.
     Sum,
-    /// A process-wide cost that each thread divided by only its own event count.
+    /// A process-wide cost per event, where each thread divided by only its own event count.
     SharedCost,
     /// A thread's own cost per event.
     Mean,
@@ -49,7 +48,7 @@ impl Report {
         let mut merged = Self::new(&parts[0].target, &parts[0].scenario, parts[0].workload.clone());
         for name in parts.iter().flat_map(Self::names).filter(|name| !name.contains("_ns_")) {
             let values: Vec<f64> = parts.iter().filter_map(|part| part.get(name)).collect();
-            merged.hidden_figure(name, merge_rule(&parts, name).apply(&values));
+            merged.add_hidden_figure(name, merge_rule(&parts, name).apply(&values));
         }
         for line in parts.iter().flat_map(|part| &part.lines) {
             if merged.lines.iter().any(|existing| existing.source == line.source) {
@@ -118,9 +117,9 @@ mod tests {
     fn thread_report(requests: u64, latency_ns: u64, busy: f64) -> Report {
         let mut report = Report::new("nacre", "test", "x".into());
         report.count("pushes", requests, "pushes");
-        report.figure("requests_per_s", requests as f64, "requests/s", requests.to_string());
-        report.hidden_figure("server_cpu_us_per_request", 1_000.0 / requests as f64);
-        report.figure("own_cpu_share", busy, "generator CPU", format!("{busy} busy"));
+        report.add_figure("requests_per_s", requests as f64, "requests/s", requests.to_string());
+        report.add_hidden_figure("server_cpu_us_per_request", 1_000.0 / requests as f64);
+        report.add_figure("own_cpu_share", busy, "generator CPU", format!("{busy} busy"));
         let mut series = Series::default();
         (0..requests).for_each(|_| series.record(0, latency_ns));
         report.series("latency", "latency", &series);

@@ -31,7 +31,6 @@ pub struct Plan {
 /// Maximum registrations per client. Each takes two setup steps, which are counted in a `u8`.
 pub const PER_CLIENT_MAX: usize = 100;
 
-/// Connects the clients, changes metadata, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!(
         "{} clients, {} registrations and {} subscriptions each, {} a service, {} B metadata, \

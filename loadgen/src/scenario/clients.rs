@@ -34,16 +34,16 @@ use std::time::Duration;
 use topology::Topology;
 
 /// Limits the calls of one kind per event-loop iteration, so that a stall causes no large burst.
-const STARTS_PER_TURN: usize = 4_096;
+const STARTS_PER_ITERATION: usize = 4_096;
 
 /// Maximum wait per event-loop iteration while clients connect.
-const CONNECT_TURN_NS: u64 = 10_000_000;
+const CONNECT_WAIT_NS: u64 = 10_000_000;
 
 /// Clients to try per change; one is skipped while its service's last change is still propagating.
 const CHANGE_ATTEMPTS: u64 = 8;
 
 /// An event-loop iteration longer than this delays acks so much that the server may push again.
-const LATE_TURN_NS: u64 = 400_000_000;
+const SLOW_ITERATION_NS: u64 = 400_000_000;
 
 /// Call kinds, stored in the low byte of a call's tag.
 const TAG_REGISTER: u32 = 1;
@@ -71,7 +71,6 @@ pub(super) struct GroupSettings {
     pub(super) run: String,
 }
 
-/// All clients and their results.
 pub(super) struct ClientGroup {
     settings: GroupSettings,
     topology: Topology,
@@ -151,20 +150,21 @@ impl ClientGroup {
     /// meanwhile.
     pub(super) fn connect_up_to(&mut self, until: usize, drive: &mut EventLoop) -> io::Result<()> {
         self.requested = until;
-        // Each client has a fixed offset in the period; unconnected clients are skipped.
+        // Each client sends its keep-alive at a fixed offset; unconnected clients are skipped.
         self.keepalives = Schedule::new(self.settings.keepalive, until, drive.now_ns());
         let mut progress =
             Progress::new("clients", self.complete as u64, until as u64, drive.now_ns());
         let mut last_change = ((0, 0, 0), drive.now_ns());
         // Clients that fail over do not count as lost.
         let reconnects = self.redo.is_some();
-        let lost_count = |drive: &EventLoop| if reconnects { 0 } else { drive.lost().0 };
+        let lost_count =
+            |drive: &EventLoop| if reconnects { 0 } else { drive.lost_connections().0 };
         while self.complete + lost_count(drive) as usize + (self.failed as usize) < until {
             if drive.is_interrupted() {
                 return Ok(());
             }
             drive.connect_more(until);
-            self.turn(drive.now_ns() + CONNECT_TURN_NS, drive)?;
+            self.run_once(drive.now_ns() + CONNECT_WAIT_NS, drive)?;
             progress.update(self.complete as u64, drive.now_ns());
             let now = (drive.ready_count(), lost_count(drive), self.steps_done);
             if now != last_change.0 {
@@ -174,7 +174,7 @@ impl ClientGroup {
                 let reason = format!(
                     "{complete} of {until} clients complete, {ready} set up, then no progress; \
                      lost: {:?}",
-                    drive.lost().1
+                    drive.lost_connections().1
                 );
                 return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
@@ -195,7 +195,7 @@ impl ClientGroup {
         ] {
             series.begin(now_ns, time);
         }
-        drive.take_longest_turn_ns();
+        drive.take_max_poll_gap_ns();
         self.changes = Schedule::new(self.settings.change_period, self.settings.changers, now_ns);
         self.oracle.set_steady(self.oracle.count_stale(|_| true) == 0);
     }
@@ -211,7 +211,9 @@ impl ClientGroup {
 
     /// Keeps the clients running until all threads have reached this barrier.
     pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
-        team.barrier(|| self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive))
+        team.barrier(|| {
+            self.run_once(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)
+        })
     }
 
     pub(super) fn stop_changes(&mut self) {
@@ -229,7 +231,7 @@ impl ClientGroup {
             && self.has_connected_clients(drive)
             && !drive.is_interrupted()
         {
-            self.turn(end_ns, drive)?;
+            self.run_once(end_ns, drive)?;
             progress.update((drive.now_ns() - begin_ns) / 1_000_000_000, drive.now_ns());
         }
         Ok(())
@@ -240,7 +242,7 @@ impl ClientGroup {
     }
 
     /// Runs one event-loop iteration: starts the due calls, then waits until `until_ns` at most.
-    pub(super) fn turn(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn run_once(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
         let wake_ns = until_ns.min(self.start_due(drive));
         drive.run_once(Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns())), self)
     }
@@ -260,9 +262,8 @@ impl ClientGroup {
         wake_ns
     }
 
-    /// Starts the HealthChecks that are due, and returns when the next one is due.
     fn start_keepalives(&mut self, drive: &mut EventLoop) -> u64 {
-        for _ in 0..STARTS_PER_TURN {
+        for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.keepalives.pop_due(drive.now_ns()) else {
                 break;
             };
@@ -300,12 +301,11 @@ impl ClientGroup {
         }
     }
 
-    /// Starts the changes that are due, and returns when the next one is due.
     fn start_changes(&mut self, drive: &mut EventLoop) -> u64 {
-        for _ in 0..STARTS_PER_TURN {
+        for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.changes.pop_due(drive.now_ns()) else { break };
-            let started =
-                (0..CHANGE_ATTEMPTS).any(|at| self.change_one(number + at, intended_ns, drive));
+            let started = (0..CHANGE_ATTEMPTS)
+                .any(|at| self.change_metadata(number + at, intended_ns, drive));
             self.skipped += u64::from(!started);
         }
         self.changes.due_ns()
@@ -313,7 +313,7 @@ impl ClientGroup {
 
     /// Changes the metadata of one client's instance. Returns false if that client cannot do so
     /// now.
-    fn change_one(&mut self, number: u64, intended_ns: u64, drive: &mut EventLoop) -> bool {
+    fn change_metadata(&mut self, number: u64, intended_ns: u64, drive: &mut EventLoop) -> bool {
         // The stride spreads changes over the services and visits each changer once per round.
         let changers = self.settings.changers.max(1) as u64;
         let changer = (u128::from(number) * u128::from(self.changer_stride)) % u128::from(changers);
@@ -325,7 +325,7 @@ impl ClientGroup {
             return false;
         }
         let sequence = self.oracle.sequence(instance) + 1;
-        let message = self.registration(instance, sequence);
+        let message = self.registration_request(instance, sequence);
         let started = drive.call(client as u32, &message, TAG_CHANGE, intended_ns);
         if started {
             self.changed += 1;
@@ -334,10 +334,10 @@ impl ClientGroup {
         started
     }
 
-    fn registration(&self, instance: usize, sequence: u64) -> Vec<u8> {
+    fn registration_request(&self, instance: usize, sequence: u64) -> Vec<u8> {
         let service = self.topology.service_of(instance);
         let instance = feed::instance(instance, sequence, self.settings.metadata_bytes);
-        Script::message(&feed::register(&self.settings.run, service, instance))
+        Script::message(&feed::register_request(&self.settings.run, service, instance))
     }
 
     /// The next registration or subscription of a client that is not complete yet, and its tag.
@@ -346,16 +346,16 @@ impl ClientGroup {
         let each = self.topology.per_client;
         if step < each {
             let instance = self.topology.instance(client, step);
-            let message = self.registration(instance, self.oracle.sequence(instance));
+            let message = self.registration_request(instance, self.oracle.sequence(instance));
             return Some((message, TAG_REGISTER));
         }
         let service = (step < self.topology.steps())
             .then(|| self.topology.subscribed_service(client, step - each))?;
-        let message = Script::message(&feed::subscribe(&self.settings.run, service, true));
+        let message = Script::message(&feed::subscribe_request(&self.settings.run, service, true));
         Some((message, TAG_SUBSCRIBE))
     }
 
-    /// Handles the confirmation of a step: starts the next one, or counts the client as complete.
+    /// Handles a confirmed registration or subscription: starts the next, or completes the client.
     fn on_step_done(&mut self, cx: &mut EventContext<'_>) {
         let client = cx.client;
         self.steps[client as usize] += 1;
@@ -382,7 +382,7 @@ impl ClientGroup {
         let was_complete = usize::from(step) == self.topology.steps();
         self.complete -= usize::from(was_complete);
         self.oracle.forget_pushes(client as usize);
-        // Other clients receive lists without its instances, which is not an error.
+        // Other clients now receive lists without this client's instances, which is not an error.
         self.oracle.set_steady(false);
         was_complete
     }
@@ -440,7 +440,7 @@ impl ClientGroup {
         self.mix.iter().for_each(|mix| mix.report(report));
         report_lost_connections(drive, report);
         let errors = self.oracle.errors();
-        let longest_ns = drive.take_longest_turn_ns();
+        let longest_ns = drive.take_max_poll_gap_ns();
         let interrupted = drive.is_interrupted();
         if interrupted {
             report.note("interrupted: figures are of the part that was run".to_owned());
@@ -456,7 +456,7 @@ impl ClientGroup {
         if !interrupted {
             counts.push((stale as u64, "subscriptions have a wrong list"));
         }
-        if longest_ns < LATE_TURN_NS {
+        if longest_ns < SLOW_ITERATION_NS {
             counts.push((errors.duplicate, "repeated pushes"));
         } else if errors.duplicate > 0 {
             let own = crate::report::human_ns(longest_ns);

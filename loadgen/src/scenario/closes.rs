@@ -31,7 +31,6 @@ const UNCLOSED_MAX: u64 = 32;
 /// Not an HTTP/2 preface, so the server has to close the connection.
 const NO_PREFACE: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 
-/// Interval between checks while sockets remain.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Allowed growth of the host's open file count, which is only accurate to about 32 per core.
@@ -46,7 +45,6 @@ const SERVER_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Clients that connect first and stay idle.
     pub idle_clients: usize,
     pub connections: usize,
     /// How long the server may take to close a connection, and the kernel to release the last one.
@@ -72,7 +70,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let address = target.address;
     let idle =
         client::connect_many(address, &Profile::default(), stay).map_err(io::Error::other)?;
-    let before = ResourceUsage::now(address, target.server.as_ref())?;
+    let before = ResourceUsage::read(address, target.server.as_ref())?;
     if before.sockets() < stay as u64 {
         let reason =
             format!("{address} has no sockets here: its server has to run on this machine");
@@ -85,10 +83,10 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     }
     cycler.report(started.elapsed(), &mut report);
     let ended = clock::now();
-    let mut after = ResourceUsage::now(address, target.server.as_ref())?;
-    while has_grown(plan, &before, &after) && ended.elapsed() < plan.timeout {
+    let mut after = ResourceUsage::read(address, target.server.as_ref())?;
+    while has_usage_grown(plan, &before, &after) && ended.elapsed() < plan.timeout {
         std::thread::sleep(POLL_INTERVAL);
-        after = ResourceUsage::now(address, target.server.as_ref())?;
+        after = ResourceUsage::read(address, target.server.as_ref())?;
     }
     report_leaks(plan, &before, &after, &mut report);
     report_counts(&[(count_unresponsive(&idle), "idle clients get no response")], &mut report);
@@ -141,7 +139,7 @@ impl ConnectionCycler<'_> {
     fn report(&self, time: Duration, report: &mut Report) {
         let rate = self.done as f64 / time.as_secs_f64();
         report.count("connections", self.done as u64, "connections");
-        report.figure("connections_per_s", rate, "connections/s", format!("{rate:.0}"));
+        report.add_figure("connections_per_s", rate, "connections/s", format!("{rate:.0}"));
         report.count("closed_by_server", self.closed_by_server, "closed by the server first");
         if self.unclosed > 0 {
             let (count, seconds) = (self.unclosed, self.plan.timeout.as_secs_f64());
@@ -154,8 +152,8 @@ impl ConnectionCycler<'_> {
     }
 }
 
-/// Whether more sockets or files are open than before; the kernel may still release them.
-fn has_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
+/// Whether more sockets or files are open than before the run. The kernel may release them later.
+fn has_usage_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
     after.sockets() > before.sockets()
         || (plan.is_dedicated_host && after.files > before.files + FILES_TOLERANCE)
 }
@@ -173,21 +171,21 @@ fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, repo
     }
     let files = after.files.saturating_sub(before.files);
     let text = format!("{} -> {}", before.files, after.files);
-    report.figure("files_grown", files as f64, "open files", text);
+    report.add_figure("files_grown", files as f64, "open files", text);
     if plan.is_dedicated_host && files > FILES_TOLERANCE {
         report.fail(format!("{files} files more are open on this machine"));
     }
     let grown = after.kernel_bytes.saturating_sub(before.kernel_bytes);
     let bytes = |count: u64| human_bytes(count as f64);
     let text = format!("{} -> {}", bytes(before.kernel_bytes), bytes(after.kernel_bytes));
-    report.figure("kernel_bytes_grown", grown as f64, "kernel memory", text);
+    report.add_figure("kernel_bytes_grown", grown as f64, "kernel memory", text);
     if plan.is_dedicated_host && grown > KERNEL_BYTES_MAX {
         report.fail(format!("the kernel holds {} more", bytes(grown)));
     }
     if let (Some(before), Some(after)) = (before.server_bytes, after.server_bytes) {
         let grown = after.saturating_sub(before);
         let text = format!("{} -> {}", bytes(before), bytes(after));
-        report.figure("server_bytes_grown", grown as f64, "server resident", text);
+        report.add_figure("server_bytes_grown", grown as f64, "server resident", text);
         if plan.is_dedicated_host && grown > SERVER_BYTES_MAX {
             report.fail(format!("the server holds {} more", bytes(grown)));
         }

@@ -31,14 +31,14 @@ use std::time::Duration;
 
 /// Maximum sends and listener steps between socket reads. All listeners of a config are notified
 /// together; replying to all first (10 µs each) would inflate the latency of later notifications.
-const WORK_PER_TURN: usize = 8;
+const WORK_PER_ITERATION: usize = 8;
 
 /// The generator is reported as the bottleneck if notifications sat unread for more than this
 /// fraction of their latency.
 const UNREAD_SHARE_MAX: f64 = 0.1;
 
 /// Maximum publishes, queries or keep-alives to start per event-loop iteration.
-const STARTS_PER_TURN: usize = 1_024;
+const STARTS_PER_ITERATION: usize = 1_024;
 
 /// Calls in progress while configs are created and removed.
 const IN_FLIGHT: usize = 64;
@@ -46,8 +46,8 @@ const IN_FLIGHT: usize = 64;
 /// Clients that connect, or read their configs, together. Nacos queues only 16,384 requests.
 const SETUP_BATCH: usize = 256;
 
-/// Keep-alives are this many times rarer during the setup, which they would slow down. Without
-/// any, a busy Nacos disconnects the waiting clients.
+/// Factor by which the keep-alive interval grows during setup, so that they do not slow it down.
+/// Without any keep-alives, a busy Nacos disconnects the waiting clients.
 pub(super) const SETUP_KEEPALIVE_FACTOR: u32 = 2;
 
 /// Limited by the 24 bits for the config index in a call's tag.
@@ -81,7 +81,6 @@ pub struct Plan {
     pub run: String,
 }
 
-/// Creates the configs, listens, publishes and queries, checks, removes the configs, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!(
         "{} clients, {} configs of {} B, {} listened to each, {} publishes/s, {} queries/s, {} s",
@@ -114,7 +113,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     let mut drive = target.event_loop("config", plan.clients)?;
     let mut clients = ConfigClients::set_up(plan, &mut drive)?;
     clients.barrier(&target.team, &mut drive)?;
-    drive.limit_sends(WORK_PER_TURN);
+    drive.limit_sends(WORK_PER_ITERATION);
     let server = target.server.as_ref();
     clients.start_load(&drive);
     clients.start_measurement(&mut drive);
@@ -226,7 +225,7 @@ impl<'a> ConfigClients<'a> {
             drive.open(plan.clients.min(first + SETUP_BATCH), &mut clients)?;
             clients.send_keepalives(drive);
         }
-        if let (lost @ 1.., reasons) = drive.lost() {
+        if let (lost @ 1.., reasons) = drive.lost_connections() {
             return Err(io::Error::other(format!("{lost} clients failed to connect: {reasons:?}")));
         }
         clients.run_for_all_configs("configs published", TAG_PUBLISH, drive)?;
@@ -242,13 +241,12 @@ impl<'a> ConfigClients<'a> {
         self.run_for_all_configs("configs removed", TAG_REMOVE, drive)
     }
 
-    /// Keeps the clients running until all threads have reached this barrier.
     pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
         team.barrier(|| self.hold(team::POLL_INTERVAL, drive))
     }
 
     /// The listen request of a client that has no contents yet.
-    fn first_listen(&self, client: usize) -> Vec<u8> {
+    fn initial_listen_request(&self, client: usize) -> Vec<u8> {
         let configs = (0..self.plan.per_client).map(|at| self.listeners.config(client, at));
         wire::listen(&self.plan.run, configs.map(|config| (config, String::new())))
     }
@@ -286,7 +284,7 @@ impl<'a> ConfigClients<'a> {
                     "{} of {total} {label}, then no progress; {} calls failed; lost: {:?}",
                     self.completed,
                     self.failed,
-                    drive.lost().1
+                    drive.lost_connections().1
                 );
                 return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
             }
@@ -297,7 +295,7 @@ impl<'a> ConfigClients<'a> {
     /// Lets every client listen to its configs, and waits until each has all contents.
     fn listen(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for client in 0..self.plan.clients {
-            let message = self.first_listen(client);
+            let message = self.initial_listen_request(client);
             let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
             self.buffer_full += u64::from(!started && drive.is_ready(client as u32));
             let listening = client + 1;
@@ -349,14 +347,13 @@ impl<'a> ConfigClients<'a> {
         Ok(())
     }
 
-    /// Starts the calls that are due, and returns when the next one is due.
     fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
-        for _ in 0..STARTS_PER_TURN {
+        for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.publishes.pop_due(now_ns) else { break };
-            self.publish_one(number as usize % self.plan.configs, intended_ns, drive);
+            self.publish_next_content(number as usize % self.plan.configs, intended_ns, drive);
         }
-        for _ in 0..STARTS_PER_TURN {
+        for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.queries.pop_due(now_ns) else { break };
             let (client, at) =
                 (number as usize % self.plan.clients, number as usize % self.plan.per_client);
@@ -366,7 +363,7 @@ impl<'a> ConfigClients<'a> {
             self.call(client as u32, &message, tag, intended_ns, drive);
         }
         self.send_keepalives(drive);
-        // A publish that loses its connection would have an unknown outcome.
+        // Skip clients with a publish in flight, whose outcome would become unknown.
         let is_eligible = |client| {
             self.listeners
                 .unacknowledged()
@@ -386,10 +383,10 @@ impl<'a> ConfigClients<'a> {
 
     fn send_keepalives(&mut self, drive: &mut EventLoop) {
         let now_ns = drive.now_ns();
-        for _ in 0..STARTS_PER_TURN {
+        for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.keepalives.pop_due(now_ns) else { break };
             let client = (number % self.plan.clients as u64) as u32;
-            if client as usize >= drive.opened() {
+            if client as usize >= drive.opened_count() {
                 continue;
             }
             let message = std::mem::take(&mut self.health_check);
@@ -411,7 +408,7 @@ impl<'a> ConfigClients<'a> {
     }
 
     /// Publishes a new content of a config, unless some listeners still lack the last one.
-    fn publish_one(&mut self, config: usize, intended_ns: u64, drive: &mut EventLoop) {
+    fn publish_next_content(&mut self, config: usize, intended_ns: u64, drive: &mut EventLoop) {
         let Some(sequence) = self.listeners.next_sequence(config) else {
             self.skipped += 1;
             return;
@@ -461,7 +458,7 @@ impl<'a> ConfigClients<'a> {
     }
 
     fn run_queued_steps(&mut self, drive: &mut EventLoop) {
-        for _ in 0..WORK_PER_TURN {
+        for _ in 0..WORK_PER_ITERATION {
             let Some((client, at, step)) = self.steps.pop_front() else { return };
             let run = &self.plan.run;
             let config = self.listeners.config(client as usize, usize::from(at));
@@ -574,7 +571,7 @@ impl<'a> ConfigClients<'a> {
     }
 
     /// Reports how much of the notification latency may be caused by the generator.
-    fn report_own_latency(&self, report: &mut Report) {
+    fn report_generator_latency(&self, report: &mut Report) {
         if self.unread.is_empty() {
             return;
         }
@@ -597,7 +594,7 @@ impl<'a> ConfigClients<'a> {
         report.series("keepalive", "keep-alive", &self.keepalive);
         report.series("notify", "publish to each notification", &self.notify);
         report.series("notify_last", "publish to last notification", &self.notify_last);
-        self.report_own_latency(report);
+        self.report_generator_latency(report);
         report.series("known", "publish to content, each listener", &self.content);
         report.series("known_last", "publish to content, last listener", &self.content_last);
         report_lost_connections(drive, report);
@@ -635,7 +632,7 @@ impl Scenario for ConfigClients<'_> {
         match event {
             Event::Ready => {
                 if self.deployments.finish(cx.client) {
-                    let message = self.first_listen(cx.client as usize);
+                    let message = self.initial_listen_request(cx.client as usize);
                     self.buffer_full += u64::from(!cx.call(&message, TAG_LISTEN_ALL, cx.now_ns));
                 }
             }

@@ -7,10 +7,10 @@ use crate::series::Series;
 use std::io;
 
 /// Above this CPU utilization, including run-queue wait, the generator is the bottleneck.
-const OWN_CPU_MAX: f64 = 0.9;
+const GENERATOR_CPU_MAX: f64 = 0.9;
 
-/// A larger fraction of time in the run queue means that other processes disturbed the run.
-const STARVED_MAX: f64 = 0.05;
+/// If a process spends more than this fraction in the run queue, others have disturbed the run.
+const RUN_QUEUE_SHARE_MAX: f64 = 0.05;
 
 /// CPU time and memory that the server and one of the generator's threads have used so far.
 pub(super) struct CostSnapshot {
@@ -56,7 +56,7 @@ impl CostSnapshot {
     }
 
     /// The growth of `metric_ns` as a share of the time since `before`.
-    fn share(&self, before: &Self, metric_ns: fn(&Self) -> u64) -> f64 {
+    fn time_share(&self, before: &Self, metric_ns: fn(&Self) -> u64) -> f64 {
         let ns = metric_ns(self).saturating_sub(metric_ns(before)) as f64;
         ns / (self.at_ns - before.at_ns).max(1) as f64
     }
@@ -71,7 +71,7 @@ impl CostSnapshot {
     ) {
         let measured_ns = self.at_ns - before.at_ns;
         let rate = done as f64 * 1e9 / measured_ns.max(1) as f64;
-        report.figure("requests_per_s", rate, "requests/s", format!("{rate:.0}"));
+        report.add_figure("requests_per_s", rate, "requests/s", format!("{rate:.0}"));
         self.report_server(before, Some(("request", done)), report);
         self.report_generator(before, report);
         report.series("latency", "latency", latency);
@@ -92,16 +92,16 @@ impl CostSnapshot {
             report.note("the server's process has ended: no figures for it".to_owned());
             return;
         }
-        let share = self.share(before, |costs| costs.server_cpu_ns);
-        let starved = self.share(before, |costs| costs.server_starved_ns);
-        let text = format!("{:.2} % of a core{}", share * 100.0, starved_text(starved));
-        report.figure("server_cpu_share", share, "server CPU", text);
-        report.hidden_figure("server_starved_share", starved);
+        let share = self.time_share(before, |costs| costs.server_cpu_ns);
+        let starved = self.time_share(before, |costs| costs.server_starved_ns);
+        let text = format!("{:.2} % of a core{}", share * 100.0, describe_cpu_wait(starved));
+        report.add_figure("server_cpu_share", share, "server CPU", text);
+        report.add_hidden_figure("server_starved_share", starved);
         if let Some((item, done)) = done {
             let cpu_ns = self.server_cpu_ns.saturating_sub(before.server_cpu_ns) as f64;
             let us_per_item = cpu_ns / 1e3 / done.max(1) as f64;
             let name = format!("server_cpu_us_per_{item}");
-            report.figure(
+            report.add_figure(
                 &name,
                 us_per_item,
                 &format!("server CPU/{item}"),
@@ -110,14 +110,14 @@ impl CostSnapshot {
         }
         let resident = self.server_resident as f64;
         let text = human_bytes(resident);
-        report.figure("server_resident_bytes", resident, "server resident", text);
+        report.add_figure("server_resident_bytes", resident, "server resident", text);
     }
 
     /// Reports the server's resident memory after the clients have closed.
     pub(super) fn report_after_close(&self, report: &mut Report) {
         if self.has_server {
             let resident = self.server_resident as f64;
-            report.figure(
+            report.add_figure(
                 "server_bytes_after",
                 resident,
                 "resident after they closed",
@@ -135,10 +135,15 @@ impl CostSnapshot {
         if self.has_server && before.has_server {
             let bytes = per_client(self.server_resident, before.server_resident);
             let text = human_bytes(bytes);
-            report.figure("server_bytes_per_client", bytes, "server memory/client", text);
+            report.add_figure("server_bytes_per_client", bytes, "server memory/client", text);
         }
         let bytes = per_client(self.own_resident, before.own_resident);
-        report.figure("own_bytes_per_client", bytes, "generator memory/client", human_bytes(bytes));
+        report.add_figure(
+            "own_bytes_per_client",
+            bytes,
+            "generator memory/client",
+            human_bytes(bytes),
+        );
     }
 
     /// Reports the CPU time of both sides since `before` per item.
@@ -154,44 +159,44 @@ impl CostSnapshot {
         };
         let own = each(self.own_cpu_ns, before.own_cpu_ns);
         let mut text = format!("generator {own:.1} µs");
-        report.hidden_figure(&format!("own_cpu_us_per_{item}"), own);
+        report.add_hidden_figure(&format!("own_cpu_us_per_{item}"), own);
         if self.has_server && before.has_server {
             let server = each(self.server_cpu_ns, before.server_cpu_ns);
             text = format!("server {server:.1} µs, {text}");
-            report.hidden_figure(&format!("server_cpu_us_per_{item}"), server);
+            report.add_hidden_figure(&format!("server_cpu_us_per_{item}"), server);
         }
         report.line(&format!("CPU/{item}"), text);
     }
 
     /// Adds a note if the generator, not the server, limited the rate since `before`.
     pub(super) fn note_bottleneck(&self, before: &Self, what: &str, report: &mut Report) {
-        let own = self.share(before, |costs| costs.own_cpu_ns);
-        let starved = self.share(before, |costs| costs.own_starved_ns);
-        if own + starved > OWN_CPU_MAX {
+        let own = self.time_share(before, |costs| costs.own_cpu_ns);
+        let starved = self.time_share(before, |costs| costs.own_starved_ns);
+        if own + starved > GENERATOR_CPU_MAX {
             let percent = own * 100.0;
-            let starved = starved_text(starved);
+            let starved = describe_cpu_wait(starved);
             report.note(format!(
                 "THE GENERATOR WAS THE BOTTLENECK of {what}: {percent:.0} % of a core{starved}"
             ));
         }
     }
 
-    /// Reports the generator's CPU time since `before`, with a warning when it was the limit.
+    /// Reports the generator's CPU time since `before`, and warns if it was the bottleneck.
     pub(super) fn report_generator(&self, before: &Self, report: &mut Report) {
-        let own = self.share(before, |costs| costs.own_cpu_ns);
-        let starved = self.share(before, |costs| costs.own_starved_ns);
-        let mut text = format!("{:.0} % of a core{}", own * 100.0, starved_text(starved));
-        if own + starved > OWN_CPU_MAX {
+        let own = self.time_share(before, |costs| costs.own_cpu_ns);
+        let starved = self.time_share(before, |costs| costs.own_starved_ns);
+        let mut text = format!("{:.0} % of a core{}", own * 100.0, describe_cpu_wait(starved));
+        if own + starved > GENERATOR_CPU_MAX {
             text += ": THE GENERATOR IS THE BOTTLENECK; rate and latency are not the server's";
         }
-        report.figure("own_cpu_share", own, "generator CPU", text);
-        report.hidden_figure("own_starved_share", starved);
+        report.add_figure("own_cpu_share", own, "generator CPU", text);
+        report.add_hidden_figure("own_starved_share", starved);
     }
 }
 
 /// Describes how long a process waited for its core.
-fn starved_text(share: f64) -> String {
-    if share <= STARVED_MAX {
+fn describe_cpu_wait(share: f64) -> String {
+    if share <= RUN_QUEUE_SHARE_MAX {
         return String::new();
     }
     format!(", waited for it {:.0} % of the time", share * 100.0)

@@ -7,7 +7,7 @@ use crate::report::Report;
 use std::collections::HashSet;
 use std::time::Duration;
 
-/// Clients to try per deployment; busy ones are passed over.
+/// Number of clients to try per deployment; busy ones are skipped.
 const ATTEMPTS: usize = 8;
 
 pub(super) struct Deployments {

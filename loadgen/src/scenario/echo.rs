@@ -26,7 +26,6 @@ pub const RESPONSE_BYTES: usize = 111;
 /// The content of requests, which is ignored.
 const PADDING: u8 = 7;
 
-/// How long to wait for missing responses after the end.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
@@ -62,7 +61,6 @@ impl Connection {
     }
 }
 
-/// The state of all connections, and the results.
 struct Load {
     response_bytes: usize,
     conns: Vec<Connection>,
@@ -156,7 +154,7 @@ impl Echo {
                 self.engine.connect(opened as u32, address, sources.get(opened));
                 opened += 1;
             }
-            self.turn(Duration::from_millis(100))?;
+            self.run_once(Duration::from_millis(100))?;
             if self.load.lost > 0 {
                 let reason =
                     format!("not every connection could be opened: {:?}", self.load.reasons);
@@ -176,7 +174,7 @@ impl Echo {
     /// Runs the event loop until `end_ns`, or until all connections are closed.
     fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
         while self.now_ns < end_ns && self.load.connected > 0 && !interrupt::is_interrupted() {
-            self.turn(Duration::from_nanos(end_ns - self.now_ns))?;
+            self.run_once(Duration::from_nanos(end_ns - self.now_ns))?;
         }
         Ok(())
     }
@@ -186,13 +184,13 @@ impl Echo {
         self.load.stopping = true;
         let end_ns = self.now_ns + DRAIN_TIMEOUT.as_nanos() as u64;
         while self.load.in_flight > 0 && self.now_ns < end_ns && self.load.connected > 0 {
-            self.turn(Duration::from_millis(10))?;
+            self.run_once(Duration::from_millis(10))?;
         }
         Ok(())
     }
 
     /// One event-loop iteration: sends all batches, waits at most `wait`, and handles the events.
-    fn turn(&mut self, wait: Duration) -> io::Result<()> {
+    fn run_once(&mut self, wait: Duration) -> io::Result<()> {
         let Self { engine, load, .. } = self;
         while let Some(at) = load.dirty.pop() {
             let conn = &mut load.conns[at as usize];
@@ -221,7 +219,6 @@ impl Echo {
 }
 
 impl Load {
-    /// Adds a request to the next batch of a connection.
     fn queue_request(&mut self, at: u32, now_ns: u64) {
         let conn = &mut self.conns[at as usize];
         conn.started_ns.push_back(now_ns);

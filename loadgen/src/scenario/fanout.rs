@@ -25,7 +25,7 @@ const WARMUP_CHANGES: u64 = 3;
 
 /// Maximum number of acknowledgements between two reads of the sockets. A thousand at once would
 /// make every later push appear ten milliseconds late.
-const ACKS_PER_TURN: usize = 8;
+const ACKS_PER_ITERATION: usize = 8;
 
 /// Instances and subscribers per bystander service.
 const PER_SERVICE: usize = 10;
@@ -47,7 +47,6 @@ pub struct Plan {
     pub run: String,
 }
 
-/// Sets up the clients, sends the changes, measures, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let mut workload = format!(
         "{} subscribers, {} changes, one every {} ms",
@@ -118,7 +117,7 @@ pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Re
         let ratio = p99(loaded) as f64 / p99(quiet).max(1) as f64;
         let (before, during) = (human_ns(p99(quiet)), human_ns(p99(loaded)));
         let text = format!("{ratio:.2} times ({before} to {during})");
-        report.figure("beside_p99_ratio", ratio, "bystanders' p99", text);
+        report.add_figure("beside_p99_ratio", ratio, "bystanders' p99", text);
     }
 }
 
@@ -161,11 +160,11 @@ impl<'a> AllClients<'a> {
             plan.bystanders + plan.subscribers + usize::from(team.is_leader()),
             &mut clients,
         )?;
-        drive.limit_sends(ACKS_PER_TURN);
+        drive.limit_sends(ACKS_PER_ITERATION);
         Ok(clients)
     }
 
-    fn turn(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
+    fn run_once(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
         let due_ns = self.bystanders.as_mut().map_or(u64::MAX, |group| group.start_due(drive));
         let wait = until_ns.min(due_ns).saturating_sub(drive.now_ns());
         drive.run_once(Duration::from_nanos(wait), self)
@@ -173,7 +172,9 @@ impl<'a> AllClients<'a> {
 
     fn barrier(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         let team = self.team;
-        team.barrier(|| self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive))
+        team.barrier(|| {
+            self.run_once(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)
+        })
     }
 
     fn send_measured_changes(&mut self, drive: &mut EventLoop) -> io::Result<()> {
@@ -184,7 +185,7 @@ impl<'a> AllClients<'a> {
             let next_ns = drive.now_ns() + self.plan.interval.as_nanos() as u64;
             self.broadcast(sequence, drive)?;
             while drive.now_ns() < next_ns && !drive.is_interrupted() && drive.ready_count() > 0 {
-                self.turn(next_ns, drive)?;
+                self.run_once(next_ns, drive)?;
             }
         }
         Ok(())
@@ -196,7 +197,7 @@ impl<'a> AllClients<'a> {
             self.publish(0, drive)?;
         }
         self.barrier(drive)?;
-        let message = Script::message(&feed::subscribe(&self.plan.run, 0, true));
+        let message = Script::message(&feed::subscribe_request(&self.plan.run, 0, true));
         for at in 0..self.plan.subscribers {
             let client = (self.plan.bystanders + at) as u32;
             if !drive.call(client, &message, TAG_SUBSCRIBE, drive.now_ns()) {
@@ -205,7 +206,7 @@ impl<'a> AllClients<'a> {
         }
         let mut last_change = (0, drive.now_ns());
         while self.audience.subscribed < self.plan.subscribers && !drive.is_interrupted() {
-            self.turn(drive.now_ns() + 100_000_000, drive)?;
+            self.run_once(drive.now_ns() + 100_000_000, drive)?;
             self.audience.check_errors()?;
             if self.audience.subscribed != last_change.0 {
                 last_change = (self.audience.subscribed, drive.now_ns());
@@ -216,18 +217,17 @@ impl<'a> AllClients<'a> {
         Ok(())
     }
 
-    /// Sends a change and waits for its response.
     fn publish(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
         let publisher = (self.plan.bystanders + self.plan.subscribers) as u32;
         let instance = feed::instance(0, sequence, 0);
-        let message = Script::message(&feed::register(&self.plan.run, 0, instance));
+        let message = Script::message(&feed::register_request(&self.plan.run, 0, instance));
         self.audience.begin_change(sequence, drive.now_ns());
         if !drive.call(publisher, &message, TAG_REGISTER, drive.now_ns()) {
             return Err(io::Error::other("the publisher cannot call"));
         }
         let end_ns = drive.now_ns() + STALL_TIMEOUT.as_nanos() as u64;
         while self.audience.registered < sequence + 1 && !drive.is_interrupted() {
-            self.turn(end_ns, drive)?;
+            self.run_once(end_ns, drive)?;
             self.audience.check_errors()?;
             if drive.now_ns() >= end_ns || !drive.is_ready(publisher) {
                 return Err(io::Error::other("the publisher got no answer"));
@@ -244,7 +244,7 @@ impl<'a> AllClients<'a> {
         let mut last_change = (usize::MAX, drive.now_ns());
         while self.audience.remaining() > 0 && drive.ready_count() > 0 && !drive.is_interrupted() {
             // Poll, because deliveries to other threads' subscribers cause no event here.
-            self.turn(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)?;
+            self.run_once(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)?;
             if self.audience.remaining() != last_change.0 {
                 last_change = (self.audience.remaining(), drive.now_ns());
             } else if drive.now_ns() - last_change.1 > STALL_TIMEOUT.as_nanos() as u64 {
@@ -252,9 +252,9 @@ impl<'a> AllClients<'a> {
             }
         }
         while !drive.is_flushed() && self.audience.remaining() == 0 && !drive.is_interrupted() {
-            self.turn(drive.now_ns(), drive)?;
+            self.run_once(drive.now_ns(), drive)?;
         }
-        // The acknowledgements of other threads are not visible here.
+        // Record this only in single-threaded runs: other threads' acks are not visible here.
         if self.team.size() == 1 {
             self.audience.record_acked(drive.now_ns());
         }
@@ -281,7 +281,7 @@ impl<'a> AllClients<'a> {
         }
         let end_ns = drive.now_ns() + self.plan.quiet.as_nanos() as u64;
         while drive.now_ns() < end_ns && !drive.is_interrupted() && drive.ready_count() > 0 {
-            self.turn(end_ns, drive)?;
+            self.run_once(end_ns, drive)?;
         }
         let Some(group) = &mut self.bystanders else { return Ok(Series::default()) };
         let time = self.plan.interval.saturating_mul(self.plan.changes as u32);
@@ -311,7 +311,6 @@ impl<'a> AllClients<'a> {
         Ok(())
     }
 
-    /// Waits until all bystanders have the correct lists.
     fn wait_for_convergence(
         &mut self,
         group: &mut ClientGroup,

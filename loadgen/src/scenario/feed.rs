@@ -5,16 +5,13 @@ use crate::session::Script;
 use nacre_proto::client::request::{InstanceRequest, SubscribeServiceRequest};
 use nacre_proto::client::{Instance, Map, NamedMessage};
 
-/// Number of digits of a service's number in its name.
 const SERVICE_DIGITS: usize = 7;
 
 /// Number of digits of the sequence number in an instance's metadata. Each registration bumps it.
 const SEQUENCE_DIGITS: usize = 12;
 
-/// The metadata key of the sequence number.
 pub const SEQUENCE_KEY: &str = "seq";
 
-/// The metadata key of the padding.
 const PADDING_KEY: &str = "zone";
 
 pub fn service_name(run: &str, service: usize) -> String {
@@ -42,8 +39,7 @@ pub fn instance(number: usize, sequence: u64, metadata_bytes: usize) -> Instance
     Instance { metadata: Some(metadata), ..Instance::new(&format!("10.{b}.{c}.{d}"), 8080) }
 }
 
-/// Builds a subscribe or unsubscribe request for one service.
-pub fn subscribe(run: &str, service: usize, subscribe: bool) -> SubscribeServiceRequest {
+pub fn subscribe_request(run: &str, service: usize, subscribe: bool) -> SubscribeServiceRequest {
     SubscribeServiceRequest {
         namespace: Some("public".into()),
         service_name: Some(service_name(run, service)),
@@ -54,7 +50,7 @@ pub fn subscribe(run: &str, service: usize, subscribe: bool) -> SubscribeService
     }
 }
 
-pub fn register(run: &str, service: usize, instance: Instance) -> InstanceRequest {
+pub fn register_request(run: &str, service: usize, instance: Instance) -> InstanceRequest {
     InstanceRequest {
         namespace: Some("public".into()),
         service_name: Some(service_name(run, service)),
@@ -87,7 +83,7 @@ pub struct WriteRequests {
 impl WriteRequests {
     /// Registrations of `services` services, distributed over `clients` clients.
     pub fn new(run: &str, services: usize, clients: usize) -> Self {
-        let message = Script::message(&register(run, 0, instance(0, 0, 0)));
+        let message = Script::message(&register_request(run, 0, instance(0, 0, 0)));
         Self::from_template(message, &service_name(run, 0), services, clients)
     }
 
@@ -124,7 +120,7 @@ impl WriteRequests {
         }
     }
 
-    /// The number of services of one client.
+    /// The number of services that a client registers.
     fn owned_count(&self, client: usize) -> usize {
         (self.services.saturating_sub(client)).div_ceil(self.clients).max(1)
     }
@@ -151,8 +147,8 @@ impl RequestSource {
         }
     }
 
-    /// Whether each message was used at least once. Connections respond at different speeds, so the
-    /// total number of calls does not imply it for each client's services.
+    /// Whether each message was sent at least once. The total number of calls does not show this,
+    /// because connections progress at different speeds.
     pub fn all_sent(&self, started: u64) -> bool {
         match self {
             Self::Cycle(messages) => started >= messages.len() as u64,

@@ -56,7 +56,6 @@ impl Plan {
     }
 }
 
-/// Connects and holds the clients, changes metadata, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.run_on_threads("fleet", plan.workload(), |target, report| {
         phases::connect(plan.group_settings(), &plan.phases(), target, report)?.hold(

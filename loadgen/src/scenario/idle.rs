@@ -34,7 +34,6 @@ impl Scenario for IdleClients {
     }
 }
 
-/// Connects and holds the clients, closes them, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.check_divisible(plan.clients, "clients")?;
     let workload = format!("{} clients held {} s", plan.clients, plan.hold.as_secs_f64());
@@ -68,7 +67,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     report.count("clients_held", drive.ready_count() as u64, "clients held");
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
-        report.figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
+        report.add_figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
         connected.report_cpu_per_item(&first, "connect", grown as u64, report);
         connected.note_bottleneck(&first, "the connect rate", report);
     }

@@ -21,7 +21,6 @@ const CONNECTIONS_MAX: usize = 16;
 /// Timeout for the clients' last calls after the measurement.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How often the main task checks for the end of a phase.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone)]
@@ -44,7 +43,6 @@ struct Totals {
     handover: Series,
 }
 
-/// The latest release of one lock.
 #[derive(Clone, Copy)]
 struct LastRelease {
     client: usize,

@@ -14,7 +14,6 @@ pub struct Plan {
     pub rate: usize,
 }
 
-/// Connects the clients, holds them under mixed load, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{}, {} mixed calls/s", plan.fleet.workload(), plan.rate);
     let phases = plan.fleet.phases();

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
-/// The longest wait of one event-loop iteration.
 const POLL_WAIT_NS: u64 = 100_000_000;
 
 #[derive(Debug, Clone)]
@@ -28,7 +27,6 @@ pub struct Plan {
     pub redo: Duration,
 }
 
-/// Connects the clients, waits for the loss of a node and for their recovery, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     if target.other_nodes.is_empty() {
         return Err(io::Error::other("node-loss needs several addresses in --target"));
@@ -47,7 +45,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     })
 }
 
-/// Waits until all lists are complete, and requires from then on that they stay so.
+/// Waits until all lists are complete, and counts any later incomplete list as an error.
 fn prepare(
     ConnectedGroup { group, drive }: &mut ConnectedGroup,
     plan: &Plan,
@@ -89,7 +87,7 @@ fn await_failover(
             report.fail("no node was lost".to_owned());
             return Ok(());
         }
-        group.turn(drive.now_ns() + POLL_WAIT_NS, drive)?;
+        group.run_once(drive.now_ns() + POLL_WAIT_NS, drive)?;
     }
     // The generator's load counts only until the clients have recovered.
     let (before, mut after) = (CostSnapshot::now(None, drive)?, None);
@@ -109,7 +107,7 @@ fn await_failover(
             after.unwrap_or(CostSnapshot::now(None, drive)?).report_generator(&before, report);
             return Ok(());
         }
-        group.turn(now_ns + POLL_WAIT_NS, drive)?;
+        group.run_once(now_ns + POLL_WAIT_NS, drive)?;
     }
 }
 
@@ -121,7 +119,12 @@ fn report_failover(ConnectedGroup { group, drive }: &mut ConnectedGroup, report:
     report.count("clients_returned", outage.recovered, "clients returned");
     if let Some(first_ns) = outage.first_ns.filter(|_| outage.recovered == outage.lost) {
         let seconds = (outage.last_ns - first_ns) as f64 / 1e9;
-        report.figure("whole_again_s", seconds, "until all returned", format!("{seconds:.2} s"));
+        report.add_figure(
+            "whole_again_s",
+            seconds,
+            "until all returned",
+            format!("{seconds:.2} s"),
+        );
     }
     report.count("asked_to_leave", redo.redirected, "clients redirected");
     report.series("outage", "outage of each client", &redo.outage);

@@ -38,12 +38,10 @@ pub struct Plan {
     pub hold: Duration,
     /// Maximum time without progress while waiting for clients to complete setup or converge.
     pub timeout: Duration,
-    /// Whether the configs stay on the server after the run.
     pub keeps_configs: bool,
     pub run: String,
 }
 
-/// Starts the applications, runs the load, checks their lists and configs, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let threads = target.threads;
     if plan.applications < APPLICATIONS_PER_THREAD_MIN * threads {
@@ -101,7 +99,7 @@ fn run_naming(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     group.hold(plan.warmup, drive)?;
 
     group.start_measurement(plan.hold, drive);
-    // Lists lack the instances of restarting applications.
+    // Lists may lack the instances of restarting applications, so this is not a steady state.
     group.oracle.set_steady(false);
     group.deployments.start(plan.deploy_rate, drive.now_ns());
     let before = CostSnapshot::now(target.server.as_ref(), drive)?;

@@ -25,7 +25,6 @@ pub struct Plan {
     pub redo: Duration,
 }
 
-/// Connects the clients, waits for the restart, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let redo = plan.redo.as_secs_f64();
     let workload = format!("{}, redo every {redo} s", plan.fleet.workload());
@@ -69,7 +68,7 @@ impl ConnectedGroup {
         let end_ns = drive.now_ns() + plan.fleet.hold.as_nanos() as u64;
         let has_lost = |group: &ClientGroup| group.redo.as_ref().is_some_and(Redo::has_lost);
         while drive.now_ns() < end_ns && !has_lost(group) && !drive.is_interrupted() {
-            group.turn(end_ns, drive)?;
+            group.run_once(end_ns, drive)?;
         }
         let wrong = if has_lost(group) { 0 } else { group.wait_for_convergence(drive)? };
         if wrong > 0 && !has_lost(group) {
@@ -94,12 +93,12 @@ impl ConnectedGroup {
                 report.fail("the server did not stop".to_owned());
                 return Ok(());
             }
-            self.group.turn(wait_ns, &mut self.drive)?;
+            self.group.run_once(wait_ns, &mut self.drive)?;
         }
         let stopped_ns = self.first_lost_ns().unwrap_or_default();
         let mut progress = Progress::new("clients reconnected", 0, clients as u64, stopped_ns);
         let mut last_change = (self.group.steps_done, self.drive.now_ns());
-        while self.group.complete < clients || self.drive.connecting() > 0 {
+        while self.group.complete < clients || self.drive.connecting_count() > 0 {
             let now_ns = self.drive.now_ns();
             let timeout_ns = plan.fleet.timeout.as_nanos() as u64;
             if now_ns - last_change.1 > timeout_ns || self.drive.is_interrupted() {
@@ -107,7 +106,7 @@ impl ConnectedGroup {
                 report.fail(format!("{left} clients are not complete again"));
                 break;
             }
-            self.group.turn(now_ns + 100_000_000, &mut self.drive)?;
+            self.group.run_once(now_ns + 100_000_000, &mut self.drive)?;
             progress.update(self.group.complete as u64, self.drive.now_ns());
             if self.group.steps_done != last_change.0 {
                 last_change = (self.group.steps_done, self.drive.now_ns());
@@ -129,7 +128,7 @@ impl ConnectedGroup {
         let Some(redo) = &self.group.redo else { return };
         let seconds = redo.last_complete_ns.saturating_sub(stopped_ns) as f64 / 1e9;
         let text = format!("{seconds:.2} s");
-        report.figure("whole_again_s", seconds, "first loss to last complete client", text);
+        report.add_figure("whole_again_s", seconds, "first loss to last complete client", text);
         report.count("clients_lost", redo.lost, "clients lost");
         report.count("asked_to_leave", redo.redirected, "clients asked to reconnect");
         report.series("outage", "outage of each client", &redo.outage);

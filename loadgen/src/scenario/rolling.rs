@@ -55,7 +55,7 @@ pub struct Plan {
     pub run: String,
 }
 
-/// The providers' progress. It is updated before the disconnects that it describes.
+/// The progress of the deployment. Providers update it before they disconnect old instances.
 #[derive(Default)]
 struct Deployment {
     /// The old instances below this number may have disconnected.
@@ -64,7 +64,6 @@ struct Deployment {
     retired_ns: AtomicU64,
 }
 
-/// Deploys the service, replaces all its instances, checks the lists, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!(
         "{} instances, {} subscribers, {} replaced every {} ms, {} bystanders",
@@ -119,7 +118,7 @@ fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Resu
     group.barrier(team, drive)?;
     let stale = group.wait_for_convergence(drive)?;
     fanout::report_bystanders(&quiet, &std::mem::take(&mut group.change_each), report);
-    report.count("disconnects", drive.lost().0, "disconnects");
+    report.count("disconnects", drive.lost_connections().0, "disconnects");
     group.report(stale, drive, report);
     group.barrier(team, drive)
 }

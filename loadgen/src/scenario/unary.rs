@@ -25,12 +25,10 @@ use nacre_proto::client::response::{
 use std::io;
 use std::time::Duration;
 
-/// Number of instances of each queried service.
 const QUERY_INSTANCES: usize = 10;
 
 const CONTENT_BYTES: usize = 1_024;
 
-/// Number of service names per page of a list request.
 const PAGE_SIZE: usize = 10;
 
 /// Number of different list pages in rotation.
@@ -68,7 +66,6 @@ pub struct Plan {
     pub run: String,
 }
 
-/// Prepares the server's data, sends the load, and reports.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     if matches!(plan.request, Request::EtcdPut | Request::EtcdRange) && target.driver != Driver::H2
     {
@@ -99,7 +96,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut drive = target.event_loop("naming", plan.connections)?;
     prepare(plan, &mut drive)?;
-    let (feed, checker) = measured_feed(plan);
+    let (feed, checker) = load_requests(plan);
     let mut load = Load::new(feed, checker, plan.rate.is_none());
     drive.barrier(&mut load)?;
     let begin_ns = drive.now_ns() + plan.warmup.as_nanos() as u64;
@@ -118,7 +115,7 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     let late = pacer.backlog_len();
     load.drain(&mut drive)?;
     after.report_requests(&before, done, &load.latency, report);
-    report_wire(first, last, done, report);
+    report_wire_sizes(first, last, done, report);
     load.report_failures(&drive, late, report);
     Ok(())
 }
@@ -127,19 +124,19 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
 /// warm-up errors that begin with "config data not exist" become a note, not a failure.
 fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
     if checker.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
-        let count = checker.take_wrong();
+        let count = checker.take_wrong_count();
         report.note(format!("{count} warm-up queries failed, first: config data not exist"));
     }
 }
 
 /// Reports the wire size of a request and of its response, for comparison with `echo`.
-fn report_wire(first: Traffic, last: Traffic, done: u64, report: &mut Report) {
+fn report_wire_sizes(first: Traffic, last: Traffic, done: u64, report: &mut Report) {
     let per_call = |last: u64, first: u64| (last - first) as f64 / done.max(1) as f64;
     let sent = per_call(last.sent_bytes, first.sent_bytes);
     let received = per_call(last.received_bytes, first.received_bytes);
     let text = format!("{sent:.1} B sent, {received:.1} B received");
-    report.figure("request_wire_bytes", sent, "wire/request", text);
-    report.hidden_figure("answer_wire_bytes", received);
+    report.add_figure("request_wire_bytes", sent, "wire/request", text);
+    report.add_hidden_figure("answer_wire_bytes", received);
 }
 
 /// The request's name on the command line and in reports.
@@ -174,10 +171,10 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let mut setup = Load::new(empty, ResponseChecker::any_success("InstanceResponse"), true);
     drive.open(plan.connections, &mut setup)?;
     if drive.ready_count() == 0 {
-        let (_, reasons) = drive.lost();
+        let (_, reasons) = drive.lost_connections();
         return Err(io::Error::other(format!("no client could set up: {reasons:?}")));
     }
-    let Some(requests) = setup_feed(plan) else { return Ok(()) };
+    let Some(requests) = setup_requests(plan) else { return Ok(()) };
     (setup.feed, setup.checker) = requests;
     if plan.request == Request::ServiceQuery {
         // Send each batch only once: a repeat from another client would add instances.
@@ -203,7 +200,7 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
 }
 
 /// Returns the setup requests that create the measured requests' data, and their checker.
-fn setup_feed(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
+fn setup_requests(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
     match plan.request {
         Request::HealthCheck | Request::ServerCheck => None,
         Request::ServiceQuery => {
@@ -212,20 +209,20 @@ fn setup_feed(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
             Some((feed, ResponseChecker::any_success("BatchInstanceResponse")))
         }
         Request::Register | Request::ServiceList | Request::Subscribe => {
-            Some((register_feed(plan), ResponseChecker::any_success("InstanceResponse")))
+            Some((register_requests(plan), ResponseChecker::any_success("InstanceResponse")))
         }
         Request::ConfigPublish | Request::ConfigQuery => {
-            Some((publish_feed(plan), ResponseChecker::any_success("ConfigPublishResponse")))
+            Some((publish_requests(plan), ResponseChecker::any_success("ConfigPublishResponse")))
         }
-        Request::EtcdPut | Request::EtcdRange => Some(etcd::puts(plan)),
+        Request::EtcdPut | Request::EtcdRange => Some(etcd::put_requests(plan)),
     }
 }
 
-fn register_feed(plan: &Plan) -> RequestSource {
+fn register_requests(plan: &Plan) -> RequestSource {
     RequestSource::Register(WriteRequests::new(&plan.run, plan.services, plan.connections))
 }
 
-fn publish_feed(plan: &Plan) -> RequestSource {
+fn publish_requests(plan: &Plan) -> RequestSource {
     let (configs, clients) = (plan.services, plan.connections);
     RequestSource::Register(WriteRequests::publishes(&plan.run, configs, clients, CONTENT_BYTES))
 }
@@ -242,7 +239,7 @@ fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
 }
 
 /// Returns the requests of the measured phase and their response checker.
-fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
+fn load_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));
     match plan.request {
@@ -255,13 +252,13 @@ fn measured_feed(plan: &Plan) -> (RequestSource, ResponseChecker) {
             ResponseChecker::any_success("ServerCheckResponse"),
         ),
         Request::Register => {
-            (register_feed(plan), ResponseChecker::any_success("InstanceResponse"))
+            (register_requests(plan), ResponseChecker::any_success("InstanceResponse"))
         }
         Request::ConfigPublish => {
-            (publish_feed(plan), ResponseChecker::any_success("ConfigPublishResponse"))
+            (publish_requests(plan), ResponseChecker::any_success("ConfigPublishResponse"))
         }
-        Request::EtcdPut => etcd::puts(plan),
-        Request::EtcdRange => etcd::ranges(plan),
+        Request::EtcdPut => etcd::put_requests(plan),
+        Request::EtcdRange => etcd::range_requests(plan),
         Request::ConfigQuery => {
             let query = |at| wire::query(&plan.run, at, false);
             let feed = RequestSource::Cycle((0..plan.services).map(query).collect());

@@ -69,7 +69,6 @@ impl Script {
         }
     }
 
-    /// Adds a token to the calls of all sessions.
     #[must_use]
     pub fn with_token(self, token: Option<Token>) -> Self {
         Self { token, ..self }
@@ -113,7 +112,6 @@ impl Script {
         self.table_bytes
     }
 
-    /// An empty buffer, reused if possible.
     pub(super) fn buffer(&mut self) -> Vec<u8> {
         self.free_buffers.pop().unwrap_or_default()
     }
@@ -132,7 +130,6 @@ impl Script {
         message
     }
 
-    /// Appends the gRPC message that acknowledges a push.
     pub fn put_ack(push_kind: &str, request_id: &str, message: &mut Vec<u8>) {
         let mut kind = String::with_capacity(push_kind.len() + 1);
         kind.push_str(push_kind.strip_suffix("Request").unwrap_or(push_kind));

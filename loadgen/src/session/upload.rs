@@ -19,7 +19,7 @@ pub(super) struct Upload {
     sent: usize,
 }
 
-pub(super) fn is_needed(message: &[u8]) -> bool {
+pub(super) fn needs_chunking(message: &[u8]) -> bool {
     message.len() > INLINE_BYTES_MAX
 }
 
@@ -29,14 +29,12 @@ impl Session {
         self.upload = Some(Box::new(Upload { stream, window, message, sent: 0 }));
     }
 
-    /// The size of the next chunk.
     pub(super) fn uploadable_bytes(&self) -> usize {
         let Some(upload) = &self.upload else { return 0 };
         let window = upload.window.min(self.window - RESERVED_BYTES).max(0) as usize;
         window.min(upload.message.len() - upload.sent).min(OUT_BYTES_MAX)
     }
 
-    /// Appends the next chunk to the output.
     pub(super) fn continue_upload(&mut self) {
         let bytes = self.uploadable_bytes();
         let Some(mut upload) = self.upload.take_if(|_| bytes > 0) else { return };

@@ -21,7 +21,7 @@ fn output_text(output: &Output) -> String {
     text(&output.stdout) + &text(&output.stderr)
 }
 
-fn loadgen(arguments: &[&str]) -> Output {
+fn run_loadgen(arguments: &[&str]) -> Output {
     Command::new(LOADGEN).args(arguments).output().unwrap()
 }
 
@@ -47,7 +47,7 @@ fn fleet_runs_on_several_rings_and_writes_a_result_file() {
     assert!(run.series.iter().any(|(name, _)| name == "keepalive"));
     let svg = out.join("curve.svg");
     let files = [file.to_str().unwrap(), "--svg", svg.to_str().unwrap()];
-    let done = loadgen(&[&["report"][..], &files].concat());
+    let done = run_loadgen(&[&["report"][..], &files].concat());
     assert!(
         done.status.success() && output_text(&done).contains("reg fleet: 100"),
         "{}",
@@ -113,7 +113,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
 
 fn measure(target: SocketAddr, out: &Path) {
     let target = format!("reg=127.0.0.1:{}", target.port() - 1_000);
-    let done = loadgen(&[
+    let done = run_loadgen(&[
         "unary",
         "--request",
         "health-check",
@@ -144,7 +144,7 @@ fn compare(root: &Path, registry: &Registry) {
     // Other processes may disturb the test's machine, so only twice as slow counts as worse here.
     for (new, code, expected) in [(&same, 0, "no difference seen"), (&slow, 1, "WORSE")] {
         let paths = [old.to_str().unwrap(), new.to_str().unwrap()];
-        let done = loadgen(&[&["compare"][..], &paths, &["--fail-over", "2"]].concat());
+        let done = run_loadgen(&[&["compare"][..], &paths, &["--fail-over", "2"]].concat());
         assert_eq!(done.status.code(), Some(code), "{}", output_text(&done));
         assert!(output_text(&done).contains(expected), "{}", output_text(&done));
     }
@@ -156,7 +156,7 @@ fn compare_flags_only_the_slowed_server() {
     let root = temp_dir("compare");
     compare(&root, &registry);
     let old = root.join("old");
-    let done = loadgen(&["compare", "/nonexistent", old.to_str().unwrap()]);
+    let done = run_loadgen(&["compare", "/nonexistent", old.to_str().unwrap()]);
     assert_eq!(done.status.code(), Some(2), "{}", output_text(&done));
     std::fs::remove_dir_all(root).unwrap();
 }
@@ -167,7 +167,7 @@ fn targets_alternate_and_share_a_summary_table() {
     let target = |name: &str, registry: &Registry| {
         format!("{name}=127.0.0.1:{}", registry.addr.port() - 1_000)
     };
-    let done = loadgen(&[
+    let done = run_loadgen(&[
         "unary",
         "--request",
         "health-check",

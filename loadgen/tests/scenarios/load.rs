@@ -240,7 +240,7 @@ fn server_disconnect_is_reported() {
 
 #[test]
 fn refused_connection_is_an_error() {
-    // Bound, so that no other process takes the port, but not listening.
+    // Bind the port without listening, so that no other process can take it.
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let addr = socket.local_addr().unwrap();

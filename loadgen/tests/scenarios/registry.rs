@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// Maximum number of queued messages for the stream of one connection.
 const STREAM_QUEUE_MAX: usize = 4_096;
 
 /// Sentinel queue entry that ends the stream with trailers, as grpc-java does after a half-close.
@@ -59,7 +58,7 @@ struct Config {
 struct State {
     fault: RegistryFault,
     pushes: u64,
-    /// Whether an instance stays listed after its connection has ended, until it is superseded.
+    /// Whether an instance stays listed after its connection has ended, until it is re-registered.
     retains_instances: bool,
     wrong_type_count: u64,
     /// Instances by service and connection id.
@@ -77,7 +76,6 @@ struct State {
     connections: u64,
 }
 
-/// The per-node state of a registry.
 #[derive(Default)]
 struct Node {
     disconnect: tokio::sync::Notify,
@@ -131,12 +129,10 @@ impl Registry {
         self.node.accepted.load(Ordering::SeqCst)
     }
 
-    /// Keeps the instances of closed connections from now on.
     pub fn retain_instances(&self) {
         self.state.lock().unwrap().retains_instances = true;
     }
 
-    /// The number of responses with [`RegistryFault::WrongType`].
     pub fn wrong_type_count(&self) -> u64 {
         self.state.lock().unwrap().wrong_type_count
     }
@@ -154,19 +150,16 @@ impl Registry {
         self.state.lock().unwrap().fault = fault;
     }
 
-    /// Closes all current connections of this node.
     pub fn disconnect_all(&self) {
         self.node.disconnect.notify_waiters();
     }
 
-    /// Sends a message on every open stream.
     pub fn broadcast(&self, kind: &str, body: &Value) {
         for outbox in self.state.lock().unwrap().streams.values() {
             outbox.try_send((kind.into(), body.to_string().into_bytes())).unwrap();
         }
     }
 
-    /// The number of HealthChecks that got a response.
     pub fn health_checks(&self) -> u64 {
         self.state.lock().unwrap().health_checks
     }

@@ -54,7 +54,7 @@ fn a_lost_last_push_is_detected() {
 }
 
 #[test]
-fn a_list_without_a_live_instance_is_detected() {
+fn list_that_omits_a_live_instance_is_detected() {
     let text = run_with_fault(RegistryFault::MissingHost).text();
     assert!(text.contains("neither an instance nor its replacement"), "{text}");
 }

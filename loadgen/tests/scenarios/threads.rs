@@ -12,7 +12,6 @@ fn target(registry: &Registry, driver: Driver) -> Target {
     Target { threads: 3, driver, ..Target::new("registry", registry.addr) }
 }
 
-/// The number of samples that the result file records for `series`.
 fn sample_count(report: &Report, series: &str) -> u64 {
     let name = format!("nacre-{}-{:?}", std::process::id(), std::thread::current().id());
     let file = report.write(&std::env::temp_dir(), &name).unwrap();

@@ -26,7 +26,7 @@ pub struct Field {
     pub value: Vec<u8>,
 }
 
-/// Dynamic-table entries shared by all connections to a server, which each store only pointers.
+/// Interns dynamic-table entries, so that the connections to a server store only pointers to them.
 #[derive(Debug, Default)]
 pub struct FieldPool(HashSet<Arc<Field>>);
 
@@ -91,7 +91,7 @@ impl Decoder {
                 self.evict(0);
             } else {
                 let indexed = first & 0xc0 == 0x40;
-                let field = self.literal(&mut input, if indexed { 6 } else { 4 })?;
+                let field = self.decode_literal(&mut input, if indexed { 6 } else { 4 })?;
                 on_field(&field.name, &field.value);
                 if indexed {
                     self.insert(field, pool);
@@ -101,7 +101,7 @@ impl Decoder {
         Ok(())
     }
 
-    fn literal(&self, input: &mut Input<'_>, prefix: u8) -> Result<Field, HpackError> {
+    fn decode_literal(&self, input: &mut Input<'_>, prefix: u8) -> Result<Field, HpackError> {
         let index = input.integer(prefix)?;
         let name = match index {
             0 => input.string()?,
@@ -150,7 +150,6 @@ fn field_bytes(field: &Field) -> usize {
     field.name.len() + field.value.len() + ENTRY_OVERHEAD_BYTES
 }
 
-/// The unread rest of a block.
 struct Input<'a>(&'a [u8]);
 
 impl Input<'_> {
@@ -193,7 +192,6 @@ impl Input<'_> {
 pub enum Indexing {
     /// Literal with incremental indexing: enters the dynamic table.
     Incremental,
-    /// Literal without indexing.
     Without,
 }
 
@@ -221,7 +219,6 @@ pub fn put_dynamic(age: usize, out: &mut Vec<u8>) {
     put_integer(table::STATIC.len() + 1 + age, 7, 0x80, out);
 }
 
-/// Appends a table size update (RFC 7541, 6.3).
 pub fn put_size_update(bytes: usize, out: &mut Vec<u8>) {
     put_integer(bytes, 5, 0x20, out);
 }

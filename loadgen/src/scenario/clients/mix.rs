@@ -5,7 +5,7 @@
 //! requests a page of the list, and two register an instance of another service, which is
 //! deregistered immediately.
 
-use super::{ClientGroup, EventContext, EventLoop, STARTS_PER_TURN, TAG_MIX};
+use super::{ClientGroup, EventContext, EventLoop, STARTS_PER_ITERATION, TAG_MIX};
 use crate::check::ResponseChecker;
 use crate::report::Report;
 use crate::scenario::feed;
@@ -16,10 +16,9 @@ use crate::session::Script;
 use nacre_proto::client::request::{InstanceRequest, ServiceListRequest, ServiceQueryRequest};
 use std::time::Duration;
 
-/// Service names per page.
 const PAGE_SIZE: usize = 10;
 
-/// Services for short-lived registrations. Few, so that they are created and removed under load.
+/// Number of services for short-lived registrations. Few, so that load creates and removes them.
 const TRANSIENT_SERVICES: usize = 1_000;
 
 /// The kind of call, in the second byte of a tag.
@@ -76,9 +75,8 @@ impl MixedCalls {
         self.schedule = Schedule::new(Duration::ZERO, 0, 0);
     }
 
-    /// Starts the calls that are due, and returns when the next one is due.
     pub(super) fn start_due(&mut self, group: &ClientGroup, drive: &mut EventLoop) -> u64 {
-        for _ in 0..STARTS_PER_TURN {
+        for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.schedule.pop_due(drive.now_ns()) else { break };
             let client = (number % group.topology.clients as u64) as u32;
             let kind = CALL_SEQUENCE[number as usize % CALL_SEQUENCE.len()];
@@ -99,7 +97,7 @@ impl MixedCalls {
         let service = client as usize % TRANSIENT_SERVICES;
         Script::message(&InstanceRequest {
             operation: operation.into(),
-            ..feed::register(&self.run, service, instance)
+            ..feed::register_request(&self.run, service, instance)
         })
     }
 
@@ -125,7 +123,7 @@ impl MixedCalls {
         }
     }
 
-    /// Checks the list in a query response: the right service, all its hosts, and current.
+    /// Checks that the list in a query response is for the right service, complete and current.
     fn check_list(&mut self, group: &mut ClientGroup, client: u32, at: usize, message: &[u8]) {
         let body = nacre_client::envelope::decode(message).map(|payload| payload.body);
         let list = body.ok().and_then(|body| group.lists.read(body));
@@ -133,7 +131,7 @@ impl MixedCalls {
         match list.filter(|list| list.is_complete(service, group.topology.instance_count(service)))
         {
             None => self.wrong += 1,
-            Some(list) => self.stale += u64::from(!group.oracle.allows(&list)),
+            Some(list) => self.stale += u64::from(!group.oracle.is_expected(&list)),
         }
     }
 

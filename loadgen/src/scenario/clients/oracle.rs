@@ -17,7 +17,7 @@ const RECENT_LISTS_MAX: usize = 128;
 
 /// A received list, decoded as far as the checks need.
 pub(in crate::scenario) struct InstanceList {
-    /// The number in the service's name.
+    /// The service's number, parsed from its name.
     service: usize,
     fingerprint: u64,
     last_ref_time: i64,
@@ -139,7 +139,6 @@ impl InstanceList {
     }
 }
 
-/// The last list that a client received for a service.
 #[derive(Clone, Copy, Default)]
 struct SeenList {
     fingerprint: u64,
@@ -170,7 +169,6 @@ pub(in crate::scenario) enum ListSource {
     Response,
 }
 
-/// Counts of incorrect or anomalous lists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::scenario) struct ListErrors {
     /// Lists with a lower revision than one that the same client received before.
@@ -314,7 +312,7 @@ impl Oracle {
             return None;
         };
         let index = self.topology.instance(client, at);
-        self.compare(index, list, source);
+        self.compare_with_previous(index, list, source);
         let is_current = list.fingerprint == self.lists[service];
         if !is_current {
             self.record_missing(list);
@@ -342,8 +340,8 @@ impl Oracle {
         Some(ListDelivery { started_ns, was_last })
     }
 
-    /// Compares a list with the client's previous one, and stores it.
-    fn compare(&mut self, index: usize, list: &InstanceList, source: ListSource) {
+    /// Compares a list with the client's previous one, counts anomalies, and stores it.
+    fn compare_with_previous(&mut self, index: usize, list: &InstanceList, source: ListSource) {
         let Self { seen, pushed, errors, lists, .. } = self;
         let (last, pushed) = (&mut seen[index], &mut pushed[index]);
         let same = last.last_ref_time == list.last_ref_time && last.fingerprint == list.fingerprint;
@@ -361,7 +359,7 @@ impl Oracle {
     }
 
     /// Whether a queried list is the expected one, or a change of it is in progress.
-    pub(super) fn allows(&self, actual: &InstanceList) -> bool {
+    pub(super) fn is_expected(&self, actual: &InstanceList) -> bool {
         let list = self.lists.get(actual.service);
         list == Some(&actual.fingerprint) || self.is_pending(actual.service)
     }
@@ -488,12 +486,12 @@ mod tests {
         let delivery = oracle.check(0, &new, ListSource::Push).unwrap();
         assert_eq!((delivery.started_ns, delivery.was_last), (100, false));
         assert!(oracle.check(0, &new, ListSource::Push).is_none(), "once per subscriber");
-        assert!(oracle.allows(&old), "it may not have been applied yet");
+        assert!(oracle.is_expected(&old), "it may not have been applied yet");
         assert!(oracle.check(1, &old, ListSource::Push).is_none(), "old news");
         assert_eq!(oracle.errors().stale, 0);
         oracle.check(0, &list(0, &[(0, 0), (1, 0)], 7), ListSource::Push);
         assert_eq!(oracle.errors().stale, 1, "client 0 knew better");
         assert!(oracle.check(1, &new, ListSource::Push).unwrap().was_last);
-        assert!(!oracle.is_pending(0) && oracle.allows(&new) && !oracle.allows(&old));
+        assert!(!oracle.is_pending(0) && oracle.is_expected(&new) && !oracle.is_expected(&old));
     }
 }

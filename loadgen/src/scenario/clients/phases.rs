@@ -7,7 +7,6 @@ use crate::scenario::{CostSnapshot, Target};
 use std::io;
 use std::time::Duration;
 
-/// The duration of each phase.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct Phases {
     /// Clients to connect before the memory baseline, so that the server's pools are allocated.
@@ -55,7 +54,7 @@ pub(in crate::scenario) fn connect(
     let grown = clients - warm;
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (complete.at_ns - first.at_ns).max(1) as f64;
-        report.figure("whole_clients_per_s", rate, "complete clients/s", format!("{rate:.0}"));
+        report.add_figure("whole_clients_per_s", rate, "complete clients/s", format!("{rate:.0}"));
         complete.report_cpu_per_item(&first, "whole_client", grown as u64, report);
         complete.note_bottleneck(&first, "the set-up rate", report);
     }
@@ -89,7 +88,6 @@ impl ConnectedGroup {
         self.finish(report)
     }
 
-    /// Waits for the final state and reports the results.
     pub(in crate::scenario) fn finish(&mut self, report: &mut Report) -> io::Result<()> {
         let stale = self.group.wait_for_convergence(&mut self.drive)?;
         self.group.report(stale, &mut self.drive, report);

@@ -22,7 +22,7 @@ const BACKOFF_STEPS_MAX: u8 = 50;
 /// connect, because real clients do not wait for each other.
 const CONNECTING_MAX: usize = 1_024;
 
-/// Sentinel in `Redo::lost_ns`.
+/// The value of `Redo::lost_ns` for a client that is not in an outage.
 const NO_OUTAGE: u64 = u64::MAX;
 
 /// How often the Java SDK's redo task repeats lost registrations and subscriptions.
@@ -41,7 +41,7 @@ pub(in crate::scenario) struct Failover {
     pub(in crate::scenario) last_ns: u64,
 }
 
-/// The clients that have to reconnect, and the results of those that have.
+/// Schedules the reconnects of disconnected clients, and records their outages.
 #[derive(Debug)]
 pub(in crate::scenario) struct Redo {
     /// Period of the task that registers and subscribes again.
@@ -152,7 +152,6 @@ impl Redo {
         self.first_lost_ns.is_some()
     }
 
-    /// Handles the body of a `ConnectResetRequest`.
     pub(super) fn on_connect_reset(&mut self, client: u32, body: &[u8]) {
         let request: ConnectResetRequest = serde_json::from_slice(body).unwrap_or_default();
         if let Some(ip) = request.server_ip.and_then(|ip| ip.parse().ok()) {
@@ -163,7 +162,6 @@ impl Redo {
         self.pending_disconnects.push(client);
     }
 
-    /// Starts the steps that are due, and returns when the next one is due.
     pub(super) fn start_due(&mut self, group: &mut ClientGroup, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
         // A client disconnects once its acknowledgement has been sent.
@@ -176,7 +174,7 @@ impl Redo {
             }
         }
         self.pending_disconnects = sending;
-        while drive.connecting() < CONNECTING_MAX {
+        while drive.connecting_count() < CONNECTING_MAX {
             let Some(client) = pop_due(&mut self.reconnects, now_ns) else { break };
             drive.reopen(client, self.redirects.remove(&client));
         }
@@ -184,7 +182,7 @@ impl Redo {
             if std::mem::take(&mut self.awaits_redo[client as usize])
                 && let Some((message, tag)) = group.next_step(client)
             {
-                // If the client was lost again, its reconnect schedules this step again.
+                // If the client has disconnected again, its next reconnect reschedules this step.
                 let _ = drive.call(client, &message, tag, now_ns);
             }
         }

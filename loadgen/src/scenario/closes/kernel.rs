@@ -26,7 +26,6 @@ const IGNORED_STATES: [&str; 2] = ["listening", "time wait"];
 
 #[derive(Debug, Default)]
 pub(super) struct ResourceUsage {
-    /// The server's connections by state.
     states: BTreeMap<&'static str, u64>,
     /// Open files of the machine.
     pub files: u64,
@@ -37,8 +36,7 @@ pub(super) struct ResourceUsage {
 }
 
 impl ResourceUsage {
-    /// Reads the current usage of the server that listens on this address.
-    pub fn now(server: SocketAddr, process: Option<&Probe>) -> io::Result<Self> {
+    pub fn read(server: SocketAddr, process: Option<&Probe>) -> io::Result<Self> {
         let table = if server.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
         let files = fs::read_to_string("/proc/sys/fs/file-nr")?;
         let memory = fs::read_to_string("/proc/meminfo")?;
@@ -110,7 +108,7 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let peer = std::net::TcpStream::connect(address).unwrap();
-        let usage = ResourceUsage::now(address, Some(&Probe::current_process())).unwrap();
+        let usage = ResourceUsage::read(address, Some(&Probe::current_process())).unwrap();
         assert_eq!(usage.sockets(), 1, "{usage:?}");
         assert!(usage.files > 0 && usage.kernel_bytes > 0 && usage.server_bytes > Some(0));
         drop(peer);

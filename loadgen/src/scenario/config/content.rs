@@ -13,7 +13,6 @@ const PADDING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTU
 /// Number of cached contents. Listeners alternate between a config's previous and current one.
 const RECENT_MAX: usize = 8;
 
-/// Creates and checks contents of one length.
 #[derive(Debug, Clone)]
 pub(super) struct Contents {
     bytes: usize,

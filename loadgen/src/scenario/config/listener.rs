@@ -5,7 +5,6 @@ use std::collections::HashMap;
 /// The sequence number of a listener that has no content yet.
 const NO_CONTENT: u32 = u32::MAX;
 
-/// The next request of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     Idle,
@@ -59,7 +58,6 @@ pub(super) struct Listeners {
     clients: usize,
     configs: usize,
     listeners: Vec<Listener>,
-    /// The newest sequence number of each config.
     newest: Vec<u32>,
     pending: HashMap<usize, PendingChange>,
 }
@@ -92,11 +90,11 @@ impl Listeners {
     }
 
     /// The index of a client among the listeners of a config.
-    fn rank(&self, client: usize, at: usize) -> usize {
+    fn listener_index(&self, client: usize, at: usize) -> usize {
         (client * self.per_client + at) / self.configs
     }
 
-    fn listeners_of(&self, config: usize) -> usize {
+    fn listener_count(&self, config: usize) -> usize {
         (self.clients * self.per_client).saturating_sub(config).div_ceil(self.configs)
     }
 
@@ -108,7 +106,7 @@ impl Listeners {
 
     pub(super) fn begin_publish(&mut self, config: usize, sequence: u64, started_ns: u64) {
         self.newest[config] = sequence as u32;
-        let left = self.listeners_of(config);
+        let left = self.listener_count(config);
         let (notified, received) = (vec![false; left], vec![false; left]);
         let (acked, unaware) = (false, left);
         let pending = PendingChange {
@@ -128,7 +126,6 @@ impl Listeners {
         self.pending.iter().filter(|(_, change)| !change.acked).map(|(config, _)| *config)
     }
 
-    /// Records the response to the publish.
     pub(super) fn on_published(&mut self, config: usize) {
         if let Some(pending) = self.pending.get_mut(&config) {
             pending.acked = true;
@@ -140,7 +137,7 @@ impl Listeners {
 
     /// Returns the next request, and a delivery if the listener did not yet know of the change.
     pub(super) fn on_notify(&mut self, client: usize, at: usize) -> (Step, Option<Delivery>) {
-        let (config, rank) = (self.config(client, at), self.rank(client, at));
+        let (config, rank) = (self.config(client, at), self.listener_index(client, at));
         let pending = self.pending.get_mut(&config);
         let fresh = pending.filter(|pending| !pending.notified[rank] && !pending.received[rank]);
         let delivery = fresh.map(|pending| {
@@ -177,7 +174,7 @@ impl Listeners {
         at: usize,
         sequence: Option<u64>,
     ) -> (Step, Option<Delivery>) {
-        let (config, rank) = (self.config(client, at), self.rank(client, at));
+        let (config, rank) = (self.config(client, at), self.listener_index(client, at));
         let listener = &mut self.listeners[client * self.per_client + at];
         let Some(sequence) = sequence else {
             listener.phase = Phase::Idle;
@@ -285,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn every_listener_of_a_config_has_a_unique_rank() {
+    fn every_listener_of_a_config_has_a_unique_index() {
         for (clients, each, configs) in [(7, 3, 5), (10, 1, 1), (4, 2, 100)] {
             let all = Listeners::new(clients, each, configs);
             let mut seen = vec![0; configs];
@@ -293,11 +290,11 @@ mod tests {
                 for at in 0..each {
                     let config = all.config(client, at);
                     assert_eq!(all.find(client, config), Some(at));
-                    assert_eq!(all.rank(client, at), seen[config]);
+                    assert_eq!(all.listener_index(client, at), seen[config]);
                     seen[config] += 1;
                 }
             }
-            assert!((0..configs).all(|config| seen[config] == all.listeners_of(config)));
+            assert!((0..configs).all(|config| seen[config] == all.listener_count(config)));
         }
     }
 

@@ -9,7 +9,6 @@ const GROUP: &str = "DEFAULT_GROUP";
 /// The default namespace. Nacos 2 does not recognize its other name, `public`, in listen requests.
 const TENANT: &str = "";
 
-/// Number of digits of a config's number in its name.
 const NUMBER_DIGITS: usize = 7;
 
 pub(in crate::scenario) fn data_id(run: &str, config: usize) -> String {
@@ -21,7 +20,6 @@ pub(super) fn config_number(data_id: &str) -> Option<usize> {
     data_id.get(data_id.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()
 }
 
-/// The fields that identify a config in every request.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Key {

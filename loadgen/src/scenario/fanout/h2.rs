@@ -64,7 +64,7 @@ pub(super) fn run(
         after.report_generator(&before, report);
         audience.borrow().report(report);
         let all = || subscribers.iter().chain(publisher.iter().map(|it| &it.connection));
-        let (lost, reasons) = h2_driver::losses(all());
+        let (lost, reasons) = h2_driver::count_losses(all());
         report_losses(lost, &reasons, report);
         // The publisher's disconnect changes the list, so all threads must have reported.
         barrier(team).await?;
@@ -80,7 +80,7 @@ async fn subscribe(
     target: &Target,
     audience: &Rc<RefCell<Subscribers>>,
 ) -> io::Result<Vec<Connection>> {
-    let message = Bytes::from(Script::message(&feed::subscribe(&plan.run, 0, true)));
+    let message = Bytes::from(Script::message(&feed::subscribe_request(&plan.run, 0, true)));
     let mut subscribers = Vec::new();
     for client in (0..plan.subscribers).take_while(|_| !interrupt::is_interrupted()) {
         let (shared, team) = (audience.clone(), target.team.clone());
@@ -99,10 +99,9 @@ async fn subscribe(
 }
 
 impl Publisher<'_> {
-    /// Sends a change and waits for its response.
     async fn publish(&self, sequence: u64) -> io::Result<()> {
         let instance = feed::instance(0, sequence, 0);
-        let message = Script::message(&feed::register(&self.plan.run, 0, instance));
+        let message = Script::message(&feed::register_request(&self.plan.run, 0, instance));
         self.subscribers.borrow_mut().begin_change(sequence, self.team.now_ns());
         let response =
             timeout(STALL_TIMEOUT, "register", self.connection.call(message.into())).await?;

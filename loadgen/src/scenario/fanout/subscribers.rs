@@ -124,7 +124,6 @@ impl Subscribers {
         }
     }
 
-    /// Records that the publisher could not publish.
     pub(super) fn fail(&mut self, error: &io::Error) {
         self.first_error.get_or_insert_with(|| error.to_string());
     }

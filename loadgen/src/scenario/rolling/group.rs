@@ -16,17 +16,16 @@ use std::time::Duration;
 const TAG_KEEPALIVE: u32 = 0;
 const TAG_REQUEST: u32 = 1;
 
-/// Maximum number of registrations or subscriptions in progress.
 const IN_FLIGHT_MAX: usize = 64;
 
 const POLL_WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// Receives the bodies of the responses and of the pushed lists, with their client and time.
-pub(super) trait Receiver {
+pub(super) trait ListReceiver {
     fn receive(&mut self, client: u32, body: &[u8], now_ns: u64);
 }
 
-pub(super) struct Group<R> {
+pub(super) struct RollingGroup<R> {
     pub(super) drive: EventLoop,
     pub(super) events: EventHandler<R>,
     clients: usize,
@@ -47,7 +46,7 @@ pub(super) struct EventHandler<R> {
     buffer_full: u64,
 }
 
-impl<R: Receiver> Group<R> {
+impl<R: ListReceiver> RollingGroup<R> {
     /// Creates a group whose clients each make one request, expecting the type `response`.
     pub(super) fn new(
         plan: &Plan,
@@ -98,7 +97,7 @@ impl<R: Receiver> Group<R> {
 
     /// Runs until `step` returns zero, or its result has not decreased within the plan's timeout.
     /// Returns its last result.
-    pub(super) fn converge(
+    pub(super) fn run_until_converged(
         &mut self,
         mut step: impl FnMut(&mut Self) -> usize,
     ) -> io::Result<usize> {
@@ -118,11 +117,11 @@ impl<R: Receiver> Group<R> {
 
     /// Connects the clients with an index below `end` that have not been connected before.
     pub(super) fn connect(&mut self, end: usize) -> io::Result<()> {
-        let left = self.converge(|group| {
+        let left = self.run_until_converged(|group| {
             group.drive.connect_more(end);
-            end - group.drive.opened() + group.drive.connecting()
+            end - group.drive.opened_count() + group.drive.connecting_count()
         })?;
-        self.require_none(left, "connection setups")
+        self.fail_if_remaining(left, "connection setups")
     }
 
     /// Sends the request of each of these clients that is connected, and waits for the responses.
@@ -131,7 +130,7 @@ impl<R: Receiver> Group<R> {
         mut clients: std::ops::Range<usize>,
         message: impl Fn(usize) -> Vec<u8>,
     ) -> io::Result<()> {
-        let left = self.converge(|Self { drive, events, .. }| {
+        let left = self.run_until_converged(|Self { drive, events, .. }| {
             while events.in_flight < IN_FLIGHT_MAX {
                 let Some(client) = clients.next() else { break };
                 let started = drive.call(client as u32, &message(client), TAG_REQUEST, 0);
@@ -141,10 +140,10 @@ impl<R: Receiver> Group<R> {
             }
             clients.len() + events.in_flight
         })?;
-        self.require_none(left, "requests")
+        self.fail_if_remaining(left, "requests")
     }
 
-    fn require_none(&self, left: usize, what: &str) -> io::Result<()> {
+    fn fail_if_remaining(&self, left: usize, what: &str) -> io::Result<()> {
         if left == 0 || self.drive.is_interrupted() {
             return Ok(());
         }
@@ -152,7 +151,7 @@ impl<R: Receiver> Group<R> {
     }
 
     pub(super) fn report(&self, report: &mut Report) {
-        report.count("disconnects", self.drive.lost().0, "disconnects");
+        report.count("disconnects", self.drive.lost_connections().0, "disconnects");
         report_lost_connections(&self.drive, report);
         let EventHandler { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
         report_wrong_responses(checker, None, report);
@@ -168,7 +167,7 @@ impl<R> EventHandler<R> {
     }
 }
 
-impl<R: Receiver> Scenario for EventHandler<R> {
+impl<R: ListReceiver> Scenario for EventHandler<R> {
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}

@@ -1,7 +1,7 @@
 //! The providers of a rolling deployment. Client `i` registers instance `i`, and client
 //! `instances + i` replaces it.
 
-use super::group::{Group, Receiver};
+use super::group::{ListReceiver, RollingGroup};
 use super::{Deployment, Plan};
 use crate::progress::Progress;
 use crate::report::Report;
@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 /// No-op receiver, because providers do not subscribe.
 struct Providers;
 
-impl Receiver for Providers {
+impl ListReceiver for Providers {
     fn receive(&mut self, _client: u32, _body: &[u8], _now_ns: u64) {}
 }
 
@@ -25,7 +25,7 @@ pub(super) fn run(
     report: &mut Report,
 ) -> io::Result<()> {
     let (instances, server) = (plan.instances, target.server.as_ref());
-    let mut group = Group::new(plan, 2 * instances, "InstanceResponse", Providers, target)?;
+    let mut group = RollingGroup::new(plan, 2 * instances, "InstanceResponse", Providers, target)?;
     connect_and_register(plan, 0..instances, &mut group)?;
     group.barrier()?;
     group.barrier()?;
@@ -43,7 +43,7 @@ pub(super) fn run(
         connect_and_register(plan, instances + first..instances + end, &mut group)?;
         deployment.retired.store(end, Ordering::SeqCst);
         deployment.retired_ns.store(group.drive.now_ns(), Ordering::SeqCst);
-        for old in first..end.min(group.drive.opened()) {
+        for old in first..end.min(group.drive.opened_count()) {
             group.drive.disconnect(old as u32);
         }
         progress.update(end as u64, group.drive.now_ns());
@@ -53,7 +53,12 @@ pub(super) fn run(
     group.barrier()?;
     let after = CostSnapshot::now(server, &group.drive)?;
     let seconds = (after.at_ns - before.at_ns) as f64 / 1e9;
-    report.figure("deployment_s", seconds, "first batch to last list", format!("{seconds:.2} s"));
+    report.add_figure(
+        "deployment_s",
+        seconds,
+        "first batch to last list",
+        format!("{seconds:.2} s"),
+    );
     after.report_server(&before, None, report);
     group.report(report);
     group.barrier()
@@ -62,10 +67,10 @@ pub(super) fn run(
 fn connect_and_register(
     plan: &Plan,
     clients: Range<usize>,
-    group: &mut Group<Providers>,
+    group: &mut RollingGroup<Providers>,
 ) -> io::Result<()> {
     group.connect(clients.end)?;
     group.call(clients, |client| {
-        Script::message(&feed::register(&plan.run, 0, feed::instance(client, 0, 0)))
+        Script::message(&feed::register_request(&plan.run, 0, feed::instance(client, 0, 0)))
     })
 }

@@ -5,7 +5,7 @@
 //! of a cluster replicate independently: a subscription or a disconnect on one may overtake an
 //! earlier registration on another. There, only the loss of a listed live instance is a failure.
 
-use super::group::{Group, Receiver};
+use super::group::{ListReceiver, RollingGroup};
 use super::{Deployment, Plan};
 use crate::report::Report;
 use crate::scenario::clients::oracle::{InstanceList, ListCache};
@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Contents {
+enum ListState {
     /// Exactly the old instances.
     Old,
     /// Each old instance, its replacement, or both.
@@ -30,7 +30,7 @@ enum Contents {
     Invalid,
 }
 
-impl Contents {
+impl ListState {
     fn new(listed: &[bool]) -> Self {
         let (old, new) = listed.split_at(listed.len() / 2);
         if old.iter().zip(new).any(|(old, new)| !old && !new) {
@@ -54,10 +54,9 @@ fn listed_flags(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     Some(listed)
 }
 
-/// The last list of a subscriber.
 #[derive(Clone)]
 struct Subscriber {
-    contents: Contents,
+    contents: ListState,
     revision: i64,
     /// Time of the last change of `contents`.
     since_ns: u64,
@@ -96,7 +95,8 @@ struct Subscribers<'a> {
 impl<'a> Subscribers<'a> {
     fn new(instances: usize, clients: usize, deployment: &'a Deployment, is_cluster: bool) -> Self {
         let seen = vec![false; 2 * instances];
-        let subscriber = Subscriber { contents: Contents::Invalid, revision: 0, since_ns: 0, seen };
+        let subscriber =
+            Subscriber { contents: ListState::Invalid, revision: 0, since_ns: 0, seen };
         Self {
             deployment,
             is_cluster,
@@ -112,7 +112,7 @@ impl<'a> Subscribers<'a> {
     }
 }
 
-impl Receiver for Subscribers<'_> {
+impl ListReceiver for Subscribers<'_> {
     fn receive(&mut self, client: u32, body: &[u8], now_ns: u64) {
         self.lists += 1;
         let Some(list) = self.cache.read(body) else {
@@ -126,13 +126,13 @@ impl Receiver for Subscribers<'_> {
             return;
         }
         let listed = listed_flags(&list, self.instances);
-        let contents = listed.as_deref().map_or(Contents::Invalid, Contents::new);
+        let contents = listed.as_deref().map_or(ListState::Invalid, ListState::new);
         let retired = self.deployment.retired.load(Ordering::SeqCst);
         let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
-        let has_gap = contents == Contents::Gap;
+        let has_gap = contents == ListState::Gap;
         self.incomplete += u64::from(is_lost || has_gap && !self.is_cluster);
         self.reordered += u64::from(!is_lost && has_gap && self.is_cluster && retired > 0);
-        self.invalid += u64::from(contents == Contents::Invalid);
+        self.invalid += u64::from(contents == ListState::Invalid);
         if contents != subscriber.contents {
             (subscriber.contents, subscriber.since_ns) = (contents, now_ns);
         }
@@ -141,7 +141,7 @@ impl Receiver for Subscribers<'_> {
 }
 
 /// Counts the connected subscribers whose last list does not match `contents`.
-fn count_mismatched(group: &Group<Subscribers<'_>>, contents: Contents) -> usize {
+fn count_mismatched(group: &RollingGroup<Subscribers<'_>>, contents: ListState) -> usize {
     let all = group.events.receiver.all.iter().zip(0..);
     all.filter(|(it, client)| it.contents != contents && group.drive.is_ready(*client)).count()
 }
@@ -155,12 +155,14 @@ pub(super) fn run(
 ) -> io::Result<()> {
     let subscribers =
         Subscribers::new(plan.instances, clients, deployment, target.node_count() > 1);
-    let mut group = Group::new(plan, clients, "SubscribeServiceResponse", subscribers, target)?;
+    let mut group =
+        RollingGroup::new(plan, clients, "SubscribeServiceResponse", subscribers, target)?;
     group.connect(clients)?;
     group.barrier()?;
-    let message = Script::message(&feed::subscribe(&plan.run, 0, true));
+    let message = Script::message(&feed::subscribe_request(&plan.run, 0, true));
     group.call(0..clients, |_| message.clone())?;
-    let wrong_before = group.converge(|group| count_mismatched(group, Contents::Old))?;
+    let wrong_before =
+        group.run_until_converged(|group| count_mismatched(group, ListState::Old))?;
     wait_for_idle(&mut group)?;
     group.barrier()?;
     group.events.receiver.lists = 0;
@@ -168,7 +170,7 @@ pub(super) fn run(
     group.barrier()?;
     let before = CostSnapshot::now(None, &group.drive)?;
     group.barrier()?;
-    group.converge(|group| count_mismatched(group, Contents::New))?;
+    group.run_until_converged(|group| count_mismatched(group, ListState::New))?;
     group.barrier()?;
     CostSnapshot::now(None, &group.drive)?.report_generator(&before, report);
     let received = group.drive.traffic().received_bytes - traffic.received_bytes;
@@ -180,7 +182,7 @@ pub(super) fn run(
 }
 
 /// Waits for the push that follows each subscription, so that none falls into the quiet period.
-fn wait_for_idle(group: &mut Group<Subscribers<'_>>) -> io::Result<()> {
+fn wait_for_idle(group: &mut RollingGroup<Subscribers<'_>>) -> io::Result<()> {
     const IDLE_NS: u64 = 500_000_000;
     loop {
         let lists = group.events.receiver.lists;
@@ -192,11 +194,11 @@ fn wait_for_idle(group: &mut Group<Subscribers<'_>>) -> io::Result<()> {
     }
 }
 
-fn report_lists(group: &Group<Subscribers<'_>>, deployed_ns: u64, report: &mut Report) {
+fn report_lists(group: &RollingGroup<Subscribers<'_>>, deployed_ns: u64, report: &mut Report) {
     let subscribers = &group.events.receiver;
     let mut delays = Series::default();
     delays.begin(deployed_ns, Duration::ZERO);
-    for subscriber in subscribers.all.iter().filter(|it| it.contents == Contents::New) {
+    for subscriber in subscribers.all.iter().filter(|it| it.contents == ListState::New) {
         delays.record(deployed_ns, subscriber.since_ns.saturating_sub(deployed_ns));
     }
     let wrong = subscribers.all.len() as u64 - delays.total().len();
@@ -263,7 +265,7 @@ mod tests {
     #[test]
     fn missing_live_instance_is_an_error_standalone_and_in_a_cluster() {
         for is_cluster in [false, true] {
-            // Lost: an old instance whose replacement is listed, one without, and a new one.
+            // The lost instance is: old with a listed replacement, old without one, and new.
             assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));
             assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (1, &[2])]), (1, 0));
             assert_eq!(

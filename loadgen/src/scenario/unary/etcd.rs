@@ -21,7 +21,7 @@ const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
 /// Returns `Put` requests that write the run's keys round-robin, and their response checker.
-pub(super) fn puts(plan: &Plan) -> (RequestSource, ResponseChecker) {
+pub(super) fn put_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));
     let message = grpc_message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
@@ -34,7 +34,7 @@ pub(super) fn puts(plan: &Plan) -> (RequestSource, ResponseChecker) {
 }
 
 /// Returns `Range` requests that read one key each, and their response checker.
-pub(super) fn ranges(plan: &Plan) -> (RequestSource, ResponseChecker) {
+pub(super) fn range_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let range = |at| {
         grpc_message(&[
             field(KEY, feed::service_name(&plan.run, at).as_bytes()),

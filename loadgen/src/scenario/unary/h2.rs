@@ -1,7 +1,7 @@
 //! `unary` on the h2 driver: one task per in-flight call.
 
 use super::load::DRAIN_TIMEOUT;
-use super::{Plan, Request, end_warmup, etcd, measured_feed, setup_feed};
+use super::{Plan, Request, end_warmup, etcd, load_requests, setup_requests};
 use crate::check::ResponseChecker;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
@@ -23,13 +23,11 @@ use std::time::Duration;
 /// Maximum number of calls in progress in the open loop.
 const IN_FLIGHT_MAX: u64 = 1 << 16;
 
-/// How often the main task checks for the end of a phase.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The preparation fails after this long without a response.
 const PREPARATION_TIMEOUT_NS: u64 = 30_000_000_000;
 
-/// The calls of one phase.
 struct Load {
     team: Team,
     connections: Rc<[Connection]>,
@@ -44,7 +42,6 @@ struct State {
     checker: ResponseChecker,
     started: u64,
     finished: u64,
-    /// Number of valid responses.
     succeeded: u64,
     failed: u64,
     first_failure: Option<String>,
@@ -83,9 +80,8 @@ async fn close(connections: &[Connection]) {
     }
 }
 
-/// Creates the data that the requests need.
 async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -> io::Result<()> {
-    let Some((feed, checker)) = setup_feed(plan) else { return Ok(()) };
+    let Some((feed, checker)) = setup_requests(plan) else { return Ok(()) };
     let writers = match plan.request {
         Request::EtcdRange => connect(plan, target, Request::EtcdPut).await?,
         _ => connections.clone(),
@@ -129,7 +125,7 @@ async fn measure(
     let begin_ns = start_ns + plan.warmup.as_nanos() as u64;
     let end_ns = begin_ns + plan.duration.as_nanos() as u64;
     let load =
-        Load::new(team, connections, measured_feed(plan), plan.rate.is_none(), begin_ns..end_ns);
+        Load::new(team, connections, load_requests(plan), plan.rate.is_none(), begin_ns..end_ns);
     load.state.borrow_mut().latency.begin(begin_ns, plan.duration);
     let pacer = plan.rate.map(|rate| spawn_local(load.clone().open_loop(rate, start_ns)));
     if pacer.is_none() {
@@ -150,7 +146,7 @@ async fn measure(
     }
     let state = load.state.borrow();
     after.report_requests(&before, done - done_before, &state.latency, report);
-    let (lost, reasons) = h2_driver::losses(connections.iter());
+    let (lost, reasons) = h2_driver::count_losses(connections.iter());
     report_losses(lost, &reasons, report);
     report_wrong_responses(&state.checker, None, report);
     let failure = format!("calls failed, first: {}", state.first_failure.as_deref().unwrap_or(""));

@@ -19,7 +19,6 @@ pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of scheduled calls that wait for capacity on a connection.
 const BACKLOG_MAX: usize = 1 << 20;
 
-/// The schedule of the open loop.
 struct Schedule {
     from_ns: u64,
     rate: u64,
@@ -40,7 +39,6 @@ pub(super) struct Pacer<'a> {
 }
 
 impl<'a> Pacer<'a> {
-    /// Creates a pacer whose schedule begins at `now_ns`.
     pub(super) fn new(plan: &'a Plan, now_ns: u64) -> Self {
         let schedule = plan.rate.map(|rate| Schedule { from_ns: now_ns, rate, started: 0 });
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
@@ -99,13 +97,11 @@ impl<'a> Pacer<'a> {
     }
 }
 
-/// The calls and their results.
 pub(super) struct Load {
     pub(super) feed: RequestSource,
     pub(super) checker: ResponseChecker,
     closed_loop: bool,
     stopping: bool,
-    /// Maximum number of calls to start.
     pub(super) limit: u64,
     started: u64,
     responded: u64,
@@ -142,7 +138,7 @@ impl Load {
         }
     }
 
-    /// Returns true once every message of the feed has been sent, and then stops further calls.
+    /// Returns true once every distinct request has been sent, and then stops further calls.
     pub(super) fn all_sent(&mut self) -> bool {
         let covered = self.feed.all_sent(self.started);
         if covered {
@@ -211,7 +207,7 @@ impl Load {
 
     /// Returns an error if a connection was lost or a call failed during the preparation.
     pub(super) fn check_preparation(&self, drive: &EventLoop) -> io::Result<()> {
-        let (lost, reasons) = drive.lost();
+        let (lost, reasons) = drive.lost_connections();
         if lost > 0 || self.failed > 0 {
             let reason = self.first_failure.as_deref().unwrap_or_default();
             return Err(io::Error::other(format!("preparing failed: {reasons:?} {reason}")));
@@ -260,7 +256,7 @@ impl Scenario for Load {
                 if self.checker.check(message) {
                     self.succeeded += 1;
                 }
-                // An open loop assigns calls to the window by scheduled time, a closed loop by end.
+                // Closed loop: the end time must be in the window; open loop: the due time.
                 let time_ns = if self.closed_loop { cx.now_ns } else { intended_ns };
                 if (self.window.0..self.window.1).contains(&time_ns) {
                     self.latency.record(cx.now_ns, cx.now_ns - intended_ns);

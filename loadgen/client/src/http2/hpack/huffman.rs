@@ -56,7 +56,7 @@ const fn build() -> Table {
     table
 }
 
-/// Decodes a string; `None` for EOS inside it or padding that is not up to seven one bits.
+/// Decodes a string. `None` if it contains EOS, or its padding is not up to seven 1 bits.
 pub(super) fn decode(encoded: &[u8]) -> Option<Vec<u8>> {
     let mut text = Vec::with_capacity(encoded.len() * 8 / 5);
     let (mut code, mut bits) = (0u32, 0usize);
