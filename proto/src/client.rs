@@ -103,7 +103,7 @@ impl Default for Instance {
 pub struct ServiceInfo {
     pub name: String,
     pub group_name: String,
-    /// The requested clusters; absent in pushes and subscribe responses if none were requested.
+    /// The requested clusters. Absent in pushes, and in subscribe responses if none were requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clusters: Option<String>,
     pub cache_millis: i64,
@@ -150,7 +150,7 @@ pub struct ListenContext {
 pub struct ChangedConfig {
     pub group: String,
     pub data_id: String,
-    /// The tenant exactly as the client sent it.
+    /// The tenant (namespace ID) exactly as the client sent it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }

@@ -51,7 +51,7 @@ codes! {
 
     /// Never sent by a server: the client itself rejects a parameter.
     ClientInvalidParam = -400, "";
-    /// A naming write on a connection that is not a naming client.
+    /// A registration or subscription on a connection that was not set up as a naming client.
     ClientDisconnect = -401, "";
     /// Defined by the protocol, but never sent by a server.
     ClientNotFound = -404, "";
@@ -64,7 +64,6 @@ codes! {
     InvalidServerStatus = 300, "";
     /// The connection is not registered. Makes the client reconnect, so no other error may use it.
     UnRegister = 301, "";
-    /// No handler for this type.
     NoHandler = 302, "";
     /// HTTP only: the write must be sent to another node.
     WriteRedirect = 307, "";
@@ -147,7 +146,7 @@ codes! {
     McpVersionNotFound = 50_001, "MCP server version not found";
     McpVersionExists = 50_002, "MCP server version has existed";
     McpEndpointNotFound = 50_003, "MCP endpoint service not found";
-    /// The endpoints of an AI client over HTTP have expired; it registers them again.
+    /// An AI registry client's HTTP endpoints have expired; it must register them again.
     HttpClientNotFound = 50_404, "HTTP client not found";
 
     /// Too many distinct fuzzy watch patterns on this node.

@@ -98,7 +98,7 @@ impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(context) => Ok(Some(context)),
-            // Java accepts a null element but fails when it first uses it.
+            // Reject a null element now: Nacos accepts it, but fails when it first uses it.
             None => Err(scan.error("expected a listen context, found null")),
         })
     }

@@ -21,9 +21,9 @@ impl ParseError {
         Self(Box::new(ErrorDetail { reason, member: None, offset }))
     }
 
-    /// Sets the member's name, unless an inner member has set it already.
+    /// Sets the name of the JSON field that failed, unless a nested field has set it already.
     #[cold]
-    pub(crate) fn in_member(mut self, member: &'static str) -> Self {
+    pub(crate) fn with_field_name(mut self, member: &'static str) -> Self {
         self.0.member.get_or_insert(member);
         self
     }
@@ -60,7 +60,7 @@ mod tests {
     fn message_has_reason_member_and_offset() {
         let error = ParseError::new("an integer was expected", 17);
         assert_eq!(error.to_string(), "an integer was expected, byte 17");
-        let error = error.in_member("port").in_member("instance");
+        let error = error.with_field_name("port").with_field_name("instance");
         assert_eq!(error.to_string(), "an integer was expected in 'port', byte 17");
     }
 }

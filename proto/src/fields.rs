@@ -57,10 +57,10 @@ impl<'a> Fields<'a> {
             self.0 = rest;
             return Ok(u64::from(*byte));
         }
-        self.long_varint()
+        self.multi_byte_varint()
     }
 
-    fn long_varint(&mut self) -> Result<u64, PayloadError> {
+    fn multi_byte_varint(&mut self) -> Result<u64, PayloadError> {
         let mut value = 0;
         for (index, byte) in self.0.iter().enumerate().take(10) {
             // The tenth byte can hold only one more bit.
@@ -122,7 +122,7 @@ mod tests {
 
     type RawField<'a> = (u32, Option<&'a [u8]>);
 
-    fn walk(bytes: &[u8]) -> Result<Vec<RawField<'_>>, PayloadError> {
+    fn collect_fields(bytes: &[u8]) -> Result<Vec<RawField<'_>>, PayloadError> {
         let mut fields = Fields(bytes);
         let mut seen = vec![];
         while let Some(field) = fields.next()? {
@@ -145,7 +145,7 @@ mod tests {
             (b"\x92\x00\x81\x00a", &[(2, Some(b"a"))]),
         ];
         for (bytes, expected) in table {
-            assert_eq!(walk(bytes).as_deref(), Ok(expected), "{bytes:?}");
+            assert_eq!(collect_fields(bytes).as_deref(), Ok(expected), "{bytes:?}");
         }
     }
 
@@ -153,9 +153,9 @@ mod tests {
     fn malformed_messages_are_rejected() {
         use PayloadError::{Malformed, TooDeep, Truncated};
         let nested = |depth| [vec![0x0b; depth], vec![0x0c; depth]].concat();
-        assert_eq!(walk(&nested(GROUP_DEPTH_MAX as usize)), Ok(vec![(1, None)]));
-        assert_eq!(walk(&nested(GROUP_DEPTH_MAX as usize + 1)), Err(TooDeep));
-        assert_eq!(walk(&vec![0x0b; 1 << 20]), Err(TooDeep));
+        assert_eq!(collect_fields(&nested(GROUP_DEPTH_MAX as usize)), Ok(vec![(1, None)]));
+        assert_eq!(collect_fields(&nested(GROUP_DEPTH_MAX as usize + 1)), Err(TooDeep));
+        assert_eq!(collect_fields(&vec![0x0b; 1 << 20]), Err(TooDeep));
         let table: [(&[u8], PayloadError); 14] = [
             (b"\x12", Truncated),
             (b"\x12\x02a", Truncated),
@@ -174,7 +174,7 @@ mod tests {
             (b"\x82\x80\x80\x80\x10\x00", Malformed),
         ];
         for (bytes, expected) in table {
-            assert_eq!(walk(bytes), Err(expected), "{bytes:?}");
+            assert_eq!(collect_fields(bytes), Err(expected), "{bytes:?}");
         }
     }
 }

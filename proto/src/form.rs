@@ -4,13 +4,15 @@ use crate::fault::ParseError;
 use crate::scan::Scanner;
 
 /// A struct read from a JSON object. Absent members keep their `Default`, which matches Jackson's.
-pub(crate) trait Form<'a>: Default {
+pub(crate) trait FromJsonObject<'a>: Default {
     /// Reads the value of one JSON field, or skips it if the field is unknown.
     fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError>;
 }
 
 /// Reads one object; `None` for null.
-pub(crate) fn read<'a, F: Form<'a>>(scan: &mut Scanner<'a>) -> Result<Option<F>, ParseError> {
+pub(crate) fn read<'a, F: FromJsonObject<'a>>(
+    scan: &mut Scanner<'a>,
+) -> Result<Option<F>, ParseError> {
     if scan.consume_null()? {
         return Ok(None);
     }
@@ -20,18 +22,18 @@ pub(crate) fn read<'a, F: Form<'a>>(scan: &mut Scanner<'a>) -> Result<Option<F>,
 }
 
 /// Reads a whole body; `None` for null.
-pub(crate) fn parse<'a, F: Form<'a>>(body: &'a [u8]) -> Result<Option<F>, ParseError> {
+pub(crate) fn parse<'a, F: FromJsonObject<'a>>(body: &'a [u8]) -> Result<Option<F>, ParseError> {
     let mut scan = Scanner::new(body)?;
-    if scan.is_done() {
+    if scan.is_at_end() {
         return Err(scan.error("the body is empty"));
     }
     read(&mut scan)
 }
 
-/// Implements [`Form`] for a struct from a list of `"wireName" => field` pairs.
+/// Implements [`FromJsonObject`] for a struct from a list of `"wireName" => field` pairs.
 macro_rules! form {
     ($form:ident { $($wire:literal => $field:ident),* $(,)? }) => {
-        impl<'a> $crate::form::Form<'a> for $form<'a> {
+        impl<'a> $crate::form::FromJsonObject<'a> for $form<'a> {
             fn member(
                 &mut self,
                 name: &str,
@@ -40,7 +42,7 @@ macro_rules! form {
                 match name {
                     $($wire => {
                         self.$field = $crate::value::Value::read(scan)
-                            .map_err(|error| error.in_member($wire))?;
+                            .map_err(|error| error.with_field_name($wire))?;
                     })*
                     _ => scan.skip()?,
                 }

@@ -1,7 +1,7 @@
 //! Health check intervals, as configured by Nacos' runtime switches (`ops.md` 8).
 
 use crate::fault::ParseError;
-use crate::form::{self, Form};
+use crate::form::{self, FromJsonObject};
 use crate::scan::Scanner;
 use crate::value::Value;
 
@@ -16,7 +16,7 @@ pub struct HealthParams {
     pub factor: f64,
 }
 
-impl<'a> Form<'a> for HealthParams {
+impl<'a> FromJsonObject<'a> for HealthParams {
     fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError> {
         match name {
             "max" => self.max = Value::read(scan)?,

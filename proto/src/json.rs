@@ -23,7 +23,7 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
 }
 
 pub fn escaped_len(text: &str) -> usize {
-    // A chunk's sum is branch-free and fits in a byte, so that the compiler vectorizes it.
+    // Sum branch-free chunks, so that the loop is vectorized. A chunk's sum fits in a byte.
     const CHUNK_BYTES: usize = 32;
     let extra = |&byte: &u8| {
         let is_control = byte < 0x20;
@@ -114,7 +114,7 @@ pub fn write_u64(out: &mut Vec<u8>, mut value: u64) {
     out.extend_from_slice(&digits[at..]);
 }
 
-/// `00` to `99`.
+/// The two ASCII digits of each number from 00 to 99.
 const DIGIT_PAIRS: [[u8; 2]; 100] = {
     let mut pairs = [[0; 2]; 100];
     let mut number = 0;
@@ -129,9 +129,9 @@ const DIGIT_PAIRS: [[u8; 2]; 100] = {
 /// digits that round-trip. Non-finite values are quoted, as Jackson does: `"NaN"`, `"Infinity"`.
 pub fn write_f64(out: &mut Vec<u8>, value: f64) {
     /// Java uses scientific notation for magnitudes of at least this value.
-    const PLAIN_MAX: f64 = 1e7;
+    const DECIMAL_NOTATION_MAX: f64 = 1e7;
     /// Java uses scientific notation for magnitudes below this value.
-    const PLAIN_MIN: f64 = 1e-3;
+    const DECIMAL_NOTATION_MIN: f64 = 1e-3;
     if !value.is_finite() {
         let text = if value.is_nan() {
             "NaN"
@@ -146,10 +146,10 @@ pub fn write_f64(out: &mut Vec<u8>, value: f64) {
         out.push(b'-');
     }
     let magnitude = value.abs();
-    if magnitude < PLAIN_MAX && magnitude.trunc() == magnitude {
+    if magnitude < DECIMAL_NOTATION_MAX && magnitude.trunc() == magnitude {
         write_u64(out, magnitude as u64);
         out.extend_from_slice(b".0");
-    } else if (PLAIN_MIN..PLAIN_MAX).contains(&magnitude) {
+    } else if (DECIMAL_NOTATION_MIN..DECIMAL_NOTATION_MAX).contains(&magnitude) {
         write_formatted(out, format_args!("{magnitude}"));
     } else {
         write_scientific(out, magnitude);
@@ -199,7 +199,7 @@ pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
 mod tests {
     use super::*;
 
-    fn output_of(write: impl FnOnce(&mut Vec<u8>)) -> String {
+    fn written_text(write: impl FnOnce(&mut Vec<u8>)) -> String {
         let mut out = vec![];
         write(&mut out);
         String::from_utf8(out).unwrap()
@@ -209,7 +209,7 @@ mod tests {
     fn escaped_length_is_exact_for_every_character() {
         for char in '\0'..='\u{ff}' {
             let text = char.to_string().repeat(70);
-            let escaped = output_of(|out| write_escaped(out, &text));
+            let escaped = written_text(|out| write_escaped(out, &text));
             assert_eq!((escaped_len(&text), &*unescape(&escaped)), (escaped.len(), &*text));
         }
     }
@@ -225,7 +225,7 @@ mod tests {
             ("1234567\"", r#""1234567\"""#),
             ("12345678\"9", r#""12345678\"9""#),
         ] {
-            assert_eq!(output_of(|out| write_string(out, text)), json);
+            assert_eq!(written_text(|out| write_string(out, text)), json);
         }
     }
 
@@ -233,7 +233,7 @@ mod tests {
     fn escaping_round_trips() {
         let all: String = (0..0x180).filter_map(char::from_u32).collect();
         for text in ["", "plain é", "a: b\nc: \"d\"\n", "\\", "\\\\n", "\u{0}\u{1f}x", &all] {
-            let escaped = output_of(|out| write_escaped(out, text));
+            let escaped = written_text(|out| write_escaped(out, text));
             assert_eq!(unescape(&escaped), text);
         }
         for odd in ["\\", "\\u", "\\u00", "\\uzzzz", "\\é", "\\u00é0", "a\\q"] {
@@ -265,19 +265,19 @@ mod tests {
             (f64::INFINITY, "\"Infinity\""),
             (f64::NEG_INFINITY, "\"-Infinity\""),
         ] {
-            assert_eq!(output_of(|out| write_f64(out, number)), json);
+            assert_eq!(written_text(|out| write_f64(out, number)), json);
         }
     }
 
     #[test]
     fn writes_integers_of_every_length() {
         for number in [0, 9, 10, 99, 100, 999, 1_000, 12_345, u64::MAX] {
-            assert_eq!(output_of(|out| write_u64(out, number)), number.to_string());
+            assert_eq!(written_text(|out| write_u64(out, number)), number.to_string());
         }
         for number in [i64::MIN, -100, -1, 0, 7, i64::MAX] {
-            assert_eq!(output_of(|out| write_i64(out, number)), number.to_string());
+            assert_eq!(written_text(|out| write_i64(out, number)), number.to_string());
         }
-        assert_eq!(output_of(|out| write_bool(out, true)), "true");
-        assert_eq!(output_of(|out| write_bool(out, false)), "false");
+        assert_eq!(written_text(|out| write_bool(out, true)), "true");
+        assert_eq!(written_text(|out| write_bool(out, false)), "false");
     }
 }

@@ -1,4 +1,5 @@
-//! Bodies of long polls: the configs that a client has, and those that changed (`http-api.md` 2.3).
+//! Bodies of long polls: the request lists the client's cached configs, and the response the
+//! changed ones (`http-api.md` 2.3).
 
 pub const FIELD_SEPARATOR: char = '\u{2}';
 
@@ -8,7 +9,7 @@ pub const RECORD_SEPARATOR: char = '\u{1}';
 /// Maximum number of records of a poll: Nacos' own limit.
 pub const RECORDS_MAX: usize = 10_000;
 
-/// One record: the version of one config that the client has.
+/// One record of a long poll: a config and the MD5 of the client's copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListenRecord<'a> {
     pub data_id: &'a str,

@@ -19,7 +19,7 @@ pub struct Instance<'a> {
     pub healthy: bool,
     /// Disabled instances receive no traffic.
     pub enabled: bool,
-    /// Ignored on gRPC.
+    /// Ignored on gRPC, where the request type determines it.
     pub ephemeral: bool,
     /// `None` and blank both mean `DEFAULT`, but generated ids differ.
     pub cluster_name: Option<Text<'a>>,
@@ -69,7 +69,7 @@ impl<'a> Value<'a> for Option<Vec<Instance<'a>>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         read_list(scan, |scan| match form::read(scan)? {
             Some(instance) => Ok(Some(instance)),
-            // Java accepts a null element but fails when it first uses it.
+            // Reject a null element now: Nacos accepts it, but fails when it first uses it.
             None => Err(scan.error("expected an instance, found null")),
         })
     }

@@ -109,7 +109,7 @@ impl<'a> HealthChecker<'a> {
 /// The `instances` parameter of a batch update: a JSON list; `None` for null.
 pub fn instances(text: &str) -> Result<Option<Vec<Instance<'_>>>, ParseError> {
     let mut scan = Scanner::new(text.as_bytes())?;
-    if scan.is_done() {
+    if scan.is_at_end() {
         return Err(scan.error("the list is empty"));
     }
     Value::read(&mut scan)
@@ -120,7 +120,7 @@ pub fn metadata(text: &str) -> Option<Pairs<'_>> {
     if text.trim().is_empty() {
         return Some(Pairs::default());
     }
-    json_object(text).or_else(|| {
+    parse_json_object(text).or_else(|| {
         let pairs = text.split(',').map(|item| {
             let (key, value) = item.split_once('=')?;
             let (key, value) = (key.trim(), value.trim());
@@ -132,13 +132,13 @@ pub fn metadata(text: &str) -> Option<Pairs<'_>> {
 }
 
 /// Parses a JSON object with string values and no trailing input. `None` for anything else.
-pub fn json_object(text: &str) -> Option<Pairs<'_>> {
+pub fn parse_json_object(text: &str) -> Option<Pairs<'_>> {
     let mut scan = Scanner::new(text.as_bytes()).ok()?;
-    if scan.is_done() || scan.peek().ok()? != b'{' {
+    if scan.is_at_end() || scan.peek().ok()? != b'{' {
         return None;
     }
     let pairs = Pairs::read(&mut scan).ok()?;
-    scan.is_done().then_some(pairs)
+    scan.is_at_end().then_some(pairs)
 }
 
 /// The acknowledgement of a UDP push by a 1.x client.
@@ -172,7 +172,7 @@ impl<'a> DatagramAck<'a> {
 mod tests {
     use super::*;
 
-    fn pairs(text: &str) -> Option<Vec<(String, String)>> {
+    fn parsed_pairs(text: &str) -> Option<Vec<(String, String)>> {
         let own = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
         metadata(text).map(|pairs| pairs.iter().map(own).collect())
     }
@@ -201,7 +201,7 @@ mod tests {
             let expected = expected.map(|pairs| {
                 pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
             });
-            assert_eq!(pairs(text), expected, "{text}");
+            assert_eq!(parsed_pairs(text), expected, "{text}");
         }
     }
 

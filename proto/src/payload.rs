@@ -72,7 +72,8 @@ impl fmt::Display for PayloadError {
 
 impl std::error::Error for PayloadError {}
 
-/// A received payload, borrowed from its bytes. Target: 100 ns per HealthCheck, a third of prost's.
+/// A received payload that borrows from its bytes. Decoding a HealthCheck should take 100 ns, a
+/// third of prost's time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PayloadView<'a> {
     /// `Metadata.type`; empty when absent.
@@ -227,7 +228,7 @@ fn decode_utf8<'a>(bytes: &'a [u8], member: &'static str) -> Result<&'a str, Pay
 
 /// The number of bytes that [`encode_head`] writes: the message size minus `body_len`.
 pub fn head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
-    let metadata = text_len(kind) + text_len(client_ip);
+    let metadata = string_field_len(kind) + string_field_len(client_ip);
     1 + varint_len(metadata) + metadata + 1 + varint_len(any_len(body_len)) + any_head_len(body_len)
 }
 
@@ -235,9 +236,9 @@ pub fn head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
 /// caller then appends `body_len` bytes of JSON, in any number of chunks.
 pub fn encode_head(kind: &str, client_ip: &str, body_len: usize, out: &mut Vec<u8>) {
     out.push(METADATA_TAG);
-    write_varint(text_len(kind) + text_len(client_ip), out);
-    write_text(TYPE_TAG, kind, out);
-    write_text(CLIENT_IP_TAG, client_ip, out);
+    write_varint(string_field_len(kind) + string_field_len(client_ip), out);
+    write_string_field(TYPE_TAG, kind, out);
+    write_string_field(CLIENT_IP_TAG, client_ip, out);
     out.push(BODY_TAG);
     write_varint(any_len(body_len), out);
     if body_len > 0 {
@@ -254,7 +255,7 @@ const CLIENT_IP_TAG: u8 = 8 << 3 | 2;
 const VALUE_TAG: u8 = 2 << 3 | 2;
 
 /// Encoded size of a string field; zero if empty, because proto3 omits empty scalars.
-fn text_len(text: &str) -> usize {
+fn string_field_len(text: &str) -> usize {
     if text.is_empty() { 0 } else { 1 + varint_len(text.len()) + text.len() }
 }
 
@@ -271,7 +272,7 @@ fn varint_len(value: usize) -> usize {
     (usize::BITS - (value | 1).leading_zeros()).div_ceil(7) as usize
 }
 
-fn write_text(tag: u8, text: &str, out: &mut Vec<u8>) {
+fn write_string_field(tag: u8, text: &str, out: &mut Vec<u8>) {
     if !text.is_empty() {
         out.push(tag);
         write_varint(text.len(), out);
@@ -295,7 +296,7 @@ mod tests {
         [&[number << 3 | 2, u8::try_from(bytes.len()).unwrap()], bytes].concat()
     }
 
-    fn entry(key: &str, value: &str) -> Vec<u8> {
+    fn header_entry(key: &str, value: &str) -> Vec<u8> {
         field(7, &[field(1, key.as_bytes()), field(2, value.as_bytes())].concat())
     }
 
@@ -308,8 +309,13 @@ mod tests {
 
     #[test]
     fn header_lookup_ignores_case_and_returns_the_last_match() {
-        let entries = [entry("app", "a"), entry("Tag", "t"), entry("APP", "b"), field(7, b"")];
-        let bytes = [field(2, &entries.concat()), field(2, &entry("tag", "u"))].concat();
+        let entries = [
+            header_entry("app", "a"),
+            header_entry("Tag", "t"),
+            header_entry("APP", "b"),
+            field(7, b""),
+        ];
+        let bytes = [field(2, &entries.concat()), field(2, &header_entry("tag", "u"))].concat();
         let view = PayloadView::decode(&bytes).unwrap();
         assert_eq!(view.header("App"), Some("b"));
         assert_eq!(view.header("tag"), Some("u"));
@@ -320,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn later_scalars_win_and_unknown_fields_are_skipped() {
+    fn last_repeated_scalar_wins_and_unknown_fields_are_skipped() {
         let metadata = [field(3, b"Old"), field(9, b"?"), field(3, b"New"), field(8, b"::1")];
         let any = [field(2, b"{}"), field(1, b"type"), field(4, b"\xff"), field(2, b"[]")];
         let parts = [field(1, b"\xff"), field(2, &metadata.concat()), field(3, &any.concat())];
@@ -346,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_body_is_an_empty_any() {
+    fn empty_body_is_encoded_as_an_empty_any_message() {
         let mut bytes = vec![];
         encode_head("T", "", 0, &mut bytes);
         assert_eq!(bytes, [field(2, &field(3, b"T")), field(3, b"")].concat());

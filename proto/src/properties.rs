@@ -35,10 +35,7 @@ impl fmt::Display for PropertiesError {
     }
 }
 
-/// Parses all entries, in order.
-///
-/// # Errors
-/// A malformed `\uXXXX`, which Java rejects as well.
+/// Parses all entries, in order. Fails on a malformed `\uXXXX`, as Java does.
 pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
     let mut lines = Vec::new();
     for_each(text, |line| lines.push(line))?;
@@ -177,7 +174,7 @@ fn flush_utf16(units: &mut Vec<u16>, out: &mut String) {
 mod tests {
     use super::*;
 
-    fn pairs(text: &str) -> Vec<(String, String)> {
+    fn parsed_pairs(text: &str) -> Vec<(String, String)> {
         parse(text).unwrap().into_iter().map(|line| (line.key, line.value)).collect()
     }
 
@@ -211,7 +208,7 @@ mod tests {
         for (text, expected) in cases {
             let expected: Vec<_> =
                 expected.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
-            assert_eq!(pairs(text), expected, "{text:?}");
+            assert_eq!(parsed_pairs(text), expected, "{text:?}");
         }
     }
 

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn any_sdk_header_rules_out_gzip() {
+    fn gzip_is_disabled_for_any_request_with_an_sdk_header() {
         assert!(may_lack_gzip("", true, "gzip"));
         assert!(may_lack_gzip("nacos-go-sdk", false, "gzip"));
         assert!(may_lack_gzip("", false, "gzip,deflate,sdch"));

@@ -5,7 +5,7 @@ use crate::config::{
     ConfigRemoveRequest,
 };
 pub use crate::fault::ParseError;
-use crate::form::{self, Form};
+use crate::form::{self, FromJsonObject};
 use crate::lock::LockOperationRequest;
 use crate::naming::{
     BatchInstanceRequest, FuzzyWatchRequest, Instance, InstanceRequest, ServiceListRequest,
@@ -38,11 +38,11 @@ macro_rules! requests {
             $($variant,)*
             /// A request of the AI registry: see [`ai_response_kind`].
             Ai,
-            /// Handled before any other check; its body is never parsed.
+            /// `ServerCheckRequest`, which is handled before any check. Its body is never parsed.
             ServerCheck,
             /// Valid only as the first message of the stream; error 302 as a unary call.
             ConnectionSetup,
-            /// Only cluster members may send this request; error 502 on the client port.
+            /// A request that only cluster members may send; error 502 on the client port.
             ClusterOnly,
             /// Any response type. Acknowledges a push on the stream; error 302 as a unary call.
             Response,
@@ -134,7 +134,7 @@ macro_rules! requests {
                 }
             }
 
-            /// Extra JSON fields of a failed response: Java primitives, which SDKs always read.
+            /// Extra JSON fields of a failed response. SDKs always read them, as Java primitives.
             pub const fn failure_json_fields(self) -> &'static str {
                 match self {
                     $(Kind::$variant => $kept,)*
@@ -155,7 +155,7 @@ macro_rules! requests {
             /// An error's text is sent to the client. Kinds without a handler are an error too;
             /// callers reject them before parsing.
             pub fn parse(kind: Kind, body: &'a [u8]) -> Result<Option<Request<'a>>, ParseError> {
-                fn parse_as<'a, F: Form<'a>>(
+                fn parse_as<'a, F: FromJsonObject<'a>>(
                     body: &'a [u8],
                     wrap: fn(F) -> Request<'a>,
                 ) -> Result<Option<Request<'a>>, ParseError> {
@@ -226,7 +226,7 @@ impl Kind {
         self as usize
     }
 
-    /// Whether the response depends on the node's lists of services and instances. That holds for
+    /// Whether the response depends on the services and instances that this node knows. True for
     /// every naming request that is not exempted here.
     pub const fn reads_lists(self) -> bool {
         matches!(self.module(), Module::Naming)
@@ -237,8 +237,8 @@ impl Kind {
 /// Maximum elements of an HTTP parameter or a typed request. A core parses them in about 3 ms.
 pub const ELEMENTS_MAX: usize = 16_384;
 
-/// An upper bound of the memory that parsing a JSON text, or a list of pairs, allocates for its
-/// elements. Strings are not included: they take at most the size of the text.
+/// An upper bound of the memory that parsing a JSON text or a list of key-value pairs allocates for
+/// its elements. Strings are not included: they take at most the size of the text.
 pub fn element_bytes_max(text: &[u8]) -> usize {
     // A list may have twice the capacity that it needs, and a map is copied once.
     const OBJECT_BYTES: usize = 2 * size_of::<Instance<'_>>();
@@ -256,11 +256,12 @@ impl Kind {
     /// An upper bound of the memory that [`Request::parse`] allocates for a body.
     pub fn parsed_bytes_max(self, body: &[u8]) -> usize {
         /// Memory of one map with the maximum number of entries.
-        const FLAT_BYTES_MAX: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
+        const FULL_MAP_BYTES: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
         let elements = element_bytes_max(body);
-        // Cap the estimate for a publish: most of its commas are in the content string.
+        // Cap the estimate for a publish, whose commas are mostly inside the content string and so
+        // separate no elements.
         body.len()
-            + if self == Kind::ConfigPublish { elements.min(FLAT_BYTES_MAX) } else { elements }
+            + if self == Kind::ConfigPublish { elements.min(FULL_MAP_BYTES) } else { elements }
     }
 }
 
@@ -352,7 +353,7 @@ const _: () = assert!(size_of::<Request<'_>>() <= 256);
 #[derive(Default)]
 struct EmptyRequest;
 
-impl<'a> Form<'a> for EmptyRequest {
+impl<'a> FromJsonObject<'a> for EmptyRequest {
     fn member(&mut self, _name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError> {
         scan.skip()
     }
@@ -397,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_subscriptions_and_fuzzy_watches_read_lists() {
+    fn queries_subscriptions_and_fuzzy_watches_read_service_state() {
         let kinds: Vec<_> = Kind::ALL.into_iter().filter(|kind| kind.reads_lists()).collect();
         let expected =
             [Kind::ServiceQuery, Kind::SubscribeService, Kind::ServiceList, Kind::NamingFuzzyWatch];

@@ -28,7 +28,6 @@ pub(crate) enum Scalar<'a> {
     Text(Cow<'a, str>),
 }
 
-/// A position in a JSON text.
 #[derive(Debug)]
 pub(crate) struct Scanner<'a> {
     text: &'a str,
@@ -52,8 +51,7 @@ impl<'a> Scanner<'a> {
         ParseError::new(reason, self.offset)
     }
 
-    /// Whether only white space is left.
-    pub(crate) fn is_done(&mut self) -> bool {
+    pub(crate) fn is_at_end(&mut self) -> bool {
         self.peek().is_err()
     }
 
@@ -183,7 +181,7 @@ impl<'a> Scanner<'a> {
     /// Called after a value: closes every level that ends here. True when the outermost value is
     /// complete, false when the next value follows.
     fn close_levels(&mut self, nesting: &mut Nesting) -> Result<bool, ParseError> {
-        while let Some(in_object) = nesting.top() {
+        while let Some(in_object) = nesting.innermost_is_object() {
             match (self.peek()?, in_object) {
                 (b',', _) => {
                     self.offset += 1;
@@ -285,7 +283,7 @@ impl Nesting {
     }
 
     /// Whether the innermost open level is an object; `None` when no level is open.
-    fn top(&self) -> Option<bool> {
+    fn innermost_is_object(&self) -> Option<bool> {
         let level = self.depth.checked_sub(1)?;
         Some(self.objects[level as usize / 64] >> (level % 64) & 1 == 1)
     }
@@ -318,7 +316,7 @@ mod tests {
             "-0.0e-0",
             "10E+5",
             "\u{feff}{}",
-            // Bytes after the first value are ignored.
+            // Bytes after the first JSON value are ignored, as in Jackson.
             "{}}",
             "{}garbage",
         ] {

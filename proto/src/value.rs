@@ -63,7 +63,7 @@ impl<'a> Value<'a> for Option<bool> {
     }
 }
 
-/// All integers of the requests are Java `int`; `i64` leaves room for arithmetic.
+/// Reads a Java `int`, the type of all integers in requests. `i64` leaves room for arithmetic.
 impl<'a> Value<'a> for i64 {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         const EXPECTED: &str = "an integer was expected";

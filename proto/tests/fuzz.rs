@@ -101,7 +101,7 @@ fn check_http_parsers(body: &[u8]) {
     }
 }
 
-/// Whether valid JSON was rejected for not being an object, the only error of an empty request.
+/// Whether valid JSON was rejected as a non-object, the only error of a request without fields.
 fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
     !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }

@@ -226,7 +226,7 @@ fn check_text(parsed: &Option<Text<'_>>, tree: &Value) {
         (None, Value::Null) => {}
         (Some(parsed), Value::String(text)) => assert_eq!(parsed.as_str(), text),
         (Some(parsed), Value::Bool(value)) => assert_eq!(parsed.as_str(), value.to_string()),
-        // The tree does not keep the spelling of a number.
+        // `serde_json::Value` does not keep the original text of a number.
         (Some(parsed), Value::Number(number)) => {
             assert_eq!(parsed.parse::<f64>().ok(), number.as_f64());
         }

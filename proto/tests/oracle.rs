@@ -1,4 +1,4 @@
-//! Compares our reading and writing with prost and serde_json, on generated messages.
+//! Compares this crate's decoding and encoding with prost and serde_json, on generated messages.
 
 use crate::{judge, samples};
 use nacre_proto::client::{self, request};
@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use prost::Message;
 use serde_json::Value;
 
-fn payload() -> impl Strategy<Value = Payload> {
+fn arb_payload() -> impl Strategy<Value = Payload> {
     let headers = hash_map(".{0,8}", ".{0,8}", 0..5);
     let metadata = (".{0,30}", ".{0,20}", headers)
         .prop_map(|(kind, client_ip, headers)| Metadata { kind, client_ip, headers });
@@ -24,13 +24,13 @@ fn payload() -> impl Strategy<Value = Payload> {
 
 proptest! {
     #[test]
-    fn view_decodes_prost_encoding(owned in payload()) {
+    fn view_decodes_prost_encoding(owned in arb_payload()) {
         judge::assert_same_payload(&owned.encode_to_vec(), &owned);
     }
 
     /// In protobuf, concatenated messages are one merged message.
     #[test]
-    fn repeated_parts_merge_as_with_prost(parts in vec(payload(), 1..4)) {
+    fn concatenated_payloads_merge_as_in_prost(parts in vec(arb_payload(), 1..4)) {
         let bytes: Vec<u8> = parts.iter().flat_map(|part| part.encode_to_vec()).collect();
         let owned = Payload::decode(bytes.as_slice()).unwrap();
         judge::assert_same_payload(&bytes, &owned);
@@ -78,7 +78,7 @@ proptest! {
     }
 
     #[test]
-    fn doubles_read_back_exactly(bits: u64) {
+    fn doubles_round_trip_exactly(bits: u64) {
         let number = f64::from_bits(bits);
         prop_assume!(number.is_finite());
         let mut bytes = vec![];

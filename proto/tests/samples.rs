@@ -38,7 +38,7 @@ pub fn payloads() -> Vec<(bool, String, Vec<u8>)> {
             let mut words = line.split(' ');
             let mut word = || words.next().unwrap_or_else(|| panic!("short line in {source}"));
             let (direction, kind, hex) = (word(), word(), word());
-            payloads.push((direction == "CS", kind.to_string(), unhex(hex)));
+            payloads.push((direction == "CS", kind.to_string(), decode_hex(hex)));
         }
     }
     assert!(payloads.len() > 40, "testdata/payloads is incomplete");
@@ -72,7 +72,7 @@ fn read_files(dir: &str) -> Vec<(String, String)> {
     files
 }
 
-fn unhex(hex: &str) -> Vec<u8> {
+fn decode_hex(hex: &str) -> Vec<u8> {
     let digit = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex digits");
     (0..hex.len()).step_by(2).map(digit).collect()
 }

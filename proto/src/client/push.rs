@@ -35,7 +35,6 @@ requests! {
         service_info: ServiceInfo,
     }
 
-    /// One batch of names that match a fuzzy watch.
     NamingFuzzyWatchSyncRequest in "naming" {
         sync_type: String,
         group_key_pattern: String,
@@ -51,7 +50,6 @@ requests! {
         changed_type: String,
     }
 
-    /// A config the client listens to changed.
     ConfigChangeNotifyRequest in "config" {
         data_id: String,
         group: String,

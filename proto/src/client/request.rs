@@ -101,7 +101,6 @@ requests! {
         udp_port: i64,
     }
 
-    /// Subscribes or ends a subscription.
     SubscribeServiceRequest in "naming" {
         namespace: Option<String>,
         service_name: Option<String>,
@@ -111,7 +110,6 @@ requests! {
         clusters: Option<String>,
     }
 
-    /// A page of service names.
     ServiceListRequest in "naming" {
         namespace: Option<String>,
         service_name: Option<String>,
@@ -122,7 +120,6 @@ requests! {
         selector: Option<String>,
     }
 
-    /// Watches service names by a pattern.
     NamingFuzzyWatchRequest in "naming" {
         initializing: bool,
         namespace: Option<String>,
@@ -163,13 +160,12 @@ requests! {
         tag: Option<String>,
     }
 
-    /// Sends the versions that the client has, and starts or stops listening.
+    /// Sends the MD5s of the client's cached configs, and starts or stops listening to them.
     ConfigBatchListenRequest in "config" {
         listen: bool,
         config_listen_contexts: Vec<ListenContext>,
     }
 
-    /// Watches config names by a pattern.
     ConfigFuzzyWatchRequest in "config" {
         group_key_pattern: String,
         received_group_keys: Vec<String>,

@@ -17,14 +17,13 @@ macro_rules! responses {
             pub error_code: i32,
             #[serde(skip_serializing_if = "Option::is_none")]
             pub message: Option<String>,
-            /// Only in responses to pushes.
+            /// Set only in responses to server pushes.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub request_id: Option<String>,
             $($(#[$attribute])* pub $field: $type,)*
             pub success: bool,
         }
 
-        /// The default response is a success.
         impl Default for $name {
             fn default() -> Self {
                 Self {
@@ -89,7 +88,6 @@ responses! {
 
     NamingFuzzyWatchResponse {}
 
-    /// Response of a client to a push.
     NotifySubscriberResponse {}
     ClientDetectionResponse {}
     ConnectResetResponse {}
@@ -123,7 +121,6 @@ responses! {
 
     ConfigFuzzyWatchResponse {}
 
-    /// Response of a client to a config push.
     ConfigChangeNotifyResponse {}
     ConfigFuzzyWatchSyncResponse {}
     ConfigFuzzyWatchChangeNotifyResponse {}

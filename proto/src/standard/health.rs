@@ -3,7 +3,7 @@
 pub use crate::generated::grpc::health::v1::health_check_response::ServingStatus;
 pub use crate::generated::grpc::health::v1::*;
 
-/// The service that is not serving while the node has no quorum and other nodes may have one.
+/// The health service that is `NOT_SERVING` while this node has no quorum and others may have one.
 pub const QUORUM_SERVICE: &str = "nacre.quorum";
 
 impl HealthCheckResponse {

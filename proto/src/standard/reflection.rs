@@ -160,7 +160,7 @@ fn error(error_code: i32, error_message: String) -> MessageResponse {
 mod tests {
     use super::*;
 
-    fn reflect(message: MessageRequest) -> MessageResponse {
+    fn send_request(message: MessageRequest) -> MessageResponse {
         let schema = Schema::from_descriptors(DESCRIPTORS).expect("the schema is well-formed");
         let request =
             ServerReflectionRequest { host: "h".to_owned(), message_request: Some(message) };
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn every_service_is_listed() {
         let MessageResponse::ListServicesResponse(list) =
-            reflect(MessageRequest::ListServices("*".to_owned()))
+            send_request(MessageRequest::ListServices("*".to_owned()))
         else {
             panic!("no list")
         };
@@ -208,13 +208,14 @@ mod tests {
     fn symbol_returns_its_file_and_imports() {
         let nacos = ["nacos_grpc_service.proto", "google/protobuf/any.proto"];
         for symbol in ["Request", "Request.request", ".Payload", "Metadata"] {
-            let found = reflect(MessageRequest::FileContainingSymbol(symbol.to_owned()));
+            let found = send_request(MessageRequest::FileContainingSymbol(symbol.to_owned()));
             assert_eq!(file_names(&found), nacos, "{symbol}");
         }
         let status = "grpc.health.v1.HealthCheckResponse.ServingStatus".to_owned();
-        let found = reflect(MessageRequest::FileContainingSymbol(status));
+        let found = send_request(MessageRequest::FileContainingSymbol(status));
         assert_eq!(file_names(&found), ["grpc/health/v1/health.proto"]);
-        let found = reflect(MessageRequest::FileByFilename("google/protobuf/any.proto".to_owned()));
+        let found =
+            send_request(MessageRequest::FileByFilename("google/protobuf/any.proto".to_owned()));
         assert_eq!(file_names(&found), ["google/protobuf/any.proto"]);
     }
 
@@ -227,12 +228,12 @@ mod tests {
             MessageRequest::FileContainingExtension(extension),
             MessageRequest::AllExtensionNumbersOfType("No".to_owned()),
         ] {
-            let MessageResponse::ErrorResponse(error) = reflect(request) else {
+            let MessageResponse::ErrorResponse(error) = send_request(request) else {
                 panic!("no error")
             };
             assert_eq!(error.error_code, NOT_FOUND);
         }
-        let numbers = reflect(MessageRequest::AllExtensionNumbersOfType("Payload".to_owned()));
+        let numbers = send_request(MessageRequest::AllExtensionNumbersOfType("Payload".to_owned()));
         let MessageResponse::AllExtensionNumbersResponse(found) = numbers else {
             panic!("{numbers:?}")
         };
