@@ -57,7 +57,7 @@ pub struct Permission {
     pub action: PermissionAction,
 }
 
-/// `r`, `w` or `rw`.
+/// The access that a permission grants: `r`, `w` or `rw`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum PermissionAction {
@@ -100,13 +100,13 @@ pub struct Identities {
     epoch: u64,
     pub(crate) users: BTreeMap<Arc<str>, Arc<User>>,
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
-    /// The index of each role in `permissions`; filled in only in the published table.
+    /// The index of each role's permissions. Empty in the Raft core's working copy.
     indexes: BTreeMap<Arc<str>, Arc<RoleIndex>>,
     /// The key that signs tokens if none is configured. Generated once for the whole cluster.
     pub(crate) signing_key: Option<SigningKey>,
-    /// Private AI resources; filled in only in the published table.
+    /// The private AI resources. Empty in the Raft core's working copy.
     private: Arc<PrivateConfigs>,
-    /// Filled in only in the published table.
+    /// Empty in the Raft core's working copy; set when the table is published to readers.
     api_tokens: Arc<ApiTokens>,
 }
 
@@ -159,7 +159,7 @@ impl Identities {
         Subject { credential: Some(self.fingerprint(name)), ..name.into() }
     }
 
-    /// Whether the user was deleted or got a new password after the subject was authenticated.
+    /// Whether the user was deleted or changed the password after this subject was authenticated.
     pub fn is_revoked(&self, subject: &Subject) -> bool {
         subject.credential.is_some_and(|credential| credential != self.fingerprint(&subject.name))
     }
@@ -239,10 +239,10 @@ impl Identities {
         self.private.hides(resource, None)
     }
 
-    /// The items of other users' private resources in a namespace, if there are any.
+    /// A namespace's configs and services that belong to other users' private AI resources.
     pub fn hidden_items(&self, subject: &Subject, namespace: &str) -> Option<HiddenItems> {
         self.private
-            .hidden_from(namespace, &subject.name)
+            .items_hidden_from(namespace, &subject.name)
             .filter(|_| !self.is_administrator(subject))
     }
 
@@ -349,7 +349,6 @@ impl SharedIdentities {
         self.0.load()
     }
 
-    /// Returns the current table as an `Arc` that may be held across await points.
     pub fn load_full(&self) -> Arc<Identities> {
         self.0.load_full()
     }

@@ -89,19 +89,19 @@ impl<T> PrefixMap<T> {
         map
     }
 
-    /// Every key between a prefix of `text` and `text` itself starts with that prefix, so the
-    /// prefix is the last key up to `text`, or one of its ancestors.
+    /// Finds the longest key that is a prefix of `text`. It is the last key that sorts at or before
+    /// `text`, or an ancestor of that key, because all keys in between start with the prefix.
     fn longest_prefix(&self, text: &str) -> Option<usize> {
         let last = self.0.partition_point(|entry| *entry.key <= *text).checked_sub(1);
-        self.ancestry(last).find(|at| text.starts_with(&*self.0[*at].key))
+        self.self_and_ancestors(last).find(|at| text.starts_with(&*self.0[*at].key))
     }
 
-    fn ancestry(&self, first: Option<usize>) -> impl Iterator<Item = usize> {
+    fn self_and_ancestors(&self, first: Option<usize>) -> impl Iterator<Item = usize> {
         std::iter::successors(first, |at| self.0[*at].parent)
     }
 
     fn matches(&self, text: &str) -> impl Iterator<Item = &T> {
-        self.ancestry(self.longest_prefix(text)).map(|at| &self.0[at].value)
+        self.self_and_ancestors(self.longest_prefix(text)).map(|at| &self.0[at].value)
     }
 }
 
@@ -112,7 +112,7 @@ mod tests {
     use crate::auth::resource::{Pattern, ResourceKind};
     use proptest::prelude::*;
 
-    fn role(patterns: impl IntoIterator<Item = String>) -> RoleIndex {
+    fn role_index(patterns: impl IntoIterator<Item = String>) -> RoleIndex {
         let action = PermissionAction::Read;
         let row = |text: String| Permission { pattern: Pattern::new(&text), action };
         RoleIndex::new(Arc::new(patterns.into_iter().map(row).collect()))
@@ -132,7 +132,7 @@ mod tests {
         let kind = ResourceKind::Config;
         let resource = Resource::Item { namespace: "n150", group: "g150", kind, name: "a150.yaml" };
         for shape in ["n#:*:*", "*:g#:*", "n150:*:config/a#*", "n150:g150:config/a#.yaml"] {
-            let role = role((100..300).map(|number| shape.replace('#', &number.to_string())));
+            let role = role_index((100..300).map(|number| shape.replace('#', &number.to_string())));
             assert_eq!(candidates(&role, &resource).len(), 1, "{shape}");
             assert!(role.allows(Action::Read, &resource), "{shape}");
             assert!(!role.allows(Action::Write, &resource), "{shape}");
@@ -148,7 +148,7 @@ mod tests {
             group in "[aé :]{0,2}",
             name in "[aé/: ]{0,3}",
         ) {
-            let (role, kind) = (role(patterns), ResourceKind::Config);
+            let (role, kind) = (role_index(patterns), ResourceKind::Config);
             let item = Resource::Item { namespace: &namespace, group: &group, kind, name: &name };
             for resource in [item, Resource::Named(&name)] {
                 let found = candidates(&role, &resource);

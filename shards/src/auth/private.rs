@@ -9,7 +9,6 @@ use std::sync::Arc;
 /// The group of the services with the endpoints of MCP servers, which are named `NAME::VERSION`.
 pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
 
-/// Selects data IDs within a group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DataIds {
     All,
@@ -29,9 +28,9 @@ impl DataIds {
     }
 }
 
-/// Configs or services of one group that belong to a private resource.
+/// Marks configs or services of one group as belonging to a private AI resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Claim {
+pub struct PrivateClaim {
     pub kind: ResourceKind,
     pub group: Arc<str>,
     pub data_ids: DataIds,
@@ -39,15 +38,19 @@ pub struct Claim {
     pub owner: Arc<str>,
 }
 
-/// The claims of one namespace, by group.
-type Claims = BTreeMap<Arc<str>, Vec<Arc<Claim>>>;
+/// The private configs and services of one namespace, by group.
+type Claims = BTreeMap<Arc<str>, Vec<Arc<PrivateClaim>>>;
 
-/// The claims of all namespaces.
+/// The configs and services of all private AI resources, by namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PrivateConfigs(BTreeMap<Box<str>, Arc<Claims>>);
 
 impl PrivateConfigs {
-    pub fn set<'a>(&mut self, namespace: &str, claims: impl Iterator<Item = &'a Arc<Claim>>) {
+    pub fn set<'a>(
+        &mut self,
+        namespace: &str,
+        claims: impl Iterator<Item = &'a Arc<PrivateClaim>>,
+    ) {
         let mut by_group = Claims::new();
         for claim in claims {
             by_group.entry(claim.group.clone()).or_default().push(claim.clone());
@@ -68,7 +71,7 @@ impl PrivateConfigs {
         self.claims(namespace).is_some_and(|claims| hides(claims, item(), user))
     }
 
-    pub(super) fn hidden_from(&self, namespace: &str, user: &str) -> Option<HiddenItems> {
+    pub(super) fn items_hidden_from(&self, namespace: &str, user: &str) -> Option<HiddenItems> {
         Some(HiddenItems { claims: self.claims(namespace)?.clone(), user: user.into() })
     }
 
@@ -80,13 +83,13 @@ impl PrivateConfigs {
     }
 }
 
-/// Whether a service is in the only group that private resources can claim.
+/// Whether a service is in the MCP endpoint group, the only one that can have private services.
 pub fn may_be_private(service: &ServiceKey) -> bool {
     service.group() == MCP_SERVICE_GROUP
 }
 
-/// Whether a service belongs to another user's private MCP server. An open subscription loses its
-/// endpoints then, whereas after the loss of a permission it only stops receiving changes.
+/// Whether a service belongs to another user's private MCP server. If so, an open subscription is
+/// sent an empty list; after the loss of a permission it only stops receiving changes.
 pub fn is_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey) -> bool {
     let Some(user) = user else { return all.is_private(&for_service(service)) };
     all.hidden_items(user, service.namespace()).is_some_and(|it| it.has_service(service))
@@ -98,7 +101,7 @@ fn hides(
     (kind, group, name): (ResourceKind, &str, &str),
     user: Option<&str>,
 ) -> bool {
-    let is_foreign = |claim: &Arc<Claim>| {
+    let is_foreign = |claim: &Arc<PrivateClaim>| {
         claim.kind == kind && user != Some(&*claim.owner) && claim.data_ids.contains(name)
     };
     claims.get(group).is_some_and(|claims| claims.iter().any(is_foreign))
@@ -120,7 +123,6 @@ impl HiddenItems {
         hides(&self.claims, (ResourceKind::Naming, key.group(), key.service()), Some(&self.user))
     }
 
-    /// Whether any item of the group may be hidden.
     pub fn may_hide_in(&self, group: &str) -> bool {
         self.claims.contains_key(group)
     }

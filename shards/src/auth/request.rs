@@ -34,7 +34,8 @@ pub(crate) fn config_resource<'a>(
     Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
-/// The resource that covers all matches of `namespace>>group>>name`. A part with `*` means all.
+/// The resource to authorize for a watch pattern `namespace>>group>>name`. A part that contains `*`
+/// requires permission for all values.
 pub(crate) fn for_watch_pattern(pattern: &str, kind: ResourceKind) -> Resource<'_> {
     let mut parts = pattern.splitn(3, PATTERN_SEPARATOR);
     let mut part = || parts.next().unwrap_or_default();

@@ -39,7 +39,6 @@ pub enum Resource<'a> {
 /// Resources with this prefix are for administrators only, regardless of permissions.
 const CONSOLE_PREFIX: &str = "console/";
 
-/// The wildcard for all groups or names.
 const ALL: &str = "*";
 
 impl Resource<'_> {
@@ -86,7 +85,7 @@ impl Pattern {
     /// typically; the worst case is the product of the two lengths.
     pub fn covers(&self, resource: &Resource<'_>) -> bool {
         match *resource {
-            Resource::Named(name) => glob(self.text.as_bytes(), &Segments::new(&[name])),
+            Resource::Named(name) => glob_matches(self.text.as_bytes(), &Segments::new(&[name])),
             Resource::Item { namespace, group, kind, name } => {
                 let [namespace, group, name] = with_defaults(namespace, group, name);
                 let kind = kind.text();
@@ -94,7 +93,7 @@ impl Pattern {
                     Some(at) => self.covers_parts(at, [namespace, group, kind, name]),
                     None => {
                         let parts = [namespace, ":", group, ":", kind, "/", name];
-                        glob(
+                        glob_matches(
                             self.text.as_bytes(),
                             &Segments { parts: &parts, escaped_parts: [0, 2] },
                         )
@@ -107,12 +106,12 @@ impl Pattern {
     pub fn may_cover_namespace(&self, namespace: &str) -> bool {
         let (pattern, parts) = (self.text.as_bytes(), [or_if_blank(namespace, PUBLIC), ":"]);
         match self.colons {
-            Some((first, _)) => glob(&pattern[..first], &Segments::new(&parts[..1])),
-            // There may be a resource in the namespace if any prefix of the pattern matches the
-            // namespace and its colon; the rest of the pattern matches the other parts.
+            Some((first, _)) => glob_matches(&pattern[..first], &Segments::new(&parts[..1])),
+            // The pattern may cover a resource in the namespace if a prefix of it matches
+            // `<namespace>:`, because the rest can match some group and name.
             None => {
                 let before = Segments { parts: &parts, escaped_parts: [0, usize::MAX] };
-                (0..=pattern.len()).any(|end| glob(&pattern[..end], &before))
+                (0..=pattern.len()).any(|end| glob_matches(&pattern[..end], &before))
             }
         }
     }
@@ -128,9 +127,9 @@ impl Pattern {
     fn covers_parts(&self, (first, second): (usize, usize), parts: [&str; 4]) -> bool {
         let [namespace, group, kind, name] = parts;
         let pattern = self.text.as_bytes();
-        glob(&pattern[..first], &Segments::new(&[namespace]))
-            && glob(&pattern[first + 1..second], &Segments::new(&[group]))
-            && glob(&pattern[second + 1..], &Segments::new(&[kind, "/", name]))
+        glob_matches(&pattern[..first], &Segments::new(&[namespace]))
+            && glob_matches(&pattern[first + 1..second], &Segments::new(&[group]))
+            && glob_matches(&pattern[second + 1..], &Segments::new(&[kind, "/", name]))
     }
 }
 
@@ -149,12 +148,11 @@ fn or_if_blank<'a>(text: &'a str, default: &'a str) -> &'a str {
 /// A string split into parts, matched as if concatenated.
 struct Segments<'a> {
     parts: &'a [&'a str],
-    /// Indexes of parts whose colons do not count as separators. An index beyond the parts has no
-    /// effect.
+    /// Indexes of the parts whose colons are not separators. Out-of-range ones are ignored.
     escaped_parts: [usize; 2],
 }
 
-/// Replaces a colon that is not a separator. No permission can contain it, but a star matches it.
+/// Stands in for a colon inside a name. No permission contains this byte, so only `*` matches it.
 const ESCAPED_COLON: u8 = 0;
 
 impl<'a> Segments<'a> {
@@ -175,7 +173,7 @@ impl<'a> Segments<'a> {
 }
 
 /// Whether the pattern matches the whole text. `*` matches any sequence of bytes.
-fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
+fn glob_matches(pattern: &[u8], text: &Segments<'_>) -> bool {
     if pattern == ALL.as_bytes() {
         return true;
     }
@@ -210,7 +208,7 @@ fn glob(pattern: &[u8], text: &Segments<'_>) -> bool {
 
 /// Whether a pattern, in which `*` stands for any text, matches the whole name.
 pub fn matches_wildcards(pattern: &str, name: &str) -> bool {
-    glob(pattern.as_bytes(), &Segments::new(&[name]))
+    glob_matches(pattern.as_bytes(), &Segments::new(&[name]))
 }
 
 pub fn for_service(key: &ServiceKey) -> Resource<'_> {

@@ -1,11 +1,11 @@
 use super::*;
 use proptest::prelude::*;
 
-fn config<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
+fn config_resource<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }
 
-fn naming<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
+fn naming_resource<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group, kind: ResourceKind::Naming, name }
 }
 
@@ -16,29 +16,29 @@ fn covers(stored: &str, resource: Resource<'_>) -> bool {
 #[test]
 fn typical_patterns_cover_the_expected_resources() {
     for (stored, resource, expected) in [
-        ("public:*:*", config("", "G", "a"), true),
-        ("public:*:*", config("public", "G", "a"), true),
-        ("public:*:*", config("dev", "G", "a"), false),
-        ("public:*:*", naming("public", "G", "s"), true),
-        (":*:*", config("public", "G", "a"), true),
-        (":*:*", config("dev", "G", "a"), false),
-        ("dev:G:config/app.yaml", config("dev", "G", "app.yaml"), true),
-        ("dev:G:config/app.yaml", config("dev", "G", "appxyaml"), false),
-        ("dev:G:config/app.yaml", naming("dev", "G", "app.yaml"), false),
-        ("dev:G:config/app*", config("dev", "G", "app-1"), true),
-        ("dev:G:config/app*", config("dev", "H", "app-1"), false),
-        ("dev:G:config/*.yaml", config("dev", "G", "a.b.yaml"), true),
-        ("dev:G:config/*.yaml", config("dev", "G", "a.yaml.bak"), false),
-        ("dev:G:*", naming("dev", "G", "s"), true),
-        ("dev:*:naming/*", config("dev", "G", "s"), false),
-        ("*", config("any", "G", "s"), true),
-        ("*:*:*", naming("any", "G", "s"), true),
-        ("dev:*", config("dev", "G", "s"), true),
-        ("dev:*", config("dev2", "G", "s"), false),
-        ("dev*", config("dev2", "G", "s"), true),
-        ("*:config/*", config("dev", "G", "s"), true),
-        ("", config("dev", "G", "s"), false),
-        ("dev:G:config/com.a:b", config("dev", "G", "com.a:b"), true),
+        ("public:*:*", config_resource("", "G", "a"), true),
+        ("public:*:*", config_resource("public", "G", "a"), true),
+        ("public:*:*", config_resource("dev", "G", "a"), false),
+        ("public:*:*", naming_resource("public", "G", "s"), true),
+        (":*:*", config_resource("public", "G", "a"), true),
+        (":*:*", config_resource("dev", "G", "a"), false),
+        ("dev:G:config/app.yaml", config_resource("dev", "G", "app.yaml"), true),
+        ("dev:G:config/app.yaml", config_resource("dev", "G", "appxyaml"), false),
+        ("dev:G:config/app.yaml", naming_resource("dev", "G", "app.yaml"), false),
+        ("dev:G:config/app*", config_resource("dev", "G", "app-1"), true),
+        ("dev:G:config/app*", config_resource("dev", "H", "app-1"), false),
+        ("dev:G:config/*.yaml", config_resource("dev", "G", "a.b.yaml"), true),
+        ("dev:G:config/*.yaml", config_resource("dev", "G", "a.yaml.bak"), false),
+        ("dev:G:*", naming_resource("dev", "G", "s"), true),
+        ("dev:*:naming/*", config_resource("dev", "G", "s"), false),
+        ("*", config_resource("any", "G", "s"), true),
+        ("*:*:*", naming_resource("any", "G", "s"), true),
+        ("dev:*", config_resource("dev", "G", "s"), true),
+        ("dev:*", config_resource("dev2", "G", "s"), false),
+        ("dev*", config_resource("dev2", "G", "s"), true),
+        ("*:config/*", config_resource("dev", "G", "s"), true),
+        ("", config_resource("dev", "G", "s"), false),
+        ("dev:G:config/com.a:b", config_resource("dev", "G", "com.a:b"), true),
     ] {
         assert_eq!(covers(stored, resource), expected, "{stored} of {resource:?}");
     }
@@ -47,10 +47,10 @@ fn typical_patterns_cover_the_expected_resources() {
 /// Listing a whole namespace needs a permission that covers the literal name `*`.
 #[test]
 fn listing_group_or_namespace_needs_wildcard() {
-    assert!(covers("ns:*:*", config("ns", "", "")));
-    assert!(!covers("ns:G:config/*", config("ns", "", "")));
-    assert!(covers("ns:G:config/*", config("ns", "G", "")));
-    assert!(!covers("ns:G:config/a*", config("ns", "G", " ")));
+    assert!(covers("ns:*:*", config_resource("ns", "", "")));
+    assert!(!covers("ns:G:config/*", config_resource("ns", "", "")));
+    assert!(covers("ns:G:config/*", config_resource("ns", "G", "")));
+    assert!(!covers("ns:G:config/a*", config_resource("ns", "G", " ")));
 }
 
 #[test]
@@ -82,13 +82,16 @@ fn patterns_match_their_namespaces() {
 /// Names that contain `:` or `*` must not match permissions of other parts.
 #[test]
 fn separators_in_names_do_not_match_other_parts() {
-    assert!(!covers("dev:*:*", config("dev:x", "G", "a")), "a namespace with a colon");
-    assert!(!covers("dev:*", config("dev:x", "G", "a")));
-    assert!(!covers("dev:A:*", config("dev", "A:config/x", "a")), "a group with a colon");
-    assert!(!covers("dev:*:config/a*", naming("dev", "G", "q:config/ab")), "another module");
-    assert!(!covers("dev:G:config/a", config("*", "*", "*")));
-    assert!(!covers("dev:G:config/a", config("dev", "*", "a")));
-    assert!(covers("*", config("dev:x", "G:h", "a:b")));
+    assert!(!covers("dev:*:*", config_resource("dev:x", "G", "a")), "a namespace with a colon");
+    assert!(!covers("dev:*", config_resource("dev:x", "G", "a")));
+    assert!(!covers("dev:A:*", config_resource("dev", "A:config/x", "a")), "a group with a colon");
+    assert!(
+        !covers("dev:*:config/a*", naming_resource("dev", "G", "q:config/ab")),
+        "another module"
+    );
+    assert!(!covers("dev:G:config/a", config_resource("*", "*", "*")));
+    assert!(!covers("dev:G:config/a", config_resource("dev", "*", "a")));
+    assert!(covers("*", config_resource("dev:x", "G:h", "a:b")));
 }
 
 #[test]
@@ -98,7 +101,7 @@ fn named_resources_are_matched_verbatim() {
     assert!(covers("*", Resource::Named("grpc/lock")));
     assert!(!covers("*:*:*", Resource::Named("grpc/lock")));
     assert!(Resource::Named("console/users").is_for_administrators());
-    assert!(!config("console", "G", "a").is_for_administrators());
+    assert!(!config_resource("console", "G", "a").is_for_administrators());
 }
 
 #[test]
@@ -125,7 +128,7 @@ proptest! {
     #[test]
     fn glob_matches_recursive_oracle(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
         let whole = format!("{first}{second}");
-        let found = glob(pattern.as_bytes(), &Segments::new(&[&first, &second]));
+        let found = glob_matches(pattern.as_bytes(), &Segments::new(&[&first, &second]));
         prop_assert_eq!(found, reference_glob(pattern.as_bytes(), whole.as_bytes()));
     }
 
@@ -148,21 +151,21 @@ proptest! {
 
     /// Invariant: if something in a namespace may be read, the namespace is listed.
     #[test]
-    fn covering_pattern_matches_the_namespace(
+    fn pattern_that_covers_a_resource_also_matches_its_namespace(
         stored in "[a-b:*]{0,8}",
         namespace in "[a-b]{1,2}",
         group in "[a-b]{1,2}",
         name in "[a-b]{1,2}",
     ) {
         let pattern = Pattern::new(&stored);
-        if pattern.covers(&config(&namespace, &group, &name)) {
+        if pattern.covers(&config_resource(&namespace, &group, &name)) {
             prop_assert!(pattern.may_cover_namespace(&namespace), "{} {}", stored, namespace);
         }
     }
 
     #[test]
     fn arbitrary_patterns_never_panic(stored in ".{0,40}", a in ".{0,20}", b in ".{0,20}", c in ".{0,20}") {
-        let _ = Pattern::new(&stored).covers(&config(&a, &b, &c));
+        let _ = Pattern::new(&stored).covers(&config_resource(&a, &b, &c));
         let _ = Pattern::new(&stored).covers(&Resource::Named(&a));
     }
 }
