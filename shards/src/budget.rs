@@ -20,7 +20,7 @@ const STATE_PERCENT: u64 = 50;
 /// Up to this share of the capacity, small namespaces may grow and users and namespaces be created.
 const RESERVE_PERCENT: u64 = 60;
 
-/// Up to this share of the capacity, clients with few watches may add more.
+/// Up to this share of the capacity, clients with few subscriptions and listeners may add more.
 const WATCH_PERCENT: u64 = 70;
 
 /// Up to this share of the capacity, connections are accepted and large messages are buffered.
@@ -29,13 +29,14 @@ const BUFFER_PERCENT: u64 = 75;
 /// A namespace that uses at most this share of the capacity for one resource is small.
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
-/// A connection with fewer subscriptions or listeners than this may use `WATCH_PERCENT`.
+/// A connection with fewer subscriptions or listeners than this may add more until memory use
+/// reaches `WATCH_PERCENT`.
 const LIGHT_CLIENT_WATCHES_MAX: usize = 1_000;
 
 /// Above `STATE_PERCENT`, the watches of one namespace are limited to this share of the capacity.
 const NAMESPACE_WATCH_PERCENT: u64 = 5;
 
-/// Estimated memory of a watch, its topic and a typical name.
+/// Estimated memory of one subscription or listener, with its topic record and a typical name.
 const WATCH_BYTES: u64 = 256;
 
 /// The share of the limit that the index of config history may take. Exceeding it deletes history,
@@ -117,8 +118,8 @@ impl Budget {
         self.limit
     }
 
-    /// The limit that the other members apply to replicated state. It is below [`Budget::limit`] if
-    /// this node has more overhead than they assume, as with many shards.
+    /// The limit reported to other members, which apply it to replicated state. It is below
+    /// [`Budget::limit`] if this node has more overhead than they assume, as with many shards.
     pub fn advertised_limit(&self) -> u64 {
         (self.capacity() / PEER_PERCENT).saturating_mul(100).clamp(1, self.limit.max(1))
     }
@@ -176,10 +177,8 @@ impl Budget {
     }
 
     /// Checks that a namespace may grow by `growth`. `pending` is the namespace's admitted but not
-    /// yet accounted growth, and `pending_bytes` is the same for all namespaces.
-    ///
-    /// # Errors
-    /// The limit that would be exceeded. The caller [counts](Budget::count_rejection) it.
+    /// yet accounted growth, and `pending_bytes` that of all namespaces. Fails with the limit that
+    /// would be exceeded, which the caller [counts](Budget::count_rejection).
     pub fn check_growth(
         &self,
         namespace: &str,

@@ -21,7 +21,6 @@ const BATCHES_MAX: usize = 64;
 /// Used on the Raft core; empty on all others.
 #[derive(Debug, Default)]
 pub struct CoreNotifier {
-    /// Batches of changes, by core.
     changes: Vec<VecDeque<Arc<[ConfigChange]>>>,
     replies: VecDeque<(Core, CoreReply)>,
     /// Lock notices that wait for queue capacity. Bounded by the waiters of the receiving core.
@@ -30,7 +29,7 @@ pub struct CoreNotifier {
     services_changed: Vec<bool>,
     /// False if `changes`, `notices` and `services_changed` have nothing to send.
     has_changes: bool,
-    /// The sum of the epochs of identities and sharing rules at the last notification.
+    /// The sum of the permission and sharing rule epochs when the cores were last notified.
     epoch: u64,
 }
 
@@ -46,8 +45,8 @@ impl CoreNotifier {
         }
     }
 
-    /// Queues changed configs, and the change of identities or sharing rules if `epoch` is new. The
-    /// tables already contain the new state.
+    /// Queues notifications of changed configs, and of changed permissions or sharing rules if
+    /// `epoch` is new. The tables already contain the new state.
     pub fn queue_configs(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
         if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
             return;
@@ -62,8 +61,8 @@ impl CoreNotifier {
         }
     }
 
-    /// Queues notifications for the owners of these slots; the tables already contain the new
-    /// state. The local core has handled the change itself.
+    /// Queues notifications for the cores that own these service slots, except the local core,
+    /// which has already handled the change. The tables already contain the new state.
     pub fn queue_services(&mut self, map: CoreMap, local: Core, slots: &[u32]) {
         for slot in slots {
             let core = map.core_of_slot(*slot);
@@ -149,7 +148,7 @@ mod tests {
     use super::*;
     use crate::key::{ConfigKey, ConfigName};
 
-    fn change(data_id: &str, notifies: bool, presence: Option<NameChange>) -> ConfigChange {
+    fn config_change(data_id: &str, notifies: bool, presence: Option<NameChange>) -> ConfigChange {
         let name = ConfigName { data_id, group: "g", namespace: "public" };
         ConfigChange { key: ConfigKey::from_valid(name), notifies, presence }
     }
@@ -179,7 +178,7 @@ mod tests {
             (vec![(0, 0), (1, 0)], false),
             "rights"
         );
-        notifier.queue_configs(&Arc::from([change("a", true, None)]), 1);
+        notifier.queue_configs(&Arc::from([config_change("a", true, None)]), 1);
         notifier.queue_reply(Core(1), CoreReply::Confirmed);
         assert_eq!(drain_sizes(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
         assert!(notifier.has_pending());
@@ -201,15 +200,15 @@ mod tests {
         let mut notifier = CoreNotifier::new(1);
         let batch = |last| {
             let presence = if last { NameChange::Deleted } else { NameChange::Added };
-            Arc::from([change("a", !last, Some(presence)), change("b", false, None)])
+            Arc::from([config_change("a", !last, Some(presence)), config_change("b", false, None)])
         };
         for at in 0..=BATCHES_MAX {
             notifier.queue_configs(&batch(at == BATCHES_MAX), 0);
         }
         assert_eq!(notifier.changes[0].len(), 1);
         let merged = &notifier.changes[0][0];
-        assert_eq!(merged[0], change("a", true, Some(NameChange::Deleted)));
-        assert_eq!(merged[1], change("b", false, None));
+        assert_eq!(merged[0], config_change("a", true, Some(NameChange::Deleted)));
+        assert_eq!(merged[1], config_change("b", false, None));
         assert_eq!(merged.len(), 2);
     }
 }

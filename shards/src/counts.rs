@@ -63,11 +63,12 @@ pub struct ConfigCounters {
     pub notifications: Deliveries,
     /// Connections closed because a notification failed too often.
     pub retries_exhausted: u64,
-    /// Notifications sent again because no query or listen followed the acknowledgement.
+    /// Notifications resent because the client acknowledged them without querying or listening.
     pub repeated: u64,
     /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
     pub repeats_exhausted: u64,
-    /// Listeners, polls and fuzzy watches whose client-side copy could not be verified in time.
+    /// Listeners, polls and fuzzy watches left without a result because this node could not confirm
+    /// in time that its configs are current.
     pub withheld: u64,
     /// Requests that reached [`crate::limits::DEFERRED_CONTEXTS_PER_CORE_MAX`] or
     /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`], and rounds over
@@ -94,16 +95,14 @@ pub struct Counters {
     /// Gauge of set-up connections per module, in the order of
     /// [`crate::message::profile::Module::ALL`].
     pub modules: [u64; 5],
-    /// Pushes of services.
     pub pushes: Deliveries,
     pub pushes_empty: u64,
     /// Milliseconds from sending a push to its acknowledgement: the sum and the maximum.
     pub push_ack_ms_sum: u64,
     pub push_ack_ms_max: u64,
-    /// First changes and first pushes delayed by a reconnect storm.
+    /// Changes and initial pushes that were delayed because of a reconnect storm.
     pub storm_delays: u64,
-    /// Pushes and notifications withheld because of a missing permission, and fuzzy watches ended
-    /// for it.
+    /// Pushes and notifications withheld, and fuzzy watches ended, for lack of permission.
     pub withheld: u64,
     pub fuzzy_pushes: u64,
     /// Detection requests sent to idle clients.
@@ -119,15 +118,15 @@ pub struct ServiceCounts {
     pub services: usize,
     /// Publications: one per (connection, service).
     pub publications: usize,
-    /// Instances in these publications.
+    /// The number of instances in all publications.
     pub instances: usize,
     pub persistent: usize,
-    /// Linked services that clients use, and those of them that are falling back to a source.
+    /// Linked services in use by clients, and how many of them currently fall back to a source.
     pub linked: usize,
     pub fallbacks: usize,
-    /// Names in this core's directory.
+    /// Service names in the directories of the namespaces that this core holds.
     pub names: usize,
-    /// Fuzzy patterns in this core's directory.
+    /// Fuzzy watch patterns in the directories of the namespaces that this core holds.
     pub patterns: usize,
     /// Instances that are kept alive by heartbeats.
     pub heartbeats: usize,
@@ -163,12 +162,12 @@ pub struct ShardMetrics {
     pub listeners: usize,
     pub listened_configs: usize,
     pub polls: usize,
-    /// Poll receipts evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
+    /// Long-poll delivery records evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
     pub poll_receipts_evicted: u64,
     pub config_patterns: usize,
-    /// Notifications waiting to be sent: single ones, and configs whose fan-out is in progress.
+    /// Pending config notifications: to single listeners, plus configs with a running fan-out.
     pub notifications_waiting: usize,
-    /// Pushes waiting to be sent: single ones, and services whose fan-out is in progress.
+    /// Pending service pushes: to single subscribers, plus services with a running fan-out.
     pub pushes_waiting: usize,
     /// Trace events overwritten since the start.
     pub trace_lost: u64,

@@ -70,7 +70,7 @@ impl Connections {
         }
     }
 
-    fn base_trace(
+    fn connection_trace(
         &self,
         connection: &Connection,
         slot: u32,
@@ -207,12 +207,12 @@ impl HomeState {
             subscription::Stage::Requested => PushStage::Requested,
             subscription::Stage::Idle if record.number == 0 => PushStage::Responded,
             subscription::Stage::Idle => PushStage::Settled,
-            // While a newer state is held back, `due_ms` is the coalescing, not the ack, timeout.
+            // While a newer state is held back, `due_ms` is the coalescing timeout, not the ack's.
             subscription::Stage::InFlight => PushStage::Waiting { until_ms: due_ms },
             subscription::Stage::Delayed => PushStage::Scheduled { at_ms: due_ms },
             subscription::Stage::Withheld => PushStage::Withheld,
         };
-        let mut trace = self.cx.conns.base_trace(connection, record.conn, pushes);
+        let mut trace = self.cx.conns.connection_trace(connection, record.conn, pushes);
         (trace.stage, trace.held) = (stage, record.held_back);
         trace.revision = if M::HAS_REVISIONS { record.revision } else { 0 };
         Some(trace)
@@ -303,7 +303,7 @@ impl OwnerState {
             if let Some(service) =
                 self.services().at(slot).filter(|service| filter.matches_name(service))
             {
-                // Eight counted instances cost one visit, so a huge service ends the query.
+                // Eight counted instances cost one record visit, so a huge service ends the query.
                 let counted =
                     service.cached_counts().map_or_else(|| service.counts().instances, |_| 0);
                 visits = visits.saturating_sub(counted as usize / 8);
@@ -333,7 +333,7 @@ impl OwnerState {
         while slot < end && visits > 0 {
             visits -= 1;
             if let Some(service) = self.services().at(slot).filter(is_match) {
-                // Skip the instances of earlier responses; eight of them cost one visit.
+                // Skip the instances already returned. Eight of them count as one visited record.
                 visits = visits.saturating_sub(skipped as usize / 8);
                 let hosts = service.hosts().skip(skipped as usize).take(remaining);
                 let hosts: Vec<Host> = hosts.map(|host| host.into_owned()).collect();

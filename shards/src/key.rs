@@ -9,7 +9,7 @@ pub use nacre_types::Core;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Home(pub Core);
 
-/// The core that holds a service.
+/// The core that owns a service's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Owner(pub Core);
 
@@ -44,12 +44,12 @@ pub enum ClientKey {
     /// An HTTP client that keeps its instance alive by heartbeats. The fields are those of its
     /// [`Registration`](crate::distro::registration::Registration).
     Heartbeats { slot: u32, generation: u32 },
-    /// A client of another node, which has sent its publications ([`crate::distro`]).
+    /// A client of another node, whose publications were replicated here ([`crate::distro`]).
     Remote { peer: Peer, core: u8, slot: u32, generation: u32 },
 }
 
 impl ClientKey {
-    /// Marks a remote heartbeat client in the `core` field; free, as there are at most 128 cores.
+    /// Marks a remote heartbeat client in the `core` field. Core numbers are below 128.
     pub const HEARTBEATS: u8 = 0x80;
 
     pub fn is_from(self, node: Peer) -> bool {
@@ -277,7 +277,6 @@ fn hash_parts<const N: usize>(parts: [&str; N]) -> u64 {
     hash
 }
 
-/// The slot for a [`ConfigName::hash`].
 pub fn slot_of_hash(hash: u64) -> u32 {
     ((hash ^ (hash >> 32)) % u64::from(SLOTS)) as u32
 }

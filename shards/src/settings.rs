@@ -50,7 +50,7 @@ pub struct Settings {
 /// Realistic bugs that test builds can inject, to verify that the simulation finds them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlantedBug {
-    /// An acknowledgement drops the newer state that waited for it.
+    /// An acknowledgement drops the newer state that was waiting to be pushed.
     AckDropsDeferredPush,
     /// A subscriber that leaves moves the cursor of a fan-out in progress.
     UnsubscribeMovesCursor,
@@ -61,11 +61,11 @@ pub enum PlantedBug {
     /// The response to a subscription updates the client's record even if the client has
     /// unsubscribed meanwhile.
     LateReplySubscribes,
-    /// A push in flight is wrongly treated as covering a later change.
+    /// A push in flight is wrongly assumed to include a later change.
     PushInFlightCovers,
     /// Changes are not sent to one peer, which gets them only through digest comparison.
     DeltaIsDropped,
-    /// Slots that differ from those of another node are not sent again.
+    /// Slots whose digests differ from those of another node are not resent.
     RepairIsSkipped,
     /// Late messages on a replaced link between nodes are still applied.
     OldLinkCounts,
@@ -75,7 +75,7 @@ pub enum PlantedBug {
     RedirectClosesEarly,
     /// The instances of an unreachable member expire like those of one that is down.
     UnreachableIsDown,
-    /// A member counts as in contact although one of its core links is broken.
+    /// A member counts as reachable although the link to one of its cores is broken.
     BrokenLinkIsIgnored,
 }
 

@@ -1,4 +1,4 @@
-//! Time, as the driver of a shard passes it in.
+//! Helpers for the timestamps that the event loop passes to a shard.
 
 pub use nacre_types::Now;
 

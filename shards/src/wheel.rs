@@ -39,10 +39,10 @@ pub enum Timer {
     Verification(u32),
 }
 
-/// The low bits of a tick of the wheel. Compared for equality only.
+/// The low 32 bits of a wheel tick (a bucket number). Compared only for equality.
 pub type Tick = u32;
 
-/// Marks a record without a valid entry. A real tick with this value (after 2 years) is skipped.
+/// Marks a record without a timer entry. The real tick of this value, after 2 years, is skipped.
 pub const NO_TICK: Tick = u32::MAX;
 
 /// Bucket width: deadlines are noticed at most this late. The shortest is 500 ms (coalescing).
@@ -109,7 +109,7 @@ impl Wheel {
             if let Some(timer) = self.current.next() {
                 return Some((timer, self.current_tick as Tick));
             }
-            // Frees the memory: buckets that kept their capacity would all grow over hours.
+            // Free the bucket: if buckets kept their capacity, all would grow over hours.
             self.current = Vec::new().into_iter();
             let last = now_ms / BUCKET_MS;
             let Some(tick) = self.next_occupied().filter(|tick| *tick <= last) else {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn far_deadline_fires_within_the_span() {
+    fn deadline_beyond_the_wheel_span_fires_early() {
         let mut wheel = Wheel::default();
         wheel.insert(3_600_000, Timer::Connection(9));
         let first = wheel.next_ms().unwrap();
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_covers_only_deadlines_at_or_after_its_tick() {
+    fn entry_is_reusable_only_for_deadlines_at_or_after_its_tick() {
         let mut wheel = Wheel::default();
         let tick = wheel.insert(5_000, Timer::Subscription(0));
         assert!(wheel.covers(tick, 5_000));

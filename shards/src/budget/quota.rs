@@ -9,8 +9,9 @@ pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
 /// Group prefix of endpoint leases in [`AI_CLIENTS_NAMESPACE`], followed by their namespace.
 pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 
-/// Returns the quota account for a service's ephemeral instances: its namespace, or for leases a
-/// separate account per endpoint namespace, with that namespace's quota.
+/// Returns the name under which a service's ephemeral instances count against a quota. This is its
+/// namespace, except for endpoint leases: those count separately for each endpoint namespace, under
+/// that namespace's quota.
 pub fn account(key: &ServiceKey) -> &str {
     let is_lease =
         key.namespace() == AI_CLIENTS_NAMESPACE && key.group().starts_with(LEASE_GROUP_PREFIX);
@@ -30,7 +31,8 @@ impl Quota {
     /// The limit of a namespace or an [`account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
-        // No default quota for the AI client index: all namespaces share it, and leases bound it.
+        // The default quota does not apply to the AI client namespace: all namespaces share it, and
+        // their lease quotas bound it.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);
         self.by_namespace.get(namespace).copied().unwrap_or(default)
     }

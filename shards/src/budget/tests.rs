@@ -4,32 +4,39 @@ use super::{Budget, BudgetRejection};
 
 const MIB: usize = 1 << 20;
 
-fn budget(quotas: Quotas) -> (Budget, Ledger) {
+fn budget_with_ledger(quotas: Quotas) -> (Budget, Ledger) {
     let budget = Budget::new(100 * MIB as u64, || 0, quotas);
     let ledger = Ledger::new(budget.usage().clone());
     (budget, ledger)
 }
 
-fn check(budget: &Budget, namespace: &str, growth: Amount) -> Result<(), BudgetRejection> {
+fn check_growth(budget: &Budget, namespace: &str, growth: Amount) -> Result<(), BudgetRejection> {
     budget.check_growth(namespace, growth, Default::default())
 }
 
-fn instances(instances: i64) -> Amount {
+fn instance_growth(instances: i64) -> Amount {
     Amount { instances, instance_bytes: instances * 1_000, ..Amount::default() }
 }
 
 #[test]
-fn a_large_namespace_leaves_a_reserve_for_small_ones() {
-    let (budget, mut ledger) = budget(Quotas::default());
+fn memory_reserve_admits_only_small_namespaces() {
+    let (budget, mut ledger) = budget_with_ledger(Quotas::default());
     ledger.add("large", Amount::stored(50 * MIB));
-    assert_eq!(check(&budget, "large", Amount::stored(1)), Err(BudgetRejection::Memory));
-    assert_eq!(check(&budget, "large", -Amount::stored(1)), Ok(()));
-    assert_eq!(check(&budget, "large", instances(1)), Ok(()), "configs do not block instances");
-    assert_eq!(check(&budget, "small", Amount::stored(MIB)), Ok(()));
-    assert_eq!(check(&budget, "small", Amount::stored(4 * MIB)), Err(BudgetRejection::Memory));
+    assert_eq!(check_growth(&budget, "large", Amount::stored(1)), Err(BudgetRejection::Memory));
+    assert_eq!(check_growth(&budget, "large", -Amount::stored(1)), Ok(()));
+    assert_eq!(
+        check_growth(&budget, "large", instance_growth(1)),
+        Ok(()),
+        "configs do not block instances"
+    );
+    assert_eq!(check_growth(&budget, "small", Amount::stored(MIB)), Ok(()));
+    assert_eq!(
+        check_growth(&budget, "small", Amount::stored(4 * MIB)),
+        Err(BudgetRejection::Memory)
+    );
     assert_eq!(budget.check_global_growth(1), Ok(()));
     ledger.add("others", Amount::stored(10 * MIB));
-    assert_eq!(check(&budget, "small", Amount::stored(1)), Err(BudgetRejection::Memory));
+    assert_eq!(check_growth(&budget, "small", Amount::stored(1)), Err(BudgetRejection::Memory));
     assert_eq!(budget.check_global_growth(1), Err(BudgetRejection::Memory));
     drop(ledger);
     assert_eq!((budget.used(), budget.usage().get("large")), (0, Amount::default()));
@@ -37,20 +44,21 @@ fn a_large_namespace_leaves_a_reserve_for_small_ones() {
 
 #[test]
 fn peer_limit_and_socket_overhead_reduce_capacity() {
-    let (budget, _) = budget(Quotas::default());
+    let (budget, _) = budget_with_ledger(Quotas::default());
     assert_eq!(budget.state_limit(), 50 * MIB as u64);
     budget.set_peer_limit(Some(25 * MIB as u64));
-    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
+    assert_eq!(check_growth(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
     assert!(budget.can_buffer(70 * MIB as u64) && !budget.can_apply(20 * MIB as u64));
     budget.set_peer_limit(None);
-    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Ok(()));
+    assert_eq!(check_growth(&budget, "n", Amount::stored(13 * MIB)), Ok(()));
     budget.set_overhead(0, 20_000);
-    assert_eq!(check(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
+    assert_eq!(check_growth(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
 }
 
 #[test]
 fn a_member_with_much_overhead_advertises_a_lower_limit() {
-    let (member, (peer, _)) = (budget(Quotas::default()).0, budget(Quotas::default()));
+    let (member, (peer, _)) =
+        (budget_with_ledger(Quotas::default()).0, budget_with_ledger(Quotas::default()));
     member.set_overhead(10 * MIB as u64, 0);
     assert_eq!(member.advertised_limit(), member.limit());
     member.set_overhead(60 * MIB as u64, 0);
@@ -74,20 +82,20 @@ fn low_memory_rejects_watches_in_large_namespace() {
 #[test]
 fn a_quota_covers_all_ledgers_and_pending_growth() {
     let quota = Quota { default: Some(3), by_namespace: [("free".into(), None)].into() };
-    let (budget, mut first) = budget(Quotas { instances: quota, ..Quotas::default() });
+    let (budget, mut first) = budget_with_ledger(Quotas { instances: quota, ..Quotas::default() });
     let mut second = Ledger::new(budget.usage().clone());
-    first.add("n", instances(1));
-    second.add("n", instances(1));
-    assert_eq!(check(&budget, "n", instances(1)), Ok(()));
-    assert_eq!(check(&budget, "n", instances(2)), Err(BudgetRejection::InstanceQuota));
-    let pending = (instances(1), 0);
+    first.add("n", instance_growth(1));
+    second.add("n", instance_growth(1));
+    assert_eq!(check_growth(&budget, "n", instance_growth(1)), Ok(()));
+    assert_eq!(check_growth(&budget, "n", instance_growth(2)), Err(BudgetRejection::InstanceQuota));
+    let pending = (instance_growth(1), 0);
     assert_eq!(
-        budget.check_growth("n", instances(1), pending),
+        budget.check_growth("n", instance_growth(1), pending),
         Err(BudgetRejection::InstanceQuota)
     );
-    assert_eq!(check(&budget, "other", instances(3)), Ok(()));
-    assert_eq!(check(&budget, "free", instances(100)), Ok(()));
-    second.add("n", instances(-1));
+    assert_eq!(check_growth(&budget, "other", instance_growth(3)), Ok(()));
+    assert_eq!(check_growth(&budget, "free", instance_growth(100)), Ok(()));
+    second.add("n", instance_growth(-1));
     second.flush();
-    assert_eq!(check(&budget, "n", instances(2)), Ok(()));
+    assert_eq!(check_growth(&budget, "n", instance_growth(2)), Ok(()));
 }

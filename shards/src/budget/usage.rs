@@ -30,7 +30,7 @@ pub struct Amount {
     pub stored_bytes: i64,
     /// Memory of instances and of the service lists that contain them.
     pub instance_bytes: i64,
-    /// Memory of the index of config history. Only the node frees it, so no quota applies.
+    /// Memory of the config history index. No quota applies, because tenants cannot free it.
     pub history_bytes: i64,
     /// Subscriptions, listeners, and the configs of pending long polls.
     pub watches: i64,
@@ -158,7 +158,7 @@ impl Usage {
     }
 }
 
-/// The accounts of one writer. Dropping it removes them from the [`Usage`].
+/// One writer's usage counters by namespace. Dropping it removes them from the [`Usage`].
 #[derive(Debug, Default)]
 pub struct Ledger {
     usage: Arc<Usage>,
@@ -194,7 +194,7 @@ impl Ledger {
         self.has_empty_account |= amount == Amount::default();
         self.unreported_bytes += change.bytes();
         if self.unreported_bytes.unsigned_abs() >= REPORT_BYTES {
-            self.report();
+            self.update_shared_total();
         }
     }
 
@@ -203,16 +203,16 @@ impl Ledger {
         if std::mem::take(&mut self.has_empty_account) {
             self.accounts.retain(|_, account| account.amount() != Amount::default());
         }
-        self.report();
+        self.update_shared_total();
     }
 
     pub fn clear(&mut self) {
         let accounts = self.accounts.drain();
         self.unreported_bytes -= accounts.map(|(_, account)| account.amount().bytes()).sum::<i64>();
-        self.report();
+        self.update_shared_total();
     }
 
-    fn report(&mut self) {
+    fn update_shared_total(&mut self) {
         if self.unreported_bytes != 0 {
             self.usage.total_bytes.fetch_add(std::mem::take(&mut self.unreported_bytes), Relaxed);
         }

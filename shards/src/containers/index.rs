@@ -115,16 +115,15 @@ mod tests {
     use super::*;
     use std::hash::Hasher;
 
-    /// The record with number `n` has the key `7 * n`.
-    fn key(number: u32) -> u64 {
+    fn record_key(number: u32) -> u64 {
         7 * u64::from(number)
     }
 
     fn find(index: &Index, number: u32) -> Option<u32> {
-        index.find(&key(number), |found| key(found) == key(number))
+        index.find(&record_key(number), |found| record_key(found) == record_key(number))
     }
 
-    fn index() -> Index {
+    fn new_index() -> Index {
         Index::new(RandomState::with_seed(7))
     }
 
@@ -132,19 +131,19 @@ mod tests {
     fn churn_does_not_grow_the_table() {
         let swings = [(900, 1_500, 1_792), (9_000, 12_500, 14_336), (12_000, 12_500, 14_336)];
         for (min, max, capacity_max) in swings {
-            let mut index = index();
+            let mut index = new_index();
             let (mut first, mut next) = (0, 0);
             for _ in 0..200 {
                 while next - first < max {
                     assert_eq!(find(&index, next), None);
-                    index.insert(&key(next), next);
+                    index.insert(&record_key(next), next);
                     next += 1;
                 }
                 assert_eq!(find(&index, first), Some(first));
                 let capacity = index.table.capacity();
                 assert!(capacity <= capacity_max, "{capacity} for {max}");
                 while next - first > min {
-                    index.remove(&key(first), first);
+                    index.remove(&record_key(first), first);
                     assert_eq!(find(&index, first), None);
                     first += 1;
                 }
@@ -156,13 +155,13 @@ mod tests {
 
     #[test]
     fn table_shrinks_after_all_entries_are_removed() {
-        let mut index = index();
+        let mut index = new_index();
         for number in 0..100_000 {
-            index.insert(&key(number), number);
+            index.insert(&record_key(number), number);
         }
         for number in 0..100_000 {
-            index.remove(&key(number), number);
-            index.remove(&key(number), number);
+            index.remove(&record_key(number), number);
+            index.remove(&record_key(number), number);
         }
         assert!(index.is_empty());
         let capacity = index.table.capacity();
@@ -177,7 +176,7 @@ mod tests {
                 hasher.write_u32(1);
             }
         }
-        let mut index = index();
+        let mut index = new_index();
         for number in 0..100 {
             index.insert(&SameHash(number), number);
         }

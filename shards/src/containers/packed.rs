@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 /// Writes a list. Strings must be added in order.
 #[derive(Debug, Default)]
-pub struct Packer {
+pub struct PackedListBuilder {
     packed: Vec<u8>,
     last: Vec<u8>,
     items: usize,
 }
 
-impl Packer {
-    /// Number of strings added since the last [`Packer::close`].
+impl PackedListBuilder {
+    /// Number of strings added since the last [`PackedListBuilder::close`].
     pub fn items(&self) -> usize {
         self.items
     }
@@ -68,8 +68,8 @@ impl PackedList {
             let (suffix, after) = rest.split_at(len);
             rest = after;
             if shared < same {
-                // The previous entry has a longer prefix in common with `text` and sorts before it,
-                // so this one sorts after it.
+                // The previous entry sorts before `text` and shares a longer prefix with it than
+                // with this entry, so this entry sorts after `text`.
                 return count;
             }
             if shared == same {
@@ -181,7 +181,7 @@ mod tests {
             texts in proptest::collection::btree_set("[ab]{0,20}", 1..60),
             probes in proptest::collection::vec("[abc]{0,21}", 20),
         ) {
-            let mut packer = Packer::default();
+            let mut packer = PackedListBuilder::default();
             texts.iter().for_each(|text| packer.push(text.as_bytes()));
             prop_assert_eq!(packer.items(), texts.len());
             let packed = packer.close();

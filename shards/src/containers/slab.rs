@@ -1,7 +1,7 @@
-//! Records addressed by a small number, which is valid until the record is removed.
+//! A slab: records addressed by a small index, which is valid until the record is removed.
 //!
-//! Numbers are reused. Code that may keep a number beyond its record's life explains why that is
-//! safe; everything sent to other cores carries a generation or a counter as well.
+//! Indexes are reused. Code that may keep an index after its record is removed explains why that is
+//! safe; an index sent to another core is accompanied by a generation or a counter.
 
 #[derive(Debug)]
 pub struct Slab<T> {

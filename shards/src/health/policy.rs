@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn reserved_addresses_are_forbidden_and_ordinary_ones_allowed() {
-        let all = Policy { loopback: true, targets: ["0.0.0.0/0", "::/0"].map(net).into() };
+        let all =
+            Policy { loopback: true, targets: ["0.0.0.0/0", "::/0"].map(parse_network).into() };
         for ip in [
             "0.0.0.0",
             "0.1.2.3",
@@ -146,28 +147,28 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_allowed_only_if_listed_or_bound() {
+    fn loopback_is_probed_only_if_allowed_or_the_server_listens_on_it() {
         let loopbacks = ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1", "2002:7f00:1::"];
         for ip in loopbacks {
             assert!(!allows(&Policy::default(), ip), "{ip}");
             assert!(allows(&Policy { loopback: true, ..Policy::default() }, ip), "{ip}");
         }
-        let one = Policy { targets: [net("127.0.0.1")].into(), ..Policy::default() };
+        let one = Policy { targets: [parse_network("127.0.0.1")].into(), ..Policy::default() };
         assert!(allows(&one, "127.0.0.1") && allows(&one, "::ffff:127.0.0.1"));
         assert!(!allows(&one, "127.0.0.2") && !allows(&one, "::1"));
     }
 
-    fn net(text: &str) -> Network {
+    fn parse_network(text: &str) -> Network {
         Network::parse(text).unwrap()
     }
 
     #[test]
     fn networks_are_parsed_and_matched_by_prefix() {
-        assert!(net("10.0.0.0/8").contains("10.255.0.1".parse().unwrap()));
-        assert!(!net("10.0.0.0/8").contains("11.0.0.1".parse().unwrap()));
-        assert!(net("0.0.0.0/0").contains("9.9.9.9".parse().unwrap()));
-        assert!(net("::/0").contains("::9".parse().unwrap()));
-        assert!(!net("::/0").contains("9.9.9.9".parse().unwrap()));
+        assert!(parse_network("10.0.0.0/8").contains("10.255.0.1".parse().unwrap()));
+        assert!(!parse_network("10.0.0.0/8").contains("11.0.0.1".parse().unwrap()));
+        assert!(parse_network("0.0.0.0/0").contains("9.9.9.9".parse().unwrap()));
+        assert!(parse_network("::/0").contains("::9".parse().unwrap()));
+        assert!(!parse_network("::/0").contains("9.9.9.9".parse().unwrap()));
         for wrong in ["", "/8", "10.0.0.0/33", "10.0.0.0/", "::1/129", "host", "10.0.0.0/-1"] {
             assert_eq!(Network::parse(wrong), None, "{wrong}");
         }

@@ -13,7 +13,6 @@ const RESERVED_HEADERS: [&str; 4] =
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Probe {
-    /// Opens a TCP connection.
     Connect,
     /// Sends one GET request, and expects status 200.
     Get(Arc<Get>),

@@ -23,7 +23,7 @@ use crate::naming::host::{Host, Publication};
 use crate::owner::OwnerState;
 use crate::owner::heartbeat::HeartbeatTable;
 
-const NO_APP: &str = "unknown";
+const UNKNOWN_APP: &str = "unknown";
 
 impl Connections {
     /// Lists the connections from slot `from` on, or finds the one with `id`.
@@ -138,7 +138,7 @@ impl Subscriptions<Services> {
         let connection = conns.at(record.conn)?;
         let profile = conns.profile_of(connection)?;
         let filter = self.filters().get(record.client);
-        let app = if &*profile.app == "-" { NO_APP.into() } else { profile.app.clone() };
+        let app = if &*profile.app == "-" { UNKNOWN_APP.into() } else { profile.app.clone() };
         Some(SubscriberRow {
             service: self.topics().get(record.topic)?.key.clone(),
             id: connection.id(),
@@ -155,7 +155,7 @@ impl Subscriptions<Services> {
         filter.matches(&service.key).then_some(&service.subscribers[..])
     }
 
-    fn subscribed_range(&self, filter: &ServiceFilter) -> (u32, u32) {
+    fn subscription_slot_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
             ServiceFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
             ServiceFilter::Like { .. } => (0, self.topics().end()),
@@ -328,7 +328,7 @@ impl OwnerState {
             ip: poller.to.ip().to_string(),
             port: poller.to.port(),
             agent: poller.agent.into(),
-            app: NO_APP.into(),
+            app: UNKNOWN_APP.into(),
             clusters: poller.clusters.into(),
         })
     }
@@ -338,7 +338,7 @@ impl OwnerState {
         Some(&service.pollers.as_ref()?.0)
     }
 
-    fn polled_range(&self, filter: &ServiceFilter) -> (u32, u32) {
+    fn poller_slot_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
             ServiceFilter::One(key) => {
                 self.services().find(key).map(|id| id.slot()).map_or((0, 0), |at| (at, at + 1))
@@ -388,7 +388,7 @@ pub(crate) fn subscribers(
     let mut page =
         RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visit_count: 0 };
     if at.part == 0 {
-        let range = home.subscriptions.subscribed_range(filter);
+        let range = home.subscriptions.subscription_slot_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
         if !page.fill(&mut at, range, lists, |index| {
             home.subscriptions.subscriber_row(&home.cx.conns, index)
@@ -397,7 +397,7 @@ pub(crate) fn subscribers(
         }
         at.next_part();
     }
-    let range = owner.polled_range(filter);
+    let range = owner.poller_slot_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
     let done = page.fill(&mut at, range, lists, |at| owner.poller_row(at));
     InspectionReply::SubscriberRows { rows: page.rows, next: (!done).then_some(at) }
@@ -449,14 +449,14 @@ pub(crate) fn count(
 ) -> InspectionReply {
     let (mut count, mut visit_count) = (0, INSPECTION_VISITS_MAX);
     if at.part == 0 {
-        let range = home.subscriptions.subscribed_range(filter);
+        let range = home.subscriptions.subscription_slot_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
         if !sum_lengths(&mut count, &mut visit_count, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }
         at.next_part();
     }
-    let range = owner.polled_range(filter);
+    let range = owner.poller_slot_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
     let done = sum_lengths(&mut count, &mut visit_count, &mut at, range, lists);
     InspectionReply::Count { count, next: (!done).then_some(at) }

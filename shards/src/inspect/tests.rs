@@ -29,7 +29,7 @@ fn push_ids(effects: &[Effect]) -> Vec<u64> {
     ids
 }
 
-fn trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
+fn topic_trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 + bench.now_ms };
     let clock = Clock { now, run_time_ms: bench.now_ms - bench.stalled_ms };
     match bench.home.inspect_subscribers(clock, topic, 0) {
@@ -38,7 +38,7 @@ fn trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
     }
 }
 
-fn subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
+fn connect_subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
     let conn = bench.client(slot);
     bench.subscribe(conn, key, true);
     bench.confirm_subscribe(conn, key, 5);
@@ -53,13 +53,13 @@ fn trace_lists_pushes_and_their_outcomes() {
     let mut bench = Fixture::new(Settings::default());
     let key = other_core_service("s");
     let topic = Topic::Service(key.clone());
-    assert_eq!(trace(&bench, &topic), TopicTrace::default());
-    let conn = subscriber(&mut bench, 1, &key);
+    assert_eq!(topic_trace(&bench, &topic), TopicTrace::default());
+    let conn = connect_subscriber(&mut bench, 1, &key);
     let (first, second) = (bench.now_ms, bench.now_ms + 40);
     bench.now_ms = second;
     bench.notify_change(&key, 6);
     let ids = push_ids(&bench.drain());
-    let seen = trace(&bench, &topic);
+    let seen = topic_trace(&bench, &topic);
     assert_eq!((seen.revision, seen.subscribers.len()), (6, 1));
     let one = &seen.subscribers[0];
     assert_eq!((one.revision, one.held), (6, false));
@@ -74,12 +74,12 @@ fn trace_lists_pushes_and_their_outcomes() {
     assert_eq!(one.pushes[1].after_ms, 3);
     assert_eq!(one.pushes[1].unix_ms, 1_700_000_000_000 + first - 3);
     bench.ack(conn, ids[0], false);
-    let one = trace(&bench, &topic).subscribers.remove(0);
+    let one = topic_trace(&bench, &topic).subscribers.remove(0);
     assert!(matches!(one.stage, PushStage::Scheduled { .. }), "{:?}", one.stage);
     assert_eq!(one.pushes.last().unwrap().outcome, PushOutcome::Rejected);
     // The push is retried, and times out.
     bench.advance(20_000);
-    let one = trace(&bench, &topic).subscribers.remove(0);
+    let one = topic_trace(&bench, &topic).subscribers.remove(0);
     let unanswered = one.pushes.iter().filter(|t| t.outcome == PushOutcome::TimedOut);
     assert!(unanswered.count() > 0, "{:?}", one.pushes);
 }
@@ -89,14 +89,14 @@ fn trace_shows_latest_pushes_and_counts_overwritten_events() {
     let mut bench = Fixture::new(Settings::default());
     let key = other_core_service("loud");
     let topic = Topic::Service(key.clone());
-    let conn = subscriber(&mut bench, 1, &key);
+    let conn = connect_subscriber(&mut bench, 1, &key);
     for revision in 6..6 + TRACE_RING_EVENTS as u64 {
         bench.now_ms += 1;
         bench.notify_change(&key, revision);
         let ids = push_ids(&bench.drain());
         bench.ack(conn, ids[0], true);
     }
-    let seen = trace(&bench, &topic);
+    let seen = topic_trace(&bench, &topic);
     let one = &seen.subscribers[0];
     assert_eq!(one.stage, PushStage::Settled);
     assert_eq!(one.pushes.len(), PUSHES_SHOWN_MAX);
@@ -110,9 +110,9 @@ fn trace_includes_disconnected_clients() {
     let mut bench = Fixture::new(Settings::default());
     let key = other_core_service("s");
     let topic = Topic::Service(key.clone());
-    let conn = subscriber(&mut bench, 1, &key);
+    let conn = connect_subscriber(&mut bench, 1, &key);
     bench.handle(Message::Disconnected { conn });
-    let seen = trace(&bench, &topic);
+    let seen = topic_trace(&bench, &topic);
     assert_eq!((seen.subscribers.len(), seen.disconnected.len()), (0, 2));
     // In these tests all connections have the same id; in a server it is unique.
     assert!(seen.disconnected.iter().all(|(id_ms, _)| *id_ms == 42));
@@ -132,9 +132,12 @@ fn listener_trace_shows_reported_md5() {
     let ids = push_ids(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
-    assert!(matches!(trace(&bench, &topic).subscribers[0].stage, PushStage::Scheduled { .. }));
+    assert!(matches!(
+        topic_trace(&bench, &topic).subscribers[0].stage,
+        PushStage::Scheduled { .. }
+    ));
     bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
-    let seen = trace(&bench, &topic);
+    let seen = topic_trace(&bench, &topic);
     let one = &seen.subscribers[0];
     assert_eq!((one.md5, one.stage), (md5, PushStage::Settled));
     assert_eq!((one.pushes[0].outcome, one.pushes[0].after_ms), (PushOutcome::Acknowledged, 7));
@@ -249,7 +252,7 @@ fn services_are_listed_with_instance_counts() {
 }
 
 #[test]
-fn targets_are_paginated_without_duplicates() {
+fn instance_listing_is_paginated_without_duplicates() {
     use crate::message::call::{Call, Name};
     use crate::message::effect::Effects;
     use crate::message::result::CallResult;
@@ -379,7 +382,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
         at = next;
     }
     assert_eq!(all, 2 * count as usize);
-    // Fetch a page from the middle, by exact service and by name match.
+    // Fetch a page from the middle, both by exact service key and by substring match.
     let like = |service: &str| ServiceFilter::Like {
         namespace: "public".into(),
         group: "DEFAULT".into(),

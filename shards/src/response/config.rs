@@ -1,7 +1,7 @@
 //! Builds the JSON of responses and pushes of the config module (`config.md` 4 to 7). Contents are
 //! stored escaped in a [`Variant`] and are not copied.
 
-use crate::config::entry::{BEFORE_CONTENT, Variant};
+use crate::config::entry::{RESPONSE_PREFIX, Variant};
 use crate::durable::answer::{CommandReply, CommitError};
 use crate::key::ConfigKey;
 use crate::message::body::{Body, InlineBytes, Json};
@@ -18,13 +18,13 @@ const SUCCESS: &str = r#"{"resultCode":200,"errorCode":0,"success":true}"#;
 
 /// Builds a successful `ConfigQueryResponse` without copying the variant's content.
 pub fn found(variant: &Variant) -> Body {
-    let (before, shared) = (InlineBytes::concat(&[BEFORE_CONTENT]), variant.escaped.clone());
-    let json = Json::Shared { before, shared, after: variant.after_content().into() };
+    let (before, shared) = (InlineBytes::concat(&[RESPONSE_PREFIX]), variant.escaped.clone());
+    let json = Json::Shared { before, shared, after: variant.response_suffix().into() };
     Body::new("ConfigQueryResponse", json)
 }
 
 /// `ConfigQueryResponse` for a missing config. `tag` is the one that the query requested.
-pub fn not_found(tag: Option<&str>) -> Body {
+pub fn not_found_response(tag: Option<&str>) -> Body {
     let mut out =
         br#"{"resultCode":500,"errorCode":300,"message":"config data not exist""#.to_vec();
     out.extend_from_slice(br#","lastModified":0,"beta":false"#);
@@ -37,7 +37,7 @@ pub fn not_found(tag: Option<&str>) -> Body {
     Body { kind: "ConfigQueryResponse", json: Json::Owned(out), error_code }
 }
 
-pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
+pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     let kind = match purpose {
         Purpose::Publish => Kind::ConfigPublish,
         Purpose::Remove => Kind::ConfigRemove,

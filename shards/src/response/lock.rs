@@ -10,7 +10,7 @@ use nacre_proto::json;
 use nacre_proto::request::Kind;
 
 /// `LockOperationResponse`. Clients before 3.3 read `result`, later ones `lockResult`.
-pub fn outcome(outcome: LockOutcome) -> Body {
+pub fn operation_response(outcome: LockOutcome) -> Body {
     let (hold_count, position, failure) = match outcome {
         LockOutcome::Held { hold_count, .. } | LockOutcome::Released { hold_count } => {
             (hold_count, -1, None)
@@ -49,7 +49,7 @@ pub fn error(error: LockError) -> Body {
 }
 
 /// `LockNotificationRequest`: the waiter may acquire the lock now.
-pub fn available(request_id: u64, key: &LockKey, owner: &str) -> Body {
+pub fn lock_available_push(request_id: u64, key: &LockKey, owner: &str) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","lockKey":"#);
     json::write_string(&mut out, &key.name);

@@ -13,7 +13,7 @@ use crate::message::result::ErrorKind;
 use crate::message::waiter::Purpose;
 use crate::naming::digits::Digits;
 use crate::naming::fuzzy::NameChange;
-use crate::naming::view::legacy_tail;
+use crate::naming::view::tail_with_legacy_all_ips;
 use bytes::Bytes;
 use nacre_proto::code::{Code, RESULT_FAIL};
 use nacre_proto::json;
@@ -24,7 +24,7 @@ use std::borrow::Cow;
 
 const INVALID: i32 = Code::InvalidParam.number();
 
-// The messages whose shared part is a `ServiceInfo`.
+// The types of the messages that embed a shared `ServiceInfo`.
 const QUERY_RESPONSE: &str = "QueryServiceResponse";
 const SUBSCRIBE_RESPONSE: &str = "SubscribeServiceResponse";
 const NOTIFY_REQUEST: &str = "NotifySubscriberRequest";
@@ -66,18 +66,18 @@ pub fn batch_registered() -> Body {
     )
 }
 
-const BEFORE_INFO: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
+const SERVICE_INFO_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
 /// `QueryServiceResponse` around a `ServiceInfo` (`View::body`).
 pub fn query(info: Bytes) -> Body {
-    let before = InlineBytes::concat(&[BEFORE_INFO]);
+    let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
     Body::new(QUERY_RESPONSE, json)
 }
 
 /// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`). Also used for unsubscribe.
 pub fn subscribe(info: Bytes) -> Body {
-    let before = InlineBytes::concat(&[BEFORE_INFO]);
+    let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let after = br#","message":"success","success":true}"#.into();
     Body::new(SUBSCRIBE_RESPONSE, Json::Shared { before, shared: info, after })
 }
@@ -93,14 +93,14 @@ pub fn service_list<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> B
         }
         json::write_string(&mut out, name);
         if out.len() > LIST_BYTES_MAX {
-            return list_too_long();
+            return list_too_long_error();
         }
     }
     out.extend_from_slice(br#"],"success":true}"#);
     Body::new("ServiceListResponse", Json::Owned(out))
 }
 
-fn list_too_long() -> Body {
+fn list_too_long_error() -> Body {
     let message = format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
     typed_error(Kind::ServiceList, Code::InvalidParam.number(), &message)
 }
@@ -125,7 +125,7 @@ fn fuzzy_limit_error(code: Code) -> Body {
 
 /// `NotifySubscriberRequest` around a `ServiceInfo`: no copy, no allocation.
 pub fn notify(request_id: u64, info: Bytes) -> Body {
-    // The prefix has room for the keys and an id of 20 digits; the other members follow the list.
+    // The inline prefix fits only the keys and a 20-digit id; other fields follow the list.
     let before = InlineBytes::concat(&[
         r#"{"requestId":""#,
         Digits::new(request_id).as_str(),
@@ -142,7 +142,7 @@ pub fn adapt(mut body: Body, quirks: Quirks) -> Body {
     if quirks.requires_legacy_all_ips
         && matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
         && let Json::Shared { shared, after, .. } = &mut body.json
-        && let Some((at, mut tail)) = legacy_tail(shared)
+        && let Some((at, mut tail)) = tail_with_legacy_all_ips(shared)
     {
         *shared = shared.slice(..at);
         tail.extend_from_slice(after);
@@ -281,14 +281,14 @@ pub fn fuzzy_change(request_id: u64, service: &ServiceKey, change: NameChange) -
     Body::new("NamingFuzzyWatchChangeNotifyRequest", Json::Owned(out))
 }
 
-/// `ErrorResponse` for an exception in Nacos' handler. The code appears in `resultCode`,
-/// `errorCode` and the message (`naming.md` 2.1).
+/// Builds the `ErrorResponse` that Nacos sends for an exception in its handler. The code appears in
+/// `resultCode`, `errorCode` and the message (`naming.md` 2.1).
 pub fn exception(code: i32, text: &str) -> Body {
     failure(ERROR_RESPONSE, "", code, code, &format!("errCode: {code}, errMsg: {text} "))
 }
 
 /// The response to a proposed registration or deregistration of a persistent instance.
-pub fn proposed(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
+pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     match outcome {
         Ok(CommandReply::Done { .. }) if purpose == Purpose::Register => registered(),
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => deregistered(),
@@ -314,7 +314,7 @@ pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
     failure(response, "", RESULT_FAIL, code, message)
 }
 
-pub fn rejected_read(kind: Kind, result: &message::result::CallResult) -> Body {
+pub fn read_error_response(kind: Kind, result: &message::result::CallResult) -> Body {
     let message::result::CallResult::Rejected(rejection) = result else {
         unreachable!("{kind:?} is not answered with {result:?}")
     };
@@ -397,7 +397,8 @@ impl GrpcRejection {
     }
 }
 
-/// The rejection for a limit of [`crate::limits`]: typed, OVER_THRESHOLD, sent with a delay.
+/// The rejection for exceeding one of [`crate::limits`]: error 503 in the request's own response
+/// type, sent with a delay.
 pub(crate) fn over_limit(message: &'static str) -> GrpcRejection {
     let message = Cow::Borrowed(message);
     GrpcRejection { typed: true, result_code: 500, error_code: 503, message }

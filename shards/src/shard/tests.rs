@@ -77,7 +77,7 @@ fn single_core_handles_requests_synchronously() {
 }
 
 #[test]
-fn blocked_changes_are_retried_soon() {
+fn changes_blocked_by_a_full_queue_are_retried_soon() {
     let map = CoreMap { cores: 2 };
     let mut shard = Shard::new(Core(0), map, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);

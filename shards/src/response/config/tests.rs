@@ -21,19 +21,19 @@ fn key(namespace: &str) -> ConfigKey {
 fn not_found_response_has_nacos_members() {
     let text = |body: &Body| String::from_utf8(body.json.chunks().concat()).unwrap();
     assert_eq!(
-        text(&not_found(None)),
+        text(&not_found_response(None)),
         r#"{"resultCode":500,"errorCode":300,"message":"config data not exist","lastModified":0,"beta":false,"success":false}"#
     );
-    let tagged: response::ConfigQueryResponse = read(&not_found(Some("t\"1")));
+    let tagged: response::ConfigQueryResponse = read(&not_found_response(Some("t\"1")));
     assert_eq!(tagged.tag.as_deref(), Some("t\"1"));
-    assert_eq!(not_found(None).error_code, 300);
+    assert_eq!(not_found_response(None).error_code, 300);
 }
 
 #[test]
 fn proposals_get_typed_responses() {
     let done = Ok(CommandReply::Done { revision: 1 });
-    assert_eq!(proposed(Purpose::Publish, &done).kind, "ConfigPublishResponse");
-    assert_eq!(proposed(Purpose::Remove, &done).kind, "ConfigRemoveResponse");
+    assert_eq!(proposal_response(Purpose::Publish, &done).kind, "ConfigPublishResponse");
+    assert_eq!(proposal_response(Purpose::Remove, &done).kind, "ConfigRemoveResponse");
     let rejected = |code| Ok(CommandReply::rejected(code, "why"));
     for (outcome, code) in [
         (rejected(Code::ResourceConflict), 500),
@@ -43,7 +43,7 @@ fn proposals_get_typed_responses() {
         (Err(CommitError::Full), 503),
         (Err(CommitError::ReadOnly), 503),
     ] {
-        let body = proposed(Purpose::Publish, &outcome);
+        let body = proposal_response(Purpose::Publish, &outcome);
         let parsed: response::ConfigPublishResponse = read(&body);
         assert_eq!((parsed.result_code, parsed.error_code, parsed.success), (500, code, false));
         assert_eq!(body.error_code, code);

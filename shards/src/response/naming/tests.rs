@@ -30,7 +30,7 @@ fn sorted_keys(value: &Value) -> Vec<&str> {
 }
 
 /// Builds the recorded message again from the values in its body, to compare the two.
-fn rebuild(kind: &str, sent: &Value) -> Option<Body> {
+fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
     let id = || sent["requestId"].as_str().unwrap().parse().unwrap();
     let info = || Bytes::from(serde_json::to_vec(&sent["serviceInfo"]).unwrap());
     let change = |value: &Value| match value.as_str().unwrap() {
@@ -100,7 +100,8 @@ fn rebuild(kind: &str, sent: &Value) -> Option<Body> {
 fn reproduces_every_recorded_response_and_push() {
     let mut kinds = std::collections::BTreeSet::new();
     for (kind, sent) in samples() {
-        let body = rebuild(&kind, &sent).unwrap_or_else(|| panic!("{kind} is unknown"));
+        let body =
+            rebuild_recorded_message(&kind, &sent).unwrap_or_else(|| panic!("{kind} is unknown"));
         assert_eq!(
             (body.kind, body.error_code),
             (kind.as_str(), sent["errorCode"].as_i64().unwrap_or(0) as i32)
