@@ -14,12 +14,12 @@ use crate::config::md5::Md5;
 use crate::key::ConfigName;
 use plan::{Baseline, Plan};
 
-/// The SHA-256 of a change's items, their bases and its plan.
+/// The SHA-256 of a change's writes, the contents that they replace, and its rollout plan.
 pub type Digest = [u8; 32];
 
 named! {
-    /// A draft with all its approvals is shown as "approved". That is not stored, because it
-    /// depends on the current policies.
+    /// The stored state of a change. "Approved" is derived from a draft's approvals instead,
+    /// because it depends on the current policies.
     #[derive(Default)]
     pub enum ChangeState {
         #[default]
@@ -76,7 +76,6 @@ named! {
 }
 
 named! {
-    /// The cause of a transition.
     pub enum Reason {
         User = (1, "user"),
         Bypass = (2, "bypass"),
@@ -104,7 +103,6 @@ encoded! {
 }
 
 encoded! {
-    /// One transition of a change.
     pub struct ChangeEvent {
         /// The revision in the reply to the command that caused the transition.
         pub revision: u64,
@@ -154,7 +152,7 @@ encoded! {
         pub threshold: u64,
         pub baseline: Baseline,
         pub pause_reason: Option<Reason>,
-        /// A user has requested the next stage, regardless of the gates and the bake time.
+        /// A user has requested the next stage, regardless of the health gates and the bake time.
         pub is_advance_requested: bool,
     }
 }
@@ -167,7 +165,7 @@ impl Progress {
 }
 
 encoded! {
-    /// A change without its contents.
+    /// The metadata of a config change. The config contents are stored separately.
     #[derive(Default)]
     pub struct Change {
         pub id: u64,
@@ -185,9 +183,8 @@ encoded! {
         pub plan: Option<Plan>,
         pub approvals: Vec<Approval>,
         pub progress: Progress,
-        /// The id of the change that this one reverts.
         pub reverts: Option<u64>,
-        /// The creation, and then the latest transitions.
+        /// The creation event, followed by the most recent transitions.
         pub events: Vec<ChangeEvent>,
     }
 }

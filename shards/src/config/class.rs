@@ -1,6 +1,5 @@
 //! Classifies configs as user configs or as part of the AI registry.
 
-/// The groups of the AI registry's records and contents.
 pub const AI_RECORD_GROUP: &str = "nacre-ai-record";
 pub const AI_CONTENT_GROUP: &str = "nacre-ai-content";
 
@@ -9,8 +8,8 @@ pub use crate::auth::private::MCP_SERVICE_GROUP;
 /// The groups of internal configs, sorted.
 pub const INTERNAL_GROUPS: [&str; 2] = [AI_CONTENT_GROUP, AI_RECORD_GROUP];
 
-/// Sorted prefixes of the groups whose names encode an AI resource. They are narrower than those
-/// that Nacos hides, so that a group such as `skill_tree` stays a user group.
+/// Sorted prefixes of the group names that encode an AI resource. They are more specific than
+/// Nacos' own, so that a group such as `skill_tree` stays a user group.
 pub const ENCODED_GROUP_PREFIXES: [&str; 6] = [
     "agentspec__enc.",
     "agentspec__sha256.",

@@ -18,7 +18,7 @@ pub fn config_type(requested: Option<&str>) -> &str {
 /// The attributes of a config (`config.md` 2, 3.1), borrowed. Missing ones are empty.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Details<'a> {
-    /// `type`, one of Nacos' types.
+    /// Nacos' `type` attribute, such as `yaml`.
     pub config_type: &'a str,
     pub encrypted_data_key: &'a str,
     pub app_name: &'a str,
@@ -50,7 +50,8 @@ impl<'a> Details<'a> {
         ]
     }
 
-    /// Takes from `current` each user-editable attribute that `self` has not changed from `base`.
+    /// Three-way merge: each user-editable attribute that `self` has not changed from `base` is
+    /// taken from `current`.
     pub fn merge(self, base: Self, current: Self) -> Self {
         let pick = |field: fn(Self) -> &'a str| {
             field(if field(self) == field(base) { current } else { self })

@@ -42,7 +42,6 @@ pub struct Variant {
     /// Unix milliseconds; `lastModified` in responses.
     pub modified_ms: u64,
     details: PackedDetails,
-    /// Additional response fields of a gray variant.
     gray_fields: Option<Box<GrayFields>>,
 }
 
@@ -72,11 +71,10 @@ pub struct VariantDraft<'a> {
     pub details: Details<'a>,
 }
 
-/// The part of a `ConfigQueryResponse` before the content.
-pub const BEFORE_CONTENT: &str = r#"{"resultCode":200,"errorCode":0,"content":""#;
+pub const RESPONSE_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"content":""#;
 
 /// Maximum size of the fixed fields after the content, so that one allocation is enough.
-const AFTER_CONTENT_BYTES: usize = 160;
+const RESPONSE_SUFFIX_BYTES: usize = 160;
 
 impl Variant {
     /// Escapes the content. `rule` is given for gray variants only.
@@ -101,11 +99,11 @@ impl Variant {
     /// The part of a `ConfigQueryResponse` after the content, about 140 bytes. Built per response:
     /// storing it would add a quarter to the memory of a 1 KiB config, and building it costs far
     /// less than the system calls of a query.
-    pub fn after_content(&self) -> Vec<u8> {
+    pub fn response_suffix(&self) -> Vec<u8> {
         let (config_type, data_key) = self.details.response_fields();
         let tag = self.gray_fields.as_ref().and_then(|fields| fields.tag.as_deref());
         let strings_len = data_key.len() + config_type.len();
-        let capacity = AFTER_CONTENT_BYTES + strings_len + tag.map_or(0, |tag| tag.len() + 10);
+        let capacity = RESPONSE_SUFFIX_BYTES + strings_len + tag.map_or(0, |tag| tag.len() + 10);
         let mut out = Vec::with_capacity(capacity);
         out.push(b'"');
         // Nacos sends `""` for a formal config and omits the member for gray variants.
@@ -156,7 +154,7 @@ impl Gray {
 }
 
 impl Entry {
-    /// The gray releases that users have published: all gray variants but that of a rollout.
+    /// The gray variants that users have published, which excludes the variant of a rollout.
     pub fn releases(&self) -> &[Gray] {
         match &*self.grays {
             [releases @ .., last] if last.kind == RuleKind::Rollout => releases,
@@ -164,8 +162,8 @@ impl Entry {
         }
     }
 
-    /// The variants that can serve a query. A query for a tag never receives the formal config,
-    /// nor the content that is rolled out to replace it.
+    /// The gray variants that can serve a query. A query for a tag never receives the formal config
+    /// or a rollout's variant.
     pub fn grays_for_query(&self, tag: Option<&str>) -> &[Gray] {
         if tag.is_some() { self.releases() } else { &self.grays }
     }

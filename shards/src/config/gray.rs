@@ -16,7 +16,6 @@ pub const BETA: &str = "beta";
 /// `type` of the rules with label expressions.
 pub const LABEL_RULE_TYPE: &str = "tagv2";
 
-/// The label that tag rules compare.
 const TAG_LABEL: &str = "Vipserver-Tag";
 
 /// SDKs add this prefix to the connection labels that the application sets.

@@ -21,18 +21,22 @@ pub fn group_prefix(kind: &str) -> Option<&'static str> {
 pub fn version_group(prefix: &str, name: &str, version: &str) -> String {
     hash_if_too_long(
         prefix,
-        format!("{prefix}{}__{}", encode(name), encode(version)),
+        format!("{prefix}{}__{}", encode_name(name), encode_name(version)),
         GROUP_BYTES_MAX,
     )
 }
 
-/// The group and data ID of the config that refers to a resource's online versions.
+/// The group and data ID of the index config, which lists a resource's published versions.
 pub fn index_key(kind: &str, name: &str) -> (String, String) {
     if kind == "prompt" {
         return (PROMPT_INDEX_GROUP.to_owned(), data_id(&format!("{name}.json")));
     }
     let prefix = group_prefix(kind).unwrap_or_default();
-    let name = if is_plain(name) && !name.contains("__") { name.to_owned() } else { encode(name) };
+    let name = if needs_no_encoding(name) && !name.contains("__") {
+        name.to_owned()
+    } else {
+        encode_name(name)
+    };
     (
         hash_if_too_long(prefix, format!("{prefix}{name}"), GROUP_BYTES_MAX),
         format!("{kind}_index.json"),
@@ -42,8 +46,12 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
 /// The data ID of a file.
 pub fn data_id(path: &str) -> String {
     // The prefix `cipher-` would mark the config as encrypted.
-    let is_plain = is_plain(path) && !path.starts_with("cipher-");
-    hash_if_too_long("", if is_plain { path.to_owned() } else { encode(path) }, DATA_ID_BYTES_MAX)
+    let is_plain = needs_no_encoding(path) && !path.starts_with("cipher-");
+    hash_if_too_long(
+        "",
+        if is_plain { path.to_owned() } else { encode_name(path) },
+        DATA_ID_BYTES_MAX,
+    )
 }
 
 /// Returns `KIND.NAME`, the data ID prefix of a resource's record and contents.
@@ -55,12 +63,12 @@ pub fn resource_key(kind: &str, name: &str) -> String {
     }
 }
 
-fn encode(text: &str) -> String {
+fn encode_name(text: &str) -> String {
     format!("enc.{}", hex::encode(text.as_bytes()))
 }
 
-/// Whether the text is valid in a key and cannot be mistaken for an encoded one.
-fn is_plain(text: &str) -> bool {
+/// Whether the text is valid in a config key as it is, and cannot be mistaken for encoded text.
+fn needs_no_encoding(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
     let is_digest = lower.strip_prefix("sha256.").is_some_and(|digest| digest.len() == 64);
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.:".contains(&byte))

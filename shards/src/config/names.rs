@@ -6,7 +6,7 @@
 //! and readers; a change rewrites the affected blocks and the block list. Each name costs its
 //! differing suffix plus two or three bytes; each block costs 48 bytes.
 
-use crate::containers::packed::{Cursor, PackedList, Packer};
+use crate::containers::packed::{Cursor, PackedList, PackedListBuilder};
 use crate::key::{ConfigKey, ConfigName};
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -35,7 +35,6 @@ pub struct Names {
 
 #[derive(Debug, Clone)]
 struct Block {
-    /// The block's names; never empty.
     names: PackedList,
     items: usize,
     /// Number of names in the blocks before this one.
@@ -48,7 +47,7 @@ fn compare_names(one: ConfigName<'_>, other: ConfigName<'_>) -> Ordering {
 }
 
 /// Overwrites `out` with the parts, joined by [`SEPARATOR`].
-fn join(out: &mut Vec<u8>, parts: &[&str]) {
+fn join_parts(out: &mut Vec<u8>, parts: &[&str]) {
     out.clear();
     for (at, part) in parts.iter().enumerate() {
         if at > 0 {
@@ -59,7 +58,7 @@ fn join(out: &mut Vec<u8>, parts: &[&str]) {
 }
 
 fn join_name(out: &mut Vec<u8>, name: ConfigName<'_>) {
-    join(out, &[name.namespace, name.group, name.data_id]);
+    join_parts(out, &[name.namespace, name.group, name.data_id]);
 }
 
 impl Names {
@@ -102,7 +101,7 @@ impl Names {
     /// Returns the index range of the names that start with the joined `parts`.
     fn prefix_range(&self, parts: &[&str]) -> Range<usize> {
         let mut text = Vec::new();
-        join(&mut text, parts);
+        join_parts(&mut text, parts);
         let start = self.position(&text);
         text.push(PREFIX_END);
         start..self.position(&text)
@@ -112,7 +111,6 @@ impl Names {
         self.prefix_range(&[namespace, ""])
     }
 
-    /// The range of the names in the groups that have this prefix.
     pub fn group_prefix_range(&self, namespace: &str, prefix: &str) -> Range<usize> {
         self.prefix_range(&[namespace, prefix])
     }
@@ -121,7 +119,6 @@ impl Names {
         self.prefix_range(&[namespace, group, ""])
     }
 
-    /// The range of the names in a group whose dataId has this prefix.
     pub fn data_id_range(&self, namespace: &str, group: &str, prefix: &str) -> Range<usize> {
         self.prefix_range(&[namespace, group, prefix])
     }
@@ -160,7 +157,7 @@ impl Names {
 #[derive(Debug, Default)]
 struct BlockWriter {
     blocks: Vec<Block>,
-    open: Packer,
+    open: PackedListBuilder,
     /// Target number of names; the open block is closed when it is reached.
     target_items: usize,
 }
@@ -201,18 +198,18 @@ impl BlockWriter {
             existing = advance(existing);
         }
         if self.open.items() >= BLOCK_ITEMS_MIN {
-            self.close();
+            self.close_block();
         }
     }
 
     fn push(&mut self, text: &[u8]) {
         self.open.push(text);
         if self.open.items() >= self.target_items {
-            self.close();
+            self.close_block();
         }
     }
 
-    fn close(&mut self) {
+    fn close_block(&mut self) {
         let items = self.open.items();
         self.blocks.push(Block { names: self.open.close(), items, start_index: 0 });
     }
@@ -220,7 +217,7 @@ impl BlockWriter {
     /// Returns all blocks, with those of `rest` at the end.
     fn finish(mut self, rest: impl Iterator<Item = Block>) -> Vec<Block> {
         if self.has_pending() {
-            self.close();
+            self.close_block();
         }
         self.blocks.extend(rest);
         let mut before = 0;
@@ -240,7 +237,6 @@ fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
 #[derive(Debug)]
 pub struct Scan<'a> {
     cursor: Option<Cursor<'a>>,
-    /// The blocks that follow the cursor's block.
     blocks: &'a [Block],
     group_at: usize,
     data_id_at: usize,

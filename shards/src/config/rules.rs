@@ -52,7 +52,6 @@ impl Default for ConfigSettings {
 }
 
 impl ConfigSettings {
-    /// The limits that each command carries.
     pub fn limits(&self) -> Limits {
         Limits {
             grays_max: self.grays_max,

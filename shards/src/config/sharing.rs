@@ -1,8 +1,8 @@
 //! Services and configs that are shared between namespaces (`docs/sharing.md`).
 //!
-//! [`Rules::sources`] alone decides what crosses a namespace. Shared data is never stored under the
-//! linked name, so code that reads the stored state sees only own data. Clients' reads go through
-//! `Tables::resolve` and `ServiceTable::find_for_client`.
+//! Only [`Rules::sources`] decides what is visible in another namespace. Shared data is never
+//! stored under the linked name, so code that reads the stored state sees only a namespace's own
+//! data. Client reads go through `Tables::resolve` and `ServiceTable::find_for_client`.
 
 pub mod pattern;
 pub mod record;
@@ -31,7 +31,7 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 }
 
 impl Sharing {
-    /// The sources of a service, none of them included yet. `None` if it has no source.
+    /// The sources of a linked service, with none selected yet. `None` if it has no source.
     pub fn selection(&self, key: &ServiceKey) -> Option<Selection> {
         let link = self.rules.link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
@@ -50,7 +50,7 @@ impl Sharing {
         sources.find(|source| self.copies.get(source).is_some())
     }
 
-    /// The services of a namespace that have instances in a source, and whose name `selects`.
+    /// A namespace's services whose linked source has instances, filtered by `selects`.
     pub fn linked_services(
         &self,
         namespace: &str,
@@ -66,7 +66,6 @@ impl Sharing {
     }
 }
 
-/// The current [`Sharing`], for all cores.
 #[derive(Debug, Default)]
 pub struct SharingTable {
     version: AtomicU64,
@@ -74,7 +73,7 @@ pub struct SharingTable {
 }
 
 impl SharingTable {
-    /// `controlled` are the namespaces that external authorization controls.
+    /// `controlled` lists the namespaces whose requests need external authorization.
     pub(crate) fn new(controlled: &[String]) -> Self {
         let mut rules = Rules::default();
         rules.controlled = controlled.into();
@@ -82,12 +81,11 @@ impl SharingTable {
         Self { version: AtomicU64::new(0), current: ArcSwap::from_pointee(sharing) }
     }
 
-    /// The epoch of the rules against which a request is now authorized.
+    /// The current epoch of the sharing rules, against which new requests are authorized.
     pub(crate) fn epoch(&self) -> u32 {
         if self.version() == 0 { 0 } else { self.load().rules.epoch() as u32 }
     }
 
-    /// See [`Rules::needs_authorization`].
     pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u32) -> bool {
         self.version() > 0 && self.load().rules.needs_authorization(namespace, epoch.into())
     }
@@ -110,7 +108,7 @@ impl SharingTable {
         self.load().rules.clone()
     }
 
-    /// Publishes a change. It is repeated if another core writes at the same time.
+    /// Applies `change` and publishes the result. Retries if another core has written concurrently.
     pub(crate) fn update(&self, change: impl Fn(&mut Sharing)) {
         self.current.rcu(|current| {
             let mut next = Sharing::clone(current);

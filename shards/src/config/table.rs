@@ -135,7 +135,6 @@ impl Tables {
         &self.namespace_revisions
     }
 
-    /// The memory budget and the quotas of this node.
     pub fn budget(&self) -> &Arc<Budget> {
         &self.budget
     }
@@ -157,7 +156,6 @@ impl Tables {
         }
     }
 
-    /// The capacity limits that were set for namespaces and groups.
     pub fn capacities(&self) -> Arc<Capacities> {
         self.capacities.load_full()
     }
@@ -186,8 +184,8 @@ impl Tables {
         self.slots[slot as usize].load()
     }
 
-    /// A namespace's own config; clients read with [`Tables::for_client`]. An internal config is
-    /// never found.
+    /// Looks up a config without following links; clients read with [`Tables::for_client`]. Never
+    /// returns an internal config.
     pub fn get(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         let hash = name.hash();
         let slot = self.slot(slot_of_hash(hash));
@@ -216,7 +214,6 @@ impl Tables {
         self.names.load_full()
     }
 
-    /// Number of formal configs.
     pub fn config_count(&self) -> usize {
         self.configs.load(Ordering::Relaxed)
     }
@@ -236,7 +233,6 @@ impl Tables {
         &self.services
     }
 
-    /// Exports, links and the copies of exported services.
     pub fn sharing(&self) -> &SharingTable {
         &self.sharing
     }
@@ -273,7 +269,7 @@ struct NamesWriter {
 
 impl NamesWriter {
     fn publish(&mut self, published: &ArcSwap<Names>) {
-        // The length check detects `clear`, which leaves no entry in `changes`.
+        // The lengths differ after `clear`, which records nothing in `changes`.
         if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;
         }
@@ -360,7 +356,6 @@ impl TablesWriter {
         self.len == 0
     }
 
-    /// All configs, slot by slot.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Entry>> {
         self.slots.iter().flat_map(|slot| &slot.entries)
     }
@@ -400,7 +395,7 @@ mod tests {
     use crate::key::ConfigKey;
 
     fn entry(data_id: &str, id: u64) -> Arc<Entry> {
-        let key = ConfigKey::from_valid(name(data_id));
+        let key = ConfigKey::from_valid(config_name(data_id));
         let (md5, details) = (Md5::digest(""), Details::default());
         let draft = VariantDraft { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
         Arc::new(Entry { key, formal: Some(Variant::new(&draft, None)), grays: [].into() })
@@ -410,7 +405,7 @@ mod tests {
         entry?.formal.as_ref().map(|formal| formal.id)
     }
 
-    fn name(data_id: &str) -> ConfigName<'_> {
+    fn config_name(data_id: &str) -> ConfigName<'_> {
         ConfigName { data_id, group: "g", namespace: "public" }
     }
 
@@ -422,28 +417,31 @@ mod tests {
         for name in &names {
             working.put(entry(name, 1));
         }
-        assert_eq!(tables.get(name("d7")), None);
+        assert_eq!(tables.get(config_name("d7")), None);
         working.publish(&tables);
-        assert!(names.iter().all(|data_id| tables.get(name(data_id)).is_some()));
-        let old = tables.get(name("d7"));
+        assert!(names.iter().all(|data_id| tables.get(config_name(data_id)).is_some()));
+        let old = tables.get(config_name("d7"));
         working.put(entry("d7", 2));
-        working.remove(name("d8"));
-        working.remove(name("absent"));
-        assert_eq!(id(tables.get(name("d7"))), Some(1));
+        working.remove(config_name("d8"));
+        working.remove(config_name("absent"));
+        assert_eq!(id(tables.get(config_name("d7"))), Some(1));
         working.publish(&tables);
-        assert_eq!(id(tables.get(name("d7"))), Some(2));
-        assert_eq!((id(old), tables.get(name("d8"))), (Some(1), None));
+        assert_eq!(id(tables.get(config_name("d7"))), Some(2));
+        assert_eq!((id(old), tables.get(config_name("d8"))), (Some(1), None));
         assert_eq!(working.len(), 4_999);
         assert_eq!(tables.names().len(), 4_999);
         working.clear();
-        assert!(tables.get(name("d7")).is_some(), "reads go on while the state is loaded anew");
+        assert!(
+            tables.get(config_name("d7")).is_some(),
+            "reads go on while the state is loaded anew"
+        );
         working.publish(&tables);
-        assert_eq!((tables.get(name("d7")), working.iter().count()), (None, 0));
+        assert_eq!((tables.get(config_name("d7")), working.iter().count()), (None, 0));
         assert!(tables.names().is_empty());
         working.put(entry("d7", 3));
         working.put(entry("d7", 4));
         working.publish(&tables);
         assert_eq!(tables.names().len(), 1);
-        assert_eq!(tables.names().get(0), Some(ConfigKey::from_valid(name("d7"))));
+        assert_eq!(tables.names().get(0), Some(ConfigKey::from_valid(config_name("d7"))));
     }
 }

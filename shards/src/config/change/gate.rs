@@ -3,7 +3,7 @@
 //! Missing data blocks progress, but only a confirmed loss causes a rollback.
 
 use super::limits::SAMPLE_MAX;
-use super::plan::{self, Baseline, Sample};
+use super::plan::{self, AddressSample, Baseline};
 use super::{Change, ChangeState, Reason};
 use crate::codec::fields::encoded;
 use std::collections::BTreeMap;
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 /// The share of the selected listeners that must have the new content.
 const DELIVERED_PERCENT_MIN: u64 = 95;
 
-/// Tolerated excess of the selected addresses' instance loss ratio over that of the control group.
+/// How far the share of lost instances among selected addresses may exceed the control group's.
 const LOSS_MARGIN: f64 = 0.2;
 
-/// How long a loss must last to cause a rollback. A client reconnects faster.
+/// How long instances must stay lost to cause a rollback. Longer than a client's reconnect.
 const LOSS_CONFIRMATION_MS: u64 = 5_000;
 
 /// Accumulated loss time decays this many times slower than it grows, to detect crash loops.
@@ -26,11 +26,11 @@ const PAUSE_AFTER_MS: u64 = 10_000;
 /// The time that clients have to listen again after a node failure or an election.
 const RECONNECT_GRACE_MS: u64 = 15_000;
 
-/// Maximum time credited per observation, so that a leader's stall does not count as bake time.
+/// Maximum time that one observation adds, so that a leader's stall does not count as bake time.
 const INTERVAL_MS_MAX: u64 = 3_000;
 
 encoded! {
-    /// A transition that the leader proposes.
+    /// A rollout transition that the leader proposes.
     pub enum Step {
         StartStage { threshold: u64, baseline: Baseline } = 1,
         Complete = 2,
@@ -40,11 +40,10 @@ encoded! {
     }
 }
 
-/// The listeners of one address on the configs of a change, except those of gray releases.
+/// Counts one address's listeners on the configs of a change, except those served a gray release.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ListenerCounts {
     pub total: u32,
-    /// The number of listeners that have the new content.
     pub updated: u32,
 }
 
@@ -54,7 +53,7 @@ pub struct Observation {
     pub listeners: BTreeMap<(u64, String), ListenerCounts>,
     /// The number of healthy instances by address; `None` if the leader's lists are incomplete.
     pub healthy: Option<BTreeMap<String, u32>>,
-    /// The nodes whose listeners are missing.
+    /// The nodes that did not report their listeners.
     pub unreachable: Vec<String>,
 }
 
@@ -77,7 +76,7 @@ impl Observation {
         selected.map(|(.., counts)| counts)
     }
 
-    fn healthy_at(&self, ip: &str) -> Option<u32> {
+    fn healthy_instances_at(&self, ip: &str) -> Option<u32> {
         self.healthy.as_ref().map(|all| all.get(ip).copied().unwrap_or(0))
     }
 
@@ -86,17 +85,17 @@ impl Observation {
     }
 }
 
-/// The instances that a group of addresses has lost. An address without instances counts as one.
+/// Lost instances of a group of addresses. An address without instances counts as one instance.
 #[derive(Debug, Default)]
-struct Loss {
+struct InstanceLoss {
     total: u64,
     confirmed: u64,
     /// Confirmed losses, plus those of addresses whose listeners may be reconnecting.
     possible: u64,
 }
 
-impl Loss {
-    fn share(&self, lost: u64) -> f64 {
+impl InstanceLoss {
+    fn ratio(&self, lost: u64) -> f64 {
         lost as f64 / self.total.max(1) as f64
     }
 }
@@ -145,7 +144,7 @@ impl Gate {
         if progress.is_advance_requested {
             return Some(next_stage(change, observed));
         }
-        if let Some((reason, text)) = blocker(change, observed, loss) {
+        if let Some((reason, text)) = blocking_reason(change, observed, loss) {
             let is_due = now_ms >= *self.blocked_since_ms.get_or_insert(now_ms) + PAUSE_AFTER_MS;
             if !is_due || progress.waits_for_user() || progress.pause_reason == Some(reason) {
                 return None;
@@ -164,7 +163,7 @@ impl Gate {
         (self.baked_ms >= bake_ms && self.loss_ms == 0).then(|| next_stage(change, observed))
     }
 
-    /// Updates the duration of a confirmed loss, and describes a possible one.
+    /// Updates the duration of a confirmed instance loss. Describes the loss if one is possible.
     fn check_instances(
         &mut self,
         change: &Change,
@@ -172,8 +171,9 @@ impl Gate {
         elapsed_ms: u64,
     ) -> Option<String> {
         let Baseline { selected, control } = &change.progress.baseline;
-        let [selected, control] = [selected, control].map(|it| self.loss(change, it, observed));
-        let exceeds = |own, other| selected.share(own) > control.share(other) + LOSS_MARGIN;
+        let [selected, control] =
+            [selected, control].map(|it| self.instance_loss(change, it, observed));
+        let exceeds = |own, other| selected.ratio(own) > control.ratio(other) + LOSS_MARGIN;
         let has_loss = exceeds(selected.confirmed, control.possible);
         match (std::mem::replace(&mut self.had_loss, has_loss), has_loss) {
             (true, true) => self.loss_ms += elapsed_ms,
@@ -190,11 +190,18 @@ impl Gate {
 
     /// An address that no longer listens has lost all its instances: any that are still listed are
     /// retained, or wait for their heartbeat timeout.
-    fn loss(&self, change: &Change, samples: &[Sample], observed: &Observation) -> Loss {
-        let (mut loss, may_reconnect) = (Loss::default(), self.last_ms < self.grace_until_ms);
-        for Sample { ip, healthy } in samples {
+    fn instance_loss(
+        &self,
+        change: &Change,
+        samples: &[AddressSample],
+        observed: &Observation,
+    ) -> InstanceLoss {
+        let (mut loss, may_reconnect) =
+            (InstanceLoss::default(), self.last_ms < self.grace_until_ms);
+        for AddressSample { ip, healthy } in samples {
             let total = u64::from(*healthy).max(1);
-            let unhealthy = observed.healthy_at(ip).map_or(0, |now| healthy.saturating_sub(now));
+            let unhealthy =
+                observed.healthy_instances_at(ip).map_or(0, |now| healthy.saturating_sub(now));
             let key = (plan::position(change.id, ip), ip.clone());
             let lost = if observed.listeners.contains_key(&key) { unhealthy.into() } else { total };
             loss.total += total;
@@ -206,7 +213,7 @@ impl Gate {
 }
 
 /// The reason why the current stage does not pass its gates.
-fn blocker(
+fn blocking_reason(
     change: &Change,
     observed: &Observation,
     loss: Option<String>,
@@ -239,8 +246,10 @@ fn next_stage(change: &Change, observed: &Observation) -> (Step, String) {
     let (positions, addresses): (Vec<_>, Vec<_>) =
         observed.candidates().map(|(position, ip, _)| (position, ip)).unzip();
     let threshold = stage.size.threshold(&positions).max(change.progress.threshold);
-    let sample =
-        |ip: &&str| Sample { ip: (*ip).to_owned(), healthy: observed.healthy_at(ip).unwrap_or(0) };
+    let sample = |ip: &&str| AddressSample {
+        ip: (*ip).to_owned(),
+        healthy: observed.healthy_instances_at(ip).unwrap_or(0),
+    };
     let selected = positions.partition_point(|position| *position < threshold);
     let baseline = Baseline {
         // Reverse the order, so that the sample contains the addresses that this stage adds.

@@ -4,7 +4,7 @@ use crate::budget::Budget;
 
 pub const ITEMS_MAX: usize = 100;
 
-/// Maximum drafts and rollouts per namespace.
+/// Maximum open changes (drafts and rollouts) per namespace.
 pub const OPEN_MAX: usize = 100;
 
 /// Maximum rollouts per namespace. The leader queries all nodes for each, once a second.
@@ -22,7 +22,7 @@ pub fn closed_bytes_max(budget: &Budget, namespace: &str) -> u64 {
     CLOSED_BYTES_MAX.min(quota / 10).min(budget.state_limit() / 100)
 }
 
-/// Maximum events of a change. The oldest after its creation is removed.
+/// Maximum events of a change. Beyond it, the oldest event other than the creation is removed.
 pub const EVENTS_MAX: usize = 100;
 
 /// Maximum editors, and maximum approvals, of a change.
@@ -39,5 +39,6 @@ pub const REQUIRED_APPROVALS_MAX: u32 = 10;
 pub const LIST_ENTRIES_MAX: usize = 64;
 pub const NAME_BYTES_MAX: usize = 512;
 
-/// Maximum addresses in each group of a stage's baseline. Larger groups are sampled.
+/// Maximum addresses recorded at the start of a stage, for each of the selected and the control
+/// group. Larger groups are sampled.
 pub const SAMPLE_MAX: usize = 500;

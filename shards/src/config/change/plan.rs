@@ -41,19 +41,19 @@ encoded! {
 
 encoded! {
     /// A listening address and its number of healthy instances.
-    pub struct Sample {
+    pub struct AddressSample {
         pub ip: String,
         pub healthy: u32,
     }
 }
 
 encoded! {
-    /// The addresses at the start of a stage. They are replicated, so that a new leader also
-    /// notices the clients that were lost before its election.
+    /// The client addresses at the start of a stage. They are replicated, so that a new leader also
+    /// detects the clients that were lost before its election.
     #[derive(Default)]
     pub struct Baseline {
-        pub selected: Vec<Sample>,
-        pub control: Vec<Sample>,
+        pub selected: Vec<AddressSample>,
+        pub control: Vec<AddressSample>,
     }
 }
 
@@ -88,7 +88,7 @@ impl StageSize {
         }
     }
 
-    /// The lowest threshold that selects this many of the sorted `positions`.
+    /// The lowest rollout threshold that selects this stage's number of the sorted `positions`.
     pub fn threshold(self, positions: &[u64]) -> u64 {
         let count = match self {
             Self::Percent { percent } if percent >= 100 || positions.is_empty() => {
@@ -136,7 +136,7 @@ pub fn position(change: u64, ip: &str) -> u64 {
     (u128::from_be_bytes(hasher.finish().0) >> 80) as u64
 }
 
-/// The expression of the gray rule of a rollout.
+/// Builds the gray rule expression that selects the addresses below a rollout's threshold.
 pub fn rule_expression(change: u64, threshold: u64) -> String {
     format!("{change}:{threshold}")
 }

@@ -113,7 +113,7 @@ impl<'a> Review<'a> {
     pub fn approvals_missing(&self) -> u32 {
         let Change { approvals, editors, state, .. } = self.change;
         let missing = |policy: &&Policy| {
-            // Exempt users could write the same content directly.
+            // Exempt users need no approval: they could write the same content directly.
             if *state != ChangeState::Draft || editors.iter().all(|user| policy.exempts(user)) {
                 return 0;
             }
@@ -137,7 +137,7 @@ impl<'a> Review<'a> {
     }
 
     pub fn check_edit(&self, actor: &Actor) -> Result<(), ActionError> {
-        self.check_common(self.change.state == ChangeState::Draft, actor)
+        self.check_state_and_actor(self.change.state == ChangeState::Draft, actor)
     }
 
     /// Checks an action against the state and the policies. The caller checks permissions.
@@ -152,7 +152,7 @@ impl<'a> Review<'a> {
             Revert => *state == ChangeState::Completed,
             Delete => !state.is_open(),
         };
-        self.check_common(is_valid_state, actor)?;
+        self.check_state_and_actor(is_valid_state, actor)?;
         match action {
             Approve => self.check_approver(actor),
             Publish => match self.approvals_missing() {
@@ -169,7 +169,11 @@ impl<'a> Review<'a> {
         }
     }
 
-    fn check_common(&self, is_valid_state: bool, actor: &Actor) -> Result<(), ActionError> {
+    fn check_state_and_actor(
+        &self,
+        is_valid_state: bool,
+        actor: &Actor,
+    ) -> Result<(), ActionError> {
         if !is_valid_state {
             Err(ActionError::State(self.state_name()))
         } else if actor.user.is_empty() && !self.policies.is_empty() {

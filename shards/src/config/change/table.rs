@@ -12,7 +12,7 @@ pub struct StoredChange {
     pub change: Change,
     /// The encoded batch command with the items.
     pub batch: Bytes,
-    /// The batch that restores the bases, so that diffs and reverts do not depend on the history.
+    /// The batch that restores the old contents, so that diffs and reverts need no history.
     pub undo: Bytes,
 }
 
@@ -35,7 +35,10 @@ impl ChangeTable {
         self.namespaces.get(namespace).map_or(&[], |all| &all.policies)
     }
 
-    pub fn covering<'a>(&'a self, name: ConfigName<'a>) -> impl Iterator<Item = &'a Policy> {
+    pub fn policies_covering<'a>(
+        &'a self,
+        name: ConfigName<'a>,
+    ) -> impl Iterator<Item = &'a Policy> {
         self.policies(name.namespace).iter().filter(move |policy| policy.covers(name))
     }
 

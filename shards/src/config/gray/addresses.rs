@@ -14,9 +14,7 @@ fn parse(text: &str) -> Option<IpAddr> {
 }
 
 /// Rewrites an address list with only commas as separators, as Nacos and earlier releases require.
-///
-/// # Errors
-/// An item is not an IP address, or there is none.
+/// Fails if the list is empty or an item is not an IP address.
 pub fn normalize(addresses: &str) -> Result<String, AddressError> {
     let checked = |text| parse(text).map(|_| text).ok_or_else(|| AddressError(text.to_owned()));
     Ok(list::words_or_all(addresses).map(checked).collect::<Result<Vec<_>, _>>()?.join(","))

@@ -46,7 +46,7 @@ impl Pattern {
         Self { text: text.to_owned(), segments, ignores_case: false }
     }
 
-    /// Matches text that contains `text`, unless `text` has wildcards of its own.
+    /// A substring pattern for `text`, or a wildcard pattern if `text` contains `*`.
     pub fn containing(text: &str) -> Self {
         match text.is_empty() || text.contains('*') {
             true => Self::wildcard(text),
@@ -82,7 +82,6 @@ impl Pattern {
         }
     }
 
-    /// The prefix of all matching strings.
     pub(super) fn prefix(&self) -> &str {
         match self.segments {
             _ if self.ignores_case => "",

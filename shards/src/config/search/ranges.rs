@@ -16,7 +16,7 @@ pub struct NameRanges<'a> {
     data_id: NameRange<'a>,
     filter: &'a Filter,
     ranges: Vec<Range<usize>>,
-    /// The rest of the namespace, whose groups were not checked yet.
+    /// The index range of the namespace's groups that have not been checked yet.
     rest: Range<usize>,
 }
 

@@ -9,7 +9,7 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 
 /// Whether some text matches both patterns. These may have any number of `*`.
 pub fn overlap(left: &str, right: &str) -> bool {
-    match (ends(left), ends(right)) {
+    match (prefix_and_suffix(left), prefix_and_suffix(right)) {
         (None, None) => left == right,
         (None, Some(_)) => overlap(right, left),
         (Some((start, end)), None) => {
@@ -27,7 +27,7 @@ pub fn overlap(left: &str, right: &str) -> bool {
 }
 
 /// The text before the first `*`, and after the last.
-fn ends(pattern: &str) -> Option<(&str, &str)> {
+fn prefix_and_suffix(pattern: &str) -> Option<(&str, &str)> {
     Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
 }
 
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ends_of_a_pattern_do_not_share_characters() {
+    fn pattern_prefix_and_suffix_must_not_overlap() {
         assert!(matches("ab*ba", "abba") && matches("*", "") && matches("*.yaml", "a.yaml"));
         assert!(!matches("ab*ba", "aba") && !matches("a", "ab") && !matches("a", "*"));
     }

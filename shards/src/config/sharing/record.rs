@@ -4,13 +4,13 @@ use crate::codec::fields::{Field, encoded, named};
 use crate::codec::{DecodeError, Reader};
 use crate::config::sharing::pattern;
 
-/// Exports, and links, of one namespace. Resolving a name compares it with each.
+/// Maximum exports, and maximum links, per namespace. Resolving a name compares it with each.
 pub const PER_NAMESPACE_MAX: usize = 64;
-/// Exports, and links, of the cluster. A change copies the index of all of them.
+/// Maximum exports, and maximum links, per cluster. Each change copies the index of all of them.
 pub const RECORDS_MAX: usize = 8_192;
-/// Consumers of one export. A change of an exported config visits each.
+/// Maximum consumer namespaces of one export. A change of an exported config visits each.
 pub const CONSUMERS_MAX: usize = 2_000;
-/// Consumers of all exports together.
+/// Maximum consumer namespaces, summed over all exports.
 pub const ALL_CONSUMERS_MAX: usize = 65_536;
 pub const SOURCES_MAX: usize = 4;
 pub const DEFAULT_STABLE_SECONDS: u32 = 30;
@@ -42,7 +42,6 @@ named! {
 }
 
 encoded! {
-    /// The fields of both exports and links.
     pub struct Header {
         pub namespace: String,
         pub name: String,
@@ -71,7 +70,7 @@ encoded! {
         /// Reserved for a remote site; must be empty.
         pub site: String,
         pub namespace: String,
-        /// Empty for the requested group.
+        /// The group in the source namespace; empty means the group that the client requested.
         pub group: String,
     }
 }
@@ -131,7 +130,6 @@ fn check_pattern(field: &str, text: &str, stars_max: usize) -> Result<(), String
 }
 
 impl Edit {
-    /// The record's side, namespace and name.
     pub fn target(&self) -> (Side, &str, &str) {
         match self {
             Self::PutExport { export: it } => (Side::Export, &it.header.namespace, &it.header.name),
@@ -163,7 +161,7 @@ impl Header {
             && pattern::matches(&self.pattern, name)
     }
 
-    pub fn has_patterns_of(&self, other: &Self) -> bool {
+    pub fn has_same_patterns(&self, other: &Self) -> bool {
         (self.kind, &self.group, &self.pattern) == (other.kind, &other.group, &other.pattern)
     }
 

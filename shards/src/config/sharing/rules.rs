@@ -1,4 +1,4 @@
-//! All exports and links, and the resolution of names by them.
+//! The table of all exports and links, which resolves a name to its sources.
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
 use crate::config::sharing::pattern::{overlap, specificity};
@@ -21,16 +21,17 @@ pub struct Rules {
     pub(crate) links: ByNamespace<Link>,
     /// Increases with each change on this node.
     epoch: u64,
-    /// By the slot of a namespace: the last epoch that may have changed its configs' sources.
+    /// By namespace hash slot: the last epoch in which its configs' sources may have changed.
     config_epochs: BTreeMap<u32, u64>,
     /// The namespaces that external authorization controls on this node.
     pub(super) controlled: Arc<[String]>,
-    /// For each consumer of a controlled namespace: the last epoch that may have added a source.
+    /// For each namespace that links to one under external authorization: the last epoch in which
+    /// it may have gained a source.
     authorization_epochs: BTreeMap<String, u64>,
 }
 
-/// Whether a name may belong to the AI registry, whose resources have owners and scopes of their
-/// own. It is decided by the name alone, so it also holds for deleted resources.
+/// Whether a name may belong to the AI registry, which has its own access control and is never
+/// shared. Depends only on the name, so it also covers deleted resources.
 pub fn is_reserved(kind: Kind, group: &str, name: &str) -> bool {
     let (group, name) = (group.trim(), name.trim());
     match kind {
@@ -90,7 +91,7 @@ impl Rules {
         self.matching_exports(kind, name).next().is_some()
     }
 
-    /// The sources of a name, in order: those that its link lists and that export it.
+    /// The sources of a name in priority order: those that its link lists and that export the name.
     pub fn sources<'a>(&'a self, kind: Kind, name: Parts<'a>) -> impl Iterator<Item = Parts<'a>> {
         let [consumer, group, item] = name;
         let sources = self.link(kind, name).into_iter().flat_map(|link| &link.sources);
@@ -99,7 +100,7 @@ impl Rules {
         )
     }
 
-    /// The names in one namespace that have this source.
+    /// The linked names in the namespace `consumer` that have this source.
     pub fn dependents_in<'a>(
         &'a self,
         kind: Kind,
@@ -121,7 +122,7 @@ impl Rules {
         found
     }
 
-    /// All names that have this source.
+    /// The linked names in all namespaces that have this source.
     pub fn dependents<'a>(&'a self, kind: Kind, source: Parts<'a>) -> Vec<Parts<'a>> {
         let exports = self.matching_exports(kind, source);
         let consumers: BTreeSet<_> = exports.flat_map(|export| &export.consumers).collect();
@@ -139,7 +140,7 @@ impl Rules {
 
     /// Whether a source exports any of the names that a link matches.
     pub fn is_offered(&self, link: &Link, source: &Source) -> bool {
-        self.exports_of(&source.namespace).iter().any(|export| supplies(export, link, source))
+        self.exports_of(&source.namespace).iter().any(|export| supplies_link(export, link, source))
     }
 
     /// The links that use an export.
@@ -148,36 +149,37 @@ impl Rules {
         export: &'a Export,
     ) -> impl Iterator<Item = &'a Arc<Link>> {
         let links = export.consumers.iter().flat_map(|consumer| self.links_of(consumer));
-        links.filter(|link| link.sources.iter().any(|source| supplies(export, link, source)))
+        links.filter(|link| link.sources.iter().any(|source| supplies_link(export, link, source)))
     }
 
     /// Whether the sources of a namespace's configs may have changed after `epoch`.
-    pub(crate) fn configs_relinked(&self, namespace: &str, epoch: u64) -> bool {
+    pub(crate) fn config_sources_changed_since(&self, namespace: &str, epoch: u64) -> bool {
         self.config_epochs.get(&slot_of(namespace)).is_some_and(|changed| *changed > epoch)
     }
 
-    /// Whether a namespace may have gained a source after `epoch` that external authorization
-    /// controls. Earlier subscriptions in it were not checked against that source.
+    /// Whether a namespace may have gained a source under external authorization after `epoch`.
+    /// Subscriptions from before then were not authorized for that source.
     pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u64) -> bool {
         self.authorization_epochs.get(namespace).is_some_and(|changed| *changed > epoch)
     }
 
-    /// The exports of controlled namespaces that a namespace's links use.
+    /// The exports that a namespace links to and that need external authorization.
     fn controlled_exports<'a>(&'a self, consumer: &'a str) -> Vec<&'a Header> {
         let exports = self.controlled.iter().flat_map(|source| self.exports_of(source));
-        let uses = |link: &Link, export| link.sources.iter().any(|it| supplies(export, link, it));
+        let uses =
+            |link: &Link, export| link.sources.iter().any(|it| supplies_link(export, link, it));
         exports
             .filter(|export| self.links_of(consumer).iter().any(|link| uses(link, export)))
             .map(|export| &export.header)
             .collect()
     }
 
-    /// The entry of a namespace in `authorization_epochs`. Any change of its links counts, because
-    /// removing one can activate a less specific one.
+    /// Computes a namespace's entry in `authorization_epochs`. Any change of its links counts,
+    /// because removing one can activate a less specific one.
     fn authorization_epoch(&self, previous: &Self, consumer: &str) -> Option<u64> {
         let (old, new) = (previous.controlled_exports(consumer), self.controlled_exports(consumer));
         let is_old = |new: &&Header| {
-            old.iter().any(|old| old.namespace == new.namespace && old.has_patterns_of(new))
+            old.iter().any(|old| old.namespace == new.namespace && old.has_same_patterns(new))
         };
         let has_same_links = || self.links_of(consumer) == previous.links_of(consumer);
         if new.is_empty() || has_same_links() && new.iter().all(is_old) {
@@ -186,8 +188,8 @@ impl Rules {
         Some(self.epoch)
     }
 
-    /// These records as the next epoch after `previous`.
-    pub(crate) fn succeeding(&self, previous: &Self) -> Self {
+    /// Makes these rules the successor of `previous`, with the next epoch.
+    pub(crate) fn into_next_epoch(&self, previous: &Self) -> Self {
         let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
         for (one, other) in [(self, previous), (previous, self)] {
             for link in one.links.values().flatten().filter(|it| it.header.kind == Kind::Config) {
@@ -200,7 +202,7 @@ impl Rules {
                 if others.contains(export) {
                     continue;
                 }
-                let same = others.iter().find(|it| it.header.has_patterns_of(&export.header));
+                let same = others.iter().find(|it| it.header.has_same_patterns(&export.header));
                 let consumers = export.consumers.iter();
                 let changed = consumers.filter(|it| same.is_none_or(|same| !same.allows(it)));
                 config_epochs.extend(changed.map(|consumer| (slot_of(consumer), epoch)));
@@ -213,7 +215,7 @@ impl Rules {
     }
 }
 
-fn supplies(export: &Export, link: &Link, source: &Source) -> bool {
+fn supplies_link(export: &Export, link: &Link, source: &Source) -> bool {
     export.header.namespace == source.namespace
         && export.header.kind == link.header.kind
         && export.allows(&link.header.namespace)

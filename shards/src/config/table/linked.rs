@@ -28,7 +28,7 @@ impl ServedConfig {
         &self.slot.entries[self.entry_index]
     }
 
-    /// The key of the `requested` name.
+    /// The key of the name that the client requested, which may differ from the served config's.
     pub fn key(served: Option<&Self>, requested: ConfigName<'_>) -> ConfigKey {
         let own = served.filter(|served| served.is_own);
         own.map_or_else(|| ConfigKey::from_valid(requested), |own| own.entry().key.clone())
@@ -63,7 +63,7 @@ impl Tables {
         Some(self.resolve(name, |entry| entry.gray_for(labels).is_some())?.entry().clone())
     }
 
-    /// The config that is served to clients whom no gray release selects.
+    /// The config that is served to a client that matches no gray release.
     pub fn for_most_clients(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         Some(self.resolve(name, |_| false)?.entry().clone())
     }
@@ -83,8 +83,8 @@ impl Tables {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
-    /// The linked names that resolve to `source`, because no preferred config has formal content.
-    pub fn readers_of(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
+    /// The linked names that resolve to `source`, as no higher-priority config has formal content.
+    pub fn names_resolving_to(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
         let source = [source.namespace, source.group, source.data_id];
         let mut names = rules.dependents(Kind::Config, source);
         names.retain(|name| {
@@ -96,12 +96,12 @@ impl Tables {
 
     /// A config's own name, and the linked names that are served from it.
     pub fn served_names(&self, key: ConfigKey) -> Vec<ConfigKey> {
-        let mut names = self.readers_of(&self.sharing.rules(), key.name());
+        let mut names = self.names_resolving_to(&self.sharing.rules(), key.name());
         names.push(key);
         names
     }
 
-    /// The configs of a namespace that have formal content in a source. Scans the sources' names.
+    /// A namespace's linked configs whose source has formal content. Scans the sources' names.
     pub fn linked_configs(&self, rules: &Rules, namespace: &str) -> BTreeSet<ConfigKey> {
         let (names, mut found) = (self.names(), BTreeSet::new());
         for source in rules.source_namespaces(Kind::Config, namespace) {
