@@ -44,21 +44,17 @@ pub enum Table {
     History = 3,
     Namespace = 4,
     Capacity = 5,
-    /// Persistent instances.
     Instance = 6,
-    /// Metadata of services, clusters and instances.
     Metadata = 7,
     Identity = 8,
-    /// Switches and counters of the whole state.
+    /// Runtime settings and counters that apply to the whole state.
     Global = 9,
-    /// Contents of config history.
     HistoryRow = 10,
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
     /// The MD5 that each source (such as a Git directory) last applied to a config, and apply logs.
     Baseline = 13,
-    /// Config changes and approval policies.
     Change = 14,
     ApiToken = 15,
     Sharing = 16,

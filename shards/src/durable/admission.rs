@@ -23,11 +23,11 @@ use crate::key::{ConfigName, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{self, Cluster};
 use nacre_proto::json;
-use nacre_proto::open_api::json_object;
+use nacre_proto::open_api::parse_json_object;
 use std::collections::BTreeMap;
 
-/// Copies of a command while it is written: the log entry, its encoding and buffer, the record, and
-/// the pages of the checkpoint, whose size is a power of two.
+/// Number of copies of a command in memory while it is written: the log entry, its encoding and
+/// buffer, the record, and the checkpoint pages, whose size is rounded up to a power of two.
 const COMMAND_COPIES: u64 = 6;
 
 /// Number of temporary copies of replaced content while it moves to the history.
@@ -53,8 +53,7 @@ pub struct Reservation {
 }
 
 enum Impact<'a> {
-    /// The command changes a namespace's usage, and moves `replaced_bytes` of content to the
-    /// history.
+    /// The command changes a namespace's usage, and moves `replaced_bytes` to the history.
     Namespace { namespace: &'a str, growth: Amount, replaced_bytes: usize },
     /// The command adds state outside of any namespace.
     Global,
@@ -63,10 +62,8 @@ enum Impact<'a> {
 }
 
 impl Admission {
-    /// Checks a command and reserves the memory and quota that it needs.
-    ///
-    /// # Errors
-    /// The outcome of a command that must not be proposed.
+    /// Checks a command and reserves the memory and quota that it needs. If the command must not be
+    /// proposed, the error is the result to return to its client.
     pub fn admit(
         &mut self,
         tables: &Tables,
@@ -78,7 +75,7 @@ impl Admission {
         let reject = |rejection| Err(CommitError::Rejected(budget.count_rejection(rejection)));
         let pending_bytes = self.total.bytes() as u64;
         let mut temporary_bytes = encoded.len() as u64 * COMMAND_COPIES;
-        let (namespace, growth) = match impact(tables, &command) {
+        let (namespace, growth) = match command_impact(tables, &command) {
             Impact::Essential => return Ok(Reservation::default()),
             Impact::Global => {
                 let bytes = OBJECT_BYTES + encoded.len();
@@ -91,9 +88,9 @@ impl Admission {
                     Command::Publish(publish) => {
                         self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
                     }
-                    // The tables may be stale, so base conflicts are left for the store to report.
+                    // The tables may be stale, so MD5 conflicts are left for the store to report.
                     Command::Batch(batch) if check_bases(tables, batch).is_ok() => {
-                        let counts = self.counts(tables, namespace, pending);
+                        let counts = self.config_counts(tables, namespace, pending);
                         let added = growth.configs as isize;
                         batch.check_capacity(&tables.capacities(), counts, added).map_err(Ok)?;
                     }
@@ -154,12 +151,12 @@ impl Admission {
         if publish.limits.quotas.is_none() || publish.gray.is_none() && !is_new {
             return Ok(());
         }
-        let counts = is_new.then(|| self.counts(tables, publish.name.namespace, pending));
+        let counts = is_new.then(|| self.config_counts(tables, publish.name.namespace, pending));
         capacity::check(&tables.capacities(), publish, counts)
     }
 
     /// Counts the configs that exist or have been admitted, including gray-only ones.
-    fn counts(&self, tables: &Tables, namespace: &str, pending: Amount) -> ConfigCounts {
+    fn config_counts(&self, tables: &Tables, namespace: &str, pending: Amount) -> ConfigCounts {
         ConfigCounts {
             total: tables.entry_count() + self.total.configs as usize,
             in_namespace: (tables.budget().usage().get(namespace) + pending).configs as usize,
@@ -167,14 +164,12 @@ impl Admission {
     }
 }
 
-/// Checks an encoded batch against the published tables, without proposing it.
-///
-/// # Errors
-/// The rejection or commit error that proposing the batch would produce.
+/// Checks an encoded batch against the published tables, without proposing it. Fails with the
+/// rejection or commit error that proposing it would produce.
 pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
     Admission::default().admit(tables, encoded)?;
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
-        return Err(Ok(super::kind::unhandled()));
+        return Err(Ok(super::kind::unhandled_reply()));
     };
     batch.commands().try_for_each(|write| tables.changes().check_write(&write)).map_err(Ok)?;
     check_bases(tables, &batch).map_err(Ok)
@@ -184,7 +179,7 @@ fn check_bases(tables: &Tables, batch: &Batch<'_>) -> Result<(), CommandReply> {
     batch.check_bases(&|name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5))
 }
 
-fn impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
+fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
     match command {
         Command::Publish(publish) => publish_impact(tables, publish),
         Command::Remove(remove) => remove_impact(tables, remove),
@@ -248,7 +243,7 @@ fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
     let mut total = batch.apply.map(|apply| apply.footprint(batch.source)).unwrap_or_default();
     let mut replaced = 0;
     for item in batch.items() {
-        // Baselines are not in the tables. One is assumed to exist for a config that is updated.
+        // The shared tables have no baselines, so assume that an updated config already has one.
         let adds_baseline = match item.operation {
             Operation::Publish(publish) => {
                 if let Impact::Namespace { growth, replaced_bytes, .. } =
@@ -365,7 +360,7 @@ fn override_growth(
     edit: &EditDraft<'_>,
     instances: InstanceRefs<'_>,
 ) -> Amount {
-    let metadata = edit.metadata.and_then(json_object);
+    let metadata = edit.metadata.and_then(parse_json_object);
     let overrides = entry.map_or(&[][..], |entry| &entry.overrides);
     let growth = instances.iter().map(|instance| {
         let at =

@@ -10,17 +10,17 @@ use std::borrow::Cow;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandReply {
     /// The command was applied. `revision` counts the changes of the whole state.
-    Done { revision: u64 },
+    Done {
+        revision: u64,
+    },
     /// The command was rejected because of the replicated state. Nothing changed.
     Rejected(CommandRejection),
-    /// The result of a lock command.
     Lock(LockOutcome),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandRejection {
-    /// The code in HTTP responses. On gRPC it becomes 500, except for capacity errors (`config.md`
-    /// 3.2).
+    /// The code in HTTP responses. gRPC uses 500, except for capacity errors (`config.md` 3.2).
     pub code: Code,
     pub text: Cow<'static, str>,
 }
@@ -44,7 +44,6 @@ pub enum CommitError {
     /// A write failed, and only a restart can clear the error.
     Latched,
     NoLeader,
-    /// The external database is unreachable.
     Database,
     DatabaseReadOnly,
     ClusterVersion,

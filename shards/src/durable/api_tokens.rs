@@ -66,7 +66,7 @@ impl ResourceKind for TokenState {
                 }
                 record::delete(Table::ApiToken, key(name))
             }
-            _ => return kind::unhandled(),
+            _ => return kind::unhandled_reply(),
         });
         self.is_dirty = true;
         cx.revision += 1;

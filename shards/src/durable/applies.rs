@@ -1,5 +1,5 @@
-//! The log of recent applies of each source (a directory of config files). It lets a client detect
-//! that newer files than its own were applied. The store does not interpret the entries.
+//! The recent `config apply` runs of each source (a directory of config files). They let a client
+//! detect that newer files than its own were applied. The store does not interpret the entries.
 
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader, Writer};
@@ -8,10 +8,10 @@ use crate::durable::footprint::OBJECT_BYTES;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A log entry for one apply of a directory of config files.
+/// The log entry of one `config apply` run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Apply<Text> {
-    /// Sequence number in the log. In a batch: the last number that the client has read, or 0.
+    /// Sequence number in the log. In a proposal: the last number that the client read, or 0.
     pub number: u64,
     /// The config group that the apply was limited to; empty for all groups.
     pub group: Text,
@@ -34,7 +34,7 @@ impl<'a> Apply<&'a str> {
 }
 
 impl<Text: AsRef<str>> Apply<Text> {
-    /// Returns true if this apply may have configs in common with an apply of `group`.
+    /// Whether this run may have configs in common with a run that is limited to `group`.
     pub fn overlaps(&self, group: &str) -> bool {
         group.is_empty() || ["", group].contains(&self.group.as_ref())
     }
@@ -53,5 +53,5 @@ impl<Text: AsRef<str>> Apply<Text> {
     }
 }
 
-/// The logs of one namespace by source, each oldest first.
+/// The `config apply` logs of one namespace by source, each oldest first.
 pub type NamespaceApplies = BTreeMap<Box<str>, Arc<[Apply<String>]>>;

@@ -1,5 +1,5 @@
-//! Baselines: the content that each source, such as a directory in Git, last had in common with a
-//! config. Only batches write them, so they outlive other writers' edits and deletions.
+//! Baselines: for each config, the content that a source, such as a directory in Git, last applied
+//! or confirmed. Only batches write them, so they survive other writers' edits and deletions.
 
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader};
@@ -70,7 +70,7 @@ impl Baselines {
         if let Some(md5) = md5 {
             all.iter_mut().for_each(|other| other.is_owner &= !claims);
             if all.len() >= BASELINES_PER_CONFIG_MAX {
-                // Evict the oldest baseline that is not the owner's.
+                // Evict the oldest baseline, except that of the source which owns the config.
                 all.remove(usize::from(all[0].is_owner));
             }
             let is_owner = claims || previous.is_some_and(|previous| previous.is_owner);
@@ -127,7 +127,7 @@ impl Baselines {
     }
 }
 
-/// The logs of applies, by namespace. They are shared and stored like [`Baselines`].
+/// The `config apply` logs by namespace. Copied on write and stored like [`Baselines`].
 #[derive(Debug, Default)]
 pub(super) struct Applies(BTreeMap<Box<str>, Arc<NamespaceApplies>>);
 

@@ -154,7 +154,7 @@ impl<'a> Batch<'a> {
         counts: ConfigCounts,
         added: isize,
     ) -> Result<(), CommandReply> {
-        // Each new config is checked as if it were the last one.
+        // Check each new config against the quota as if all others had already been added.
         let others = ConfigCounts {
             total: counts.total.saturating_add_signed(added - 1),
             in_namespace: counts.in_namespace.saturating_add_signed(added - 1),

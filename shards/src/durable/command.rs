@@ -87,7 +87,6 @@ pub enum Command<'a> {
     Sharing {
         request: &'a [u8],
     },
-    /// Modifies a config change or an approval policy.
     Change(ChangeCommand<'a>),
     /// `token` is an encoded [`crate::auth::api_token::ApiToken`].
     CreateToken {
@@ -125,7 +124,6 @@ pub struct GrayDraft<'a> {
     pub rule: Rule<'a>,
 }
 
-/// Removes the formal config or a gray variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Remove<'a> {
     pub at_ms: u64,

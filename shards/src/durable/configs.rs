@@ -29,7 +29,6 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     pub key: ConfigKey,
-    /// Whether the config's listeners must be notified.
     pub notifies: bool,
     /// Set if the formal config was created or deleted.
     pub presence: Option<NameChange>,
@@ -178,7 +177,7 @@ impl ResourceKind for Configs {
                 self.capacities_published = false;
                 self.capacities.apply(draft, cx)
             }
-            _ => kind::unhandled(),
+            _ => kind::unhandled_reply(),
         }
     }
 
@@ -240,7 +239,7 @@ impl ResourceKind for Configs {
     fn loaded(&mut self, cx: &ApplyContext) {
         let mut rows = std::mem::take(&mut self.unsorted);
         rows.sort_unstable_by_key(|row| row.0);
-        self.history.account_to(cx.tables.budget().usage());
+        self.history.set_usage_accounting(cx.tables.budget().usage());
         for (number, at_ms, weight, key) in rows {
             self.history.add(number, at_ms, weight, &key);
         }
@@ -328,7 +327,7 @@ impl Configs {
                 changes.push(ConfigChange { key: same[0].key.clone(), notifies, presence });
             }
         }
-        // Keeps the vector's capacity.
+        // Put the vector back to reuse its capacity.
         touched.clear();
         self.dirty = touched;
         changes.into()

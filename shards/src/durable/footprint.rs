@@ -7,7 +7,7 @@ use crate::key::{ConfigName, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{self, Cluster, Override};
 
-/// Added to the string lengths of each object, for its records and indexes.
+/// Fixed overhead of each object for its records and indexes, in addition to its strings.
 pub const OBJECT_BYTES: usize = 256;
 
 pub fn config_name(name: ConfigName<'_>) -> Amount {

@@ -72,7 +72,6 @@ pub struct Row<'a> {
     pub source_ip: &'a str,
     /// The comment on this change, not on the content that it replaced. Empty if there is none.
     pub comment: &'a str,
-    /// Name and rule of a gray variant.
     pub gray: Option<(&'a str, Rule<'a>)>,
     /// The recorded variant. Its `id` is 0 for an insert.
     pub draft: VariantDraft<'a>,
@@ -84,9 +83,9 @@ pub enum ContentLocation {
     Inline,
     /// In the record of [`Table::HistoryRow`] with the same number.
     Separate,
-    /// In the next row of the same variant, which contains what it replaced or removed. If there is
-    /// none, in the current variant. Rows of a config are removed oldest first, so the next row
-    /// exists as long as this one.
+    /// In the next row of the same variant, which stores the content that it replaced or removed;
+    /// without such a row, in the current variant. A config's rows are removed oldest first, so the
+    /// next row outlives this one.
     After,
 }
 
@@ -117,7 +116,6 @@ impl RowSize {
 struct IndexEntry {
     number: u64,
     at_ms: u64,
-    /// Position of the config's next row.
     next: u64,
     /// The row's size; `None` marks a hole left by a removed row.
     size: Option<RowSize>,
@@ -126,9 +124,8 @@ struct IndexEntry {
 
 const _: () = assert!(size_of::<IndexEntry>() == 32, "memory of a million rows");
 
-/// The linked list of one config's history rows.
 #[derive(Debug)]
-struct Chain {
+struct RowChain {
     key: ConfigKey,
     first: u64,
     last: u64,
@@ -142,7 +139,7 @@ pub struct History {
     /// Position of the first item. Positions change only when the queue is compacted.
     base: u64,
     holes: usize,
-    chains: crate::containers::slab::Slab<Chain>,
+    chains: crate::containers::slab::Slab<RowChain>,
     by_key: Index,
     bytes: u64,
     index_bytes: i64,
@@ -152,20 +149,20 @@ pub struct History {
 /// The memory of one index entry, plus that of its chain if it is the config's only row.
 fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     let ConfigName { data_id, group, namespace } = key.name();
-    let chain = 2 * size_of::<Chain>() + data_id.len() + group.len() + namespace.len();
+    let chain = 2 * size_of::<RowChain>() + data_id.len() + group.len() + namespace.len();
     let bytes = size_of::<IndexEntry>() + if is_only_row { chain } else { 0 };
     Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
 /// Returns true if a config belongs in the namespace's list of recent changes.
-fn is_listed(key: &ConfigKey, namespace: &str) -> bool {
+fn is_listed_in_recent_changes(key: &ConfigKey, namespace: &str) -> bool {
     let name = key.name();
     name.namespace == namespace && ConfigClass::from_key(name.group, name.data_id).is_user()
 }
 
 impl History {
     /// Attributes the memory of the index to namespaces. Call it before the first row is added.
-    pub fn account_to(&mut self, usage: &Arc<Usage>) {
+    pub fn set_usage_accounting(&mut self, usage: &Arc<Usage>) {
         if !self.ledger.belongs_to(usage) {
             self.ledger = Ledger::new(usage.clone());
         }
@@ -223,7 +220,7 @@ impl History {
             // Skip holes: their chain may no longer exist.
             let Some(chain) = item.size.map(|_| &self.chains[item.config]) else { continue };
             let is_newest = chain.last == self.base + at as u64;
-            if is_listed(&chain.key, namespace) && filter(&chain.key, is_newest) {
+            if is_listed_in_recent_changes(&chain.key, namespace) && filter(&chain.key, is_newest) {
                 numbers.push(item.number);
             }
         }
@@ -249,7 +246,7 @@ impl History {
                 config
             }
             None => {
-                let chain = Chain { key: key.clone(), first: position, last: position, rows: 1 };
+                let chain = RowChain { key: key.clone(), first: position, last: position, rows: 1 };
                 let config = self.chains.insert(chain);
                 self.by_key.insert(key, config);
                 config
@@ -278,9 +275,9 @@ impl History {
         bytes_max: u64,
         records: &mut Vec<Record>,
     ) {
-        // At least one row stays, so the chain number stays valid.
+        // At least one row of the config remains, so its chain index stays valid.
         while self.chains[config].rows > entries_max.max(1) {
-            self.drop_first(config, records);
+            self.drop_oldest_of_config(config, records);
         }
         while self.bytes > bytes_max && self.len() > 1 {
             self.drop_oldest(records);
@@ -289,7 +286,7 @@ impl History {
 
     pub fn remove_all(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
         while let Some(config) = self.find(key) {
-            self.drop_first(config, records);
+            self.drop_oldest_of_config(config, records);
         }
     }
 
@@ -315,11 +312,11 @@ impl History {
     fn drop_oldest(&mut self, records: &mut Vec<Record>) {
         // The first item is never a hole, and the oldest row of all is the oldest of its config.
         if let Some(oldest) = self.items.front() {
-            self.drop_first(oldest.config, records);
+            self.drop_oldest_of_config(oldest.config, records);
         }
     }
 
-    fn drop_first(&mut self, config: u32, records: &mut Vec<Record>) {
+    fn drop_oldest_of_config(&mut self, config: u32, records: &mut Vec<Record>) {
         let chain = &mut self.chains[config];
         let item = &mut self.items[(chain.first - self.base) as usize];
         let key = record::history_key(item.number);

@@ -45,7 +45,7 @@ const USER: u8 = 1;
 const ROLE: u8 = 2;
 const SIGNING_KEY: u8 = 3;
 
-fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandReply {
+fn invalid_reply(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandReply {
     CommandReply::rejected(Code::InvalidParam, text)
 }
 
@@ -61,7 +61,7 @@ impl ResourceKind for IdentityState {
     }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let Command::Identity(change) = command else { return kind::unhandled() };
+        let Command::Identity(change) = command else { return kind::unhandled_reply() };
         let records = &mut cx.records;
         let result = match *change {
             IdentityChange::FirstAdministrator { hash } => self.create_first_admin(hash.0, records),
@@ -176,7 +176,7 @@ impl IdentityState {
         for role in &user.roles {
             value.text(role);
         }
-        records.push(record::put(Table::Identity, key(USER, name), value));
+        records.push(record::put(Table::Identity, record_key(USER, name), value));
         self.working.users.insert(name.into(), Arc::new(user));
         self.is_dirty = true;
     }
@@ -185,7 +185,7 @@ impl IdentityState {
         self.is_dirty = true;
         if rows.is_empty() {
             self.working.permissions.remove(role);
-            records.push(record::delete(Table::Identity, key(ROLE, role)));
+            records.push(record::delete(Table::Identity, record_key(ROLE, role)));
             return;
         }
         let mut value = record::value(64 * rows.len());
@@ -194,7 +194,7 @@ impl IdentityState {
             value.text(row.pattern.stored());
             value.u8(row.action as u8);
         }
-        records.push(record::put(Table::Identity, key(ROLE, role), value));
+        records.push(record::put(Table::Identity, record_key(ROLE, role), value));
         self.working.permissions.insert(role.into(), Arc::new(rows));
     }
 
@@ -203,7 +203,7 @@ impl IdentityState {
     }
 }
 
-fn key(kind: u8, name: &str) -> Bytes {
+fn record_key(kind: u8, name: &str) -> Bytes {
     let mut writer = Writer::with_capacity(name.len() + 4);
     writer.u8(kind);
     writer.text(name);
@@ -251,10 +251,10 @@ impl IdentityState {
         records: &mut Vec<Record>,
     ) -> Result<(), CommandReply> {
         if self.working.users.contains_key(name) {
-            return Err(invalid(format!("user '{name}' already exist!")));
+            return Err(invalid_reply(format!("user '{name}' already exist!")));
         }
         if self.working.users.len() >= USERS_MAX {
-            return Err(invalid(format!("the limit of {USERS_MAX} users is reached")));
+            return Err(invalid_reply(format!("the limit of {USERS_MAX} users is reached")));
         }
         let user = User { hash: hash.into(), roles: Vec::new() };
         self.put_user(name, user, records);
@@ -268,7 +268,7 @@ impl IdentityState {
         records: &mut Vec<Record>,
     ) -> Result<(), CommandReply> {
         let Some(user) = self.user(name) else {
-            return Err(invalid(format!("user {name} not exist!")));
+            return Err(invalid_reply(format!("user {name} not exist!")));
         };
         self.put_user(name, User { hash: hash.into(), ..user }, records);
         Ok(())
@@ -278,11 +278,11 @@ impl IdentityState {
     fn delete_user(&mut self, name: &str, records: &mut Vec<Record>) -> Result<(), CommandReply> {
         let Some(user) = self.working.users.get(name) else { return Ok(()) };
         if user.is_administrator() {
-            return Err(invalid(format!("cannot delete admin: {name}")));
+            return Err(invalid_reply(format!("cannot delete admin: {name}")));
         }
         self.working.users.remove(name);
         self.is_dirty = true;
-        records.push(record::delete(Table::Identity, key(USER, name)));
+        records.push(record::delete(Table::Identity, record_key(USER, name)));
         Ok(())
     }
 
@@ -293,16 +293,20 @@ impl IdentityState {
         records: &mut Vec<Record>,
     ) -> Result<(), CommandReply> {
         let Some(mut user) = self.user(name) else {
-            return Err(invalid(format!("user '{name}' not found!")));
+            return Err(invalid_reply(format!("user '{name}' not found!")));
         };
         if role == ROLE_ADMIN {
-            return Err(invalid("role 'ROLE_ADMIN' is not permitted to create!"));
+            return Err(invalid_reply("role 'ROLE_ADMIN' is not permitted to create!"));
         }
         if user.has_role(role) {
-            return Err(invalid(format!("user '{name}' already bound to the role '{role}'!")));
+            return Err(invalid_reply(format!(
+                "user '{name}' already bound to the role '{role}'!"
+            )));
         }
         if user.roles.len() >= ROLES_PER_USER_MAX {
-            return Err(invalid(format!("user '{name}' has {ROLES_PER_USER_MAX} roles already")));
+            return Err(invalid_reply(format!(
+                "user '{name}' has {ROLES_PER_USER_MAX} roles already"
+            )));
         }
         add_sorted(&mut user.roles, role);
         self.put_user(name, user, records);
@@ -317,7 +321,7 @@ impl IdentityState {
         records: &mut Vec<Record>,
     ) -> Result<(), CommandReply> {
         if role == ROLE_ADMIN {
-            return Err(invalid("role 'ROLE_ADMIN' is not permitted to delete!"));
+            return Err(invalid_reply("role 'ROLE_ADMIN' is not permitted to delete!"));
         }
         let users = &self.working.users;
         let bound = |(_, user): &(&Arc<str>, &Arc<User>)| user.has_role(role);
@@ -344,7 +348,7 @@ impl IdentityState {
     ) -> Result<(), CommandReply> {
         let working = &self.working;
         if !working.has_role(role) {
-            return Err(invalid(format!("role {role} not found!")));
+            return Err(invalid_reply(format!("role {role} not found!")));
         }
         let mut rows =
             working.permissions.get(role).map(|rows| (**rows).clone()).unwrap_or_default();
@@ -353,10 +357,10 @@ impl IdentityState {
         }
         if rows.len() >= PERMISSIONS_PER_ROLE_MAX {
             let text = format!("role {role} has {PERMISSIONS_PER_ROLE_MAX} permissions already");
-            return Err(invalid(text));
+            return Err(invalid_reply(text));
         }
         if rows.is_empty() && working.permissions.len() >= ROLES_MAX {
-            return Err(invalid(format!(
+            return Err(invalid_reply(format!(
                 "the limit of {ROLES_MAX} roles with permissions is reached"
             )));
         }

@@ -63,13 +63,12 @@ pub(super) trait ResourceKind: Default {
     fn dump(&self, tables: &Tables) -> String;
 }
 
-/// The kinds that a state publishes to readers.
+/// Selects the resource kinds that a replicated state publishes to readers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateScope {
     All,
     /// The kinds that stay in the Raft log when there is an external database.
     Log,
-    /// The kinds that the external database stores.
     Database,
 }
 
@@ -83,7 +82,7 @@ impl StateScope {
     }
 }
 
-/// The state that all kinds share.
+/// The state that all resource kinds share while a command is applied.
 #[derive(Debug)]
 pub(super) struct ApplyContext {
     pub tables: Arc<Tables>,
@@ -105,6 +104,6 @@ impl ApplyContext {
 }
 
 /// The reply to a command that its kind does not handle, which is a bug.
-pub(super) fn unhandled() -> CommandReply {
+pub(super) fn unhandled_reply() -> CommandReply {
     CommandReply::rejected(Code::ServerError, "no resource kind handles this command")
 }

@@ -43,7 +43,7 @@ macro_rules! kinds {
                 $(if <$kind>::OPCODES.contains(&command.opcode()) {
                     return self.$name.apply(command, cx);
                 })+
-                kind::unhandled()
+                kind::unhandled_reply()
             }
 
             pub fn load(
@@ -95,7 +95,7 @@ macro_rules! kinds {
     };
 }
 
-// Kinds are published in this order.
+// Resource kinds are published to readers in this order.
 kinds! {
     services: services::Services,
     switches: switches::SwitchState,

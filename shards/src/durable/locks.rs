@@ -21,14 +21,14 @@ use change::{Acquire, LockOperation, LockOutcome, LockTarget};
 use claim::{Api, Claim, LockKey, LockType, Session};
 use table::{ClaimSelector, LockTable};
 
-/// How long a free lock is reserved for a Nacos waiter. Java's `LockService` polls every 2 s. Part
-/// of the replicated behaviour: changing it needs a new cluster version.
+/// How long a free lock is reserved for a waiting Nacos client. Java's `LockService` polls every 2
+/// s. This affects how commands apply, so changing it needs a new cluster version.
 pub const WAITER_RESERVATION_MS: u32 = 5_000;
 
 /// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
 
-/// Cap on the clock value that raises fencing tokens, so that they stay exact as JSON numbers.
+/// Cap on the timestamp that serves as a minimum fencing token, so tokens stay exact in JSON.
 const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct LockHeader {
 pub enum LockEvent {
     /// A waiter of the typed API has become the holder.
     Granted { session: Session, outcome: LockOutcome },
-    /// The lock is reserved for a Nacos waiter, whose claim now has this version.
+    /// The lock is reserved for a waiting Nacos client. The version is that of its queue entry.
     Offered { session: Session, key: LockKey, owner: Box<str>, version: u64 },
 }
 
@@ -154,11 +154,10 @@ impl Transaction<'_> {
         let holder =
             self.locks.table.holder(key).filter(|it| *it.owner == *acquire.target.owner)?;
         let (is_duplicate, session) = match acquire.api {
-            // Detach the session: the client may have received either call's response, so
-            // cancelling one call must not release the lock.
+            // Detach the lock from its session: the client may have received the response of either
+            // duplicate call, so cancelling one of them must not release the lock.
             Api::Typed => (true, Session::NONE),
-            // A waiter that lost the response with its connection is unaware that it holds the
-            // lock.
+            // A waiter that lost its connection before the response may not know it is the holder.
             Api::Nacos => {
                 let has_reconnected = holder.session != acquire.session;
                 (acquire.is_retry && !is_queued && has_reconnected, acquire.session)
@@ -185,12 +184,12 @@ impl Transaction<'_> {
             // Keep the claim's version, so that the lease does not restart.
             self.locks.table.put(&key, Claim { hold_count, ..holder }, self.records);
         }
-        self.advance(&key);
+        self.pass_to_first_waiter(&key);
         LockOutcome::Released { hold_count }
     }
 
     fn end_session(&mut self, session: Session) -> LockOutcome {
-        // Remove all claims before advancing any lock, or a lock could pass to the same session.
+        // Remove all claims first, or a freed lock could pass to the session that is ending.
         let mut keys = Vec::new();
         for version in self.locks.table.session_versions(session) {
             if let Some(key) = self.locks.table.key_by_version(version).cloned() {
@@ -198,7 +197,7 @@ impl Transaction<'_> {
                 keys.push(key);
             }
         }
-        keys.iter().for_each(|key| self.advance(key));
+        keys.iter().for_each(|key| self.pass_to_first_waiter(key));
         if keys.is_empty() { LockOutcome::NotFound } else { LockOutcome::Removed }
     }
 
@@ -206,12 +205,12 @@ impl Transaction<'_> {
         if self.take(key, select).is_none() {
             return LockOutcome::NotFound;
         }
-        self.advance(key);
+        self.pass_to_first_waiter(key);
         LockOutcome::Removed
     }
 
-    /// Grants or offers a free lock to its first waiter.
-    fn advance(&mut self, key: &LockKey) {
+    /// Passes a free lock to its first waiter: grants it, or reserves it for a Nacos client.
+    fn pass_to_first_waiter(&mut self, key: &LockKey) {
         let free = self.locks.table.get(key).filter(|lock| lock.holder.is_none());
         if free.and_then(|lock| lock.waiters.front()).is_none_or(|first| first.is_offered) {
             return;
@@ -306,7 +305,7 @@ impl ResourceKind for Locks {
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let Command::Lock(change) = command else { return kind::unhandled() };
+        let Command::Lock(change) = command else { return kind::unhandled_reply() };
         let header = self.header;
         let records = &mut cx.records;
         let outcome =

@@ -111,7 +111,7 @@ impl ResourceKind for Namespaces {
             Command::CreateNamespace(draft) => self.create(draft, cx),
             Command::UpdateNamespace(draft) => self.update(draft, cx),
             Command::DeleteNamespace { id } => self.delete(id, cx),
-            _ => kind::unhandled(),
+            _ => kind::unhandled_reply(),
         }
     }
 

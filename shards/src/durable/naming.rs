@@ -9,23 +9,51 @@ use crate::naming::host::Host;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NamingChange<'a> {
     /// Registers a persistent instance, or replaces the one with the same address.
-    Register { service: ServiceRef<'a>, instance: EncodedInstance<'a> },
+    Register {
+        service: ServiceRef<'a>,
+        instance: EncodedInstance<'a>,
+    },
     /// Removes the persistent instance with this address, in whatever cluster it is.
-    Deregister { service: ServiceRef<'a>, ip: &'a str, port: i32 },
-    /// Changes the health of instances, possibly of several services.
-    SetHealth { changes: HealthChanges<'a> },
+    Deregister {
+        service: ServiceRef<'a>,
+        ip: &'a str,
+        port: i32,
+    },
+    SetHealth {
+        changes: HealthChanges<'a>,
+    },
     /// Creates a service explicitly, if its settings are still at revision `seen` (0: no settings).
-    Create { service: ServiceRef<'a>, seen: u64, ephemeral: bool, settings: SettingsDraft<'a> },
-    /// Replaces the settings of a service.
-    Update { service: ServiceRef<'a>, settings: SettingsDraft<'a> },
+    Create {
+        service: ServiceRef<'a>,
+        seen: u64,
+        ephemeral: bool,
+        settings: SettingsDraft<'a>,
+    },
+    Update {
+        service: ServiceRef<'a>,
+        settings: SettingsDraft<'a>,
+    },
     /// Removes a service's settings, if they are still at revision `seen` and it has no instances.
-    Remove { service: ServiceRef<'a>, seen: u64 },
+    Remove {
+        service: ServiceRef<'a>,
+        seen: u64,
+    },
     /// Sets the health checks and metadata of one cluster.
-    SetCluster { service: ServiceRef<'a>, cluster: ClusterDraft<'a> },
+    SetCluster {
+        service: ServiceRef<'a>,
+        cluster: ClusterDraft<'a>,
+    },
     /// Sets administrators' overrides for instances: weight, enabled and metadata.
-    Edit { service: ServiceRef<'a>, edit: EditDraft<'a>, instances: InstanceRefs<'a> },
+    Edit {
+        service: ServiceRef<'a>,
+        edit: EditDraft<'a>,
+        instances: InstanceRefs<'a>,
+    },
     /// Removes the overrides that are still at the expected revision.
-    RemoveOverrides { service: ServiceRef<'a>, instances: InstanceRefs<'a> },
+    RemoveOverrides {
+        service: ServiceRef<'a>,
+        instances: InstanceRefs<'a>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,14 +92,13 @@ pub struct ClusterDraft<'a> {
 #[repr(u8)]
 pub enum EditMode {
     Replace = 1,
-    /// Replaces the given fields; metadata as a whole.
+    /// Replaces the given fields. Metadata is replaced as a whole, not merged.
     Patch = 2,
     Merge = 3,
     /// Removes the given keys from the metadata, whatever their values.
     RemoveKeys = 4,
 }
 
-/// The override that an administrator sets for instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EditDraft<'a> {
     pub mode: EditMode,

@@ -1,6 +1,6 @@
 //! Tracks the owners of AI resources inside the store. `src/ai/README.md` has the record format.
 
-use crate::auth::private::{Claim, DataIds, PrivateConfigs};
+use crate::auth::private::{DataIds, PrivateClaim, PrivateConfigs};
 use crate::auth::resource::ResourceKind;
 use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
@@ -15,15 +15,15 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The owner precedes every field of unbounded size, so it is within this many bytes of a record.
+/// The owner field precedes every unbounded field, so it is within this prefix of a record.
 const RECORD_HEAD_BYTES: usize = 4_096;
 
 /// In-memory index of the configs and services of private AI resources, built from their records.
 #[derive(Debug, Default)]
 pub(super) struct PrivateIndex {
-    /// Claims by namespace and record key.
-    claims: BTreeMap<Box<str>, BTreeMap<ConfigKey, Vec<Arc<Claim>>>>,
-    /// The namespaces whose claims differ from the published ones.
+    /// The private configs and services, by namespace and by the key of their resource's record.
+    claims: BTreeMap<Box<str>, BTreeMap<ConfigKey, Vec<Arc<PrivateClaim>>>>,
+    /// The namespaces that have changed since the index was last published.
     changed: BTreeSet<Box<str>>,
     published: PrivateConfigs,
 }
@@ -67,7 +67,7 @@ impl PrivateIndex {
 }
 
 /// The configs of a private resource, including those that are being removed.
-fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
+fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClaim>>> {
     memchr::memmem::find(record_head(record), b"PRIVATE")?;
     let record: Value = serde_json::from_str(&record.content()).ok()?;
     if record["scope"] != "PRIVATE" {
@@ -81,7 +81,8 @@ fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
         for version in versions.filter_map(|version| version["version"].as_str()) {
             keys.push((layout::version_group(prefix, name, version), DataIds::All));
         }
-        // Claim the index config only while published; otherwise an application may own that key.
+        // The index config is private only while the resource is published; otherwise an
+        // application may use that key.
         if record["enabled"] == true && record["labels"]["latest"].is_string() {
             let (group, data_id) = layout::index_key(kind, name);
             keys.push((group, DataIds::One(data_id)));
@@ -100,18 +101,19 @@ fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<Claim>>> {
         let (group, data_id) = (key["group"].as_str()?, key["dataId"].as_str()?);
         keys.push((group.to_owned(), DataIds::One(data_id.to_owned())));
     }
-    // A key is often both current and stale, which must not count as a change.
+    // A record often lists a key as both current and stale, which must not count as a change.
     keys.sort();
     keys.dedup();
     let owner: Arc<str> = record["owner"].as_str().unwrap_or_default().into();
     let claim = |kind, group: &str, data_ids| {
-        Arc::new(Claim { kind, group: group.into(), data_ids, owner: owner.clone() })
+        Arc::new(PrivateClaim { kind, group: group.into(), data_ids, owner: owner.clone() })
     };
     let mut claims: Vec<_> = keys
         .into_iter()
         .map(|(group, data_ids)| claim(ResourceKind::Config, &group, data_ids))
         .collect();
-    // Endpoints may stay registered after their server is deleted, so a tombstone claims them too.
+    // Endpoints may stay registered after their MCP server is deleted, so they remain private while
+    // its tombstone exists.
     if kind == "mcp" {
         let services = DataIds::Pattern { prefix: format!("{name}::"), suffix: String::new() };
         claims.push(claim(ResourceKind::Naming, MCP_SERVICE_GROUP, services));

@@ -61,8 +61,8 @@ pub enum StateQuery {
 }
 
 impl StateQuery {
-    /// The reply to a query about a config that only the AI registry writes. Such a config has no
-    /// history, although an older release or an external database may have rows for it.
+    /// The empty reply for a config that only the AI registry writes. Such a config has no history,
+    /// although an older release or an external database may have rows for it.
     pub fn reply_without_history(&self) -> Option<StateReply> {
         let (key, reply) = match self {
             Self::Page { key, .. } => (key, StateReply::Page { total: 0, rows: Vec::new() }),
@@ -137,8 +137,8 @@ pub struct HistoryGray {
 }
 
 impl HistoryRow {
-    /// A content is loaded only if this many copies fit, so that loaded rows leave enough memory to
-    /// decrypt and encode them.
+    /// A row's content is loaded only if memory has room for this many copies, which decrypting and
+    /// encoding it need.
     pub const CONTENT_COPIES: usize = 4;
 
     pub fn class(&self) -> ConfigClass {
@@ -204,7 +204,6 @@ impl HistoryGray {
     }
 }
 
-/// The history rows of one config that must be read from disk.
 #[derive(Debug, Default, PartialEq)]
 pub struct RowsToRead {
     pub total: usize,
@@ -250,10 +249,10 @@ impl ReplicatedState {
                 let mut numbers = newest_first(key);
                 let at = numbers.iter().position(|other| other == number);
                 numbers.truncate(at.map_or(0, |at| at + 1));
-                self.rows(key, numbers)
+                self.row_lookup(key, numbers)
             }
-            StateQuery::Previous { key, .. } => self.rows(key, newest_first(key)),
-            // Always current here: only a replica can lag, and it handles these queries itself.
+            StateQuery::Previous { key, .. } => self.row_lookup(key, newest_first(key)),
+            // Replicas, which can lag, handle these queries before they get here.
             StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
                 Lookup::StateReply(StateReply::Current)
             }
@@ -271,7 +270,7 @@ impl ReplicatedState {
         }
     }
 
-    fn rows(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
+    fn row_lookup(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
         let entry = self.kinds.configs.entries.get(key.name()).cloned();
         Lookup::Rows(RowsToRead { total: numbers.len(), numbers, entry, ..RowsToRead::default() })
     }

@@ -27,7 +27,7 @@ use crate::naming::services::{NO_SELECTOR, ServiceSettings};
 use crate::naming::shared::Slot;
 use crate::naming::{replicated, shared};
 use nacre_proto::code::Code;
-use nacre_proto::open_api::json_object;
+use nacre_proto::open_api::parse_json_object;
 use nacre_proto::text::Pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -140,7 +140,7 @@ impl Services {
         self.drafts.get_mut(key).expect("inserted above")
     }
 
-    pub fn take_touched(&mut self) -> Arc<[u32]> {
+    pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
         std::mem::take(&mut self.touched_slots).into_iter().collect()
     }
 
@@ -179,7 +179,7 @@ impl Services {
     }
 }
 
-fn over_limit(text: String) -> CommandReply {
+fn over_limit_reply(text: String) -> CommandReply {
     CommandReply::rejected(Code::OverThreshold, text)
 }
 
@@ -190,7 +190,7 @@ impl ResourceKind for Services {
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let Command::Naming(change) = command else { return kind::unhandled() };
+        let Command::Naming(change) = command else { return kind::unhandled_reply() };
         match *change {
             NamingChange::Register { service, instance } => self.register(service, instance, cx),
             NamingChange::Deregister { service, ip, port } => {
@@ -314,10 +314,12 @@ impl Services {
             Ok(_) => {}
             Err(_) if draft.instances.len() >= INSTANCES_PER_SERVICE_MAX => {
                 let max = INSTANCES_PER_SERVICE_MAX;
-                return over_limit(format!("a service has at most {max} persistent instances"));
+                return over_limit_reply(format!(
+                    "a service has at most {max} persistent instances"
+                ));
             }
             Err(_) if instances >= INSTANCES_MAX => {
-                return over_limit(format!(
+                return over_limit_reply(format!(
                     "the limit of {INSTANCES_MAX} persistent instances is reached"
                 ));
             }
@@ -384,7 +386,7 @@ impl Services {
         }
         let explicit =
             ExplicitSettings { ephemeral, clusters: [].into(), ..draft.settings_or_default() };
-        self.put_explicit(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
+        self.put_settings(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
     }
 
     fn update_service(
@@ -395,7 +397,7 @@ impl Services {
     ) -> CommandReply {
         let key = service.key();
         let explicit = self.draft(&key).settings_or_default();
-        self.put_explicit(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
+        self.put_settings(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
     }
 
     fn set_cluster(
@@ -413,14 +415,16 @@ impl Services {
             Ok(at) => clusters[at] = new,
             Err(_) if clusters.len() >= CLUSTERS_PER_SERVICE_MAX => {
                 let max = CLUSTERS_PER_SERVICE_MAX;
-                return over_limit(format!("a service has at most {max} clusters with settings"));
+                return over_limit_reply(format!(
+                    "a service has at most {max} clusters with settings"
+                ));
             }
             Err(at) => clusters.insert(at, new),
         }
-        self.put_explicit(&key, ExplicitSettings { clusters: clusters.into(), ..explicit }, cx)
+        self.put_settings(&key, ExplicitSettings { clusters: clusters.into(), ..explicit }, cx)
     }
 
-    fn put_explicit(
+    fn put_settings(
         &mut self,
         key: &ServiceKey,
         explicit: ExplicitSettings,
@@ -430,7 +434,7 @@ impl Services {
         let draft = self.draft(key);
         let is_new = draft.explicit.is_none();
         if is_new && total >= EXPLICIT_SERVICES_MAX {
-            return over_limit(format!(
+            return over_limit_reply(format!(
                 "the limit of {EXPLICIT_SERVICES_MAX} services with settings is reached"
             ));
         }
@@ -477,7 +481,7 @@ impl Services {
         instances: InstanceRefs<'_>,
         cx: &mut ApplyContext,
     ) -> CommandReply {
-        let metadata = match edit.metadata.map(json_object) {
+        let metadata = match edit.metadata.map(parse_json_object) {
             Some(None) => {
                 let reason = "metadata is not a JSON object of strings";
                 return CommandReply::rejected(Code::InvalidParam, reason);
@@ -504,11 +508,11 @@ impl Services {
         }
         if all.iter().any(|(_, edited)| edited.metadata.len() > OVERRIDE_KEYS_MAX) {
             let max = OVERRIDE_KEYS_MAX;
-            return over_limit(format!("an override has at most {max} metadata keys"));
+            return over_limit_reply(format!("an override has at most {max} metadata keys"));
         }
         let old_count = draft.overrides.len();
         if new > 0 && (total + new > OVERRIDES_MAX || old_count + new > OVERRIDES_PER_SERVICE_MAX) {
-            return over_limit(format!(
+            return over_limit_reply(format!(
                 "the limit of instance overrides is reached: {OVERRIDES_MAX} in total, \
                  {OVERRIDES_PER_SERVICE_MAX} per service"
             ));

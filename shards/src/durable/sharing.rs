@@ -28,7 +28,7 @@ pub(super) struct SharingState {
 }
 
 /// Replaces or removes one record.
-fn set<T: Clone>(
+fn replace_record<T: Clone>(
     all: &mut ByNamespace<T>,
     edit: &Edit,
     new: Option<&T>,
@@ -48,10 +48,16 @@ impl SharingState {
     fn store(&mut self, edit: &Edit) {
         let Rules { exports, links, .. } = &mut self.rules;
         match edit {
-            Edit::PutExport { export } => set(exports, edit, Some(export), |it| &it.header),
-            Edit::PutLink { link } => set(links, edit, Some(link), |it| &it.header),
-            Edit::Delete { side: Side::Export, .. } => set(exports, edit, None, |it| &it.header),
-            Edit::Delete { side: Side::Link, .. } => set(links, edit, None, |it| &it.header),
+            Edit::PutExport { export } => {
+                replace_record(exports, edit, Some(export), |it| &it.header)
+            }
+            Edit::PutLink { link } => replace_record(links, edit, Some(link), |it| &it.header),
+            Edit::Delete { side: Side::Export, .. } => {
+                replace_record(exports, edit, None, |it| &it.header)
+            }
+            Edit::Delete { side: Side::Link, .. } => {
+                replace_record(links, edit, None, |it| &it.header)
+            }
         }
         self.is_dirty = true;
     }
@@ -63,10 +69,12 @@ impl ResourceKind for SharingState {
     const MIN_VERSION: u16 = version::SHARING;
     const IN_DATABASE: bool = false;
 
-    /// The command has passed [`guard::Guard::check`].
+    /// The caller has validated the command with [`guard::SharingValidator::check`].
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let Command::Sharing { request } = command else { return kind::unhandled() };
-        let Ok(EditRequest { mut edit, .. }) = decode(request) else { return kind::unhandled() };
+        let Command::Sharing { request } = command else { return kind::unhandled_reply() };
+        let Ok(EditRequest { mut edit, .. }) = decode(request) else {
+            return kind::unhandled_reply();
+        };
         cx.revision += 1;
         match &mut edit {
             Edit::PutExport { export } => export.header.revision = cx.revision,
@@ -104,10 +112,10 @@ impl ResourceKind for SharingState {
         self.is_dirty |= !old.exports.is_empty() || !old.links.is_empty();
     }
 
-    /// With an external database, the namespaces that the records name are not served.
+    /// Publishes the rules, unless an external database holds the namespaces that they refer to.
     fn publish(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) && cx.scope == StateScope::All {
-            let rules = Arc::new(self.rules.succeeding(&cx.tables.sharing().rules()));
+            let rules = Arc::new(self.rules.into_next_epoch(&cx.tables.sharing().rules()));
             cx.tables.sharing().update(|sharing| sharing.rules = rules.clone());
         }
     }

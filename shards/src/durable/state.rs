@@ -21,7 +21,7 @@ use crate::durable::kind::ApplyContext;
 use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
-use crate::durable::sharing::guard::Guard;
+use crate::durable::sharing::guard::SharingValidator;
 use crate::durable::{Record, RecordError, Table, record};
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
@@ -74,7 +74,7 @@ impl ReplicatedState {
     fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
         let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
         let (changes, config_counts) = (&configs.changes.table, &configs.counts);
-        let guard = Guard { rules: &sharing.rules, namespaces, changes, config_counts };
+        let guard = SharingValidator { rules: &sharing.rules, namespaces, changes, config_counts };
         if let Err(rejection) = guard.check(command) {
             return rejection;
         }
@@ -110,7 +110,7 @@ impl ReplicatedState {
     /// Takes the slots with changed services, whose owner cores must be notified. Call after
     /// [`ReplicatedState::publish`] or [`ReplicatedState::loaded`].
     pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
-        self.kinds.services.take_touched()
+        self.kinds.services.take_touched_slots()
     }
 
     /// Starts the next preload pass. Preloading replaces configs one by one when memory may not
@@ -128,18 +128,15 @@ impl ReplicatedState {
         result.map_err(|reason| RecordError { table: *table, reason })
     }
 
-    /// Clears the state before loading a snapshot or reopening the store. Readers keep the old
-    /// data.
+    /// Clears the state before loading a snapshot or reopening. Readers keep the old data.
     pub fn clear(&mut self) {
         self.kinds.clear();
         self.cx.ledger.clear();
         self.cx.revision = 0;
     }
 
-    /// Loads one record of a checkpoint or snapshot. The tables may come in any order.
-    ///
-    /// # Errors
-    /// The record is invalid. The state is unchanged then.
+    /// Loads one record of a checkpoint or snapshot. The tables may come in any order. An invalid
+    /// record is an error, and leaves the state unchanged.
     pub fn load(&mut self, record: Record) -> Result<(), RecordError> {
         let table = record.table;
         self.load_record(&record).map_err(|reason| RecordError { table, reason })
@@ -174,7 +171,6 @@ impl ReplicatedState {
         &self.kinds.locks
     }
 
-    /// All namespaces except `public`.
     pub fn namespaces(&self) -> &Namespaces {
         &self.kinds.namespaces
     }
@@ -183,7 +179,6 @@ impl ReplicatedState {
         &self.kinds.configs.capacities
     }
 
-    /// Number of formal configs in a namespace.
     pub fn config_count(&self, namespace: &str) -> usize {
         self.kinds.configs.counts.get(namespace)
     }

@@ -53,7 +53,6 @@ pub enum StoredRow {
 }
 
 impl StoredRow {
-    /// Returns the row that represents the deletion of this one.
     pub fn deleted(&self) -> Self {
         match self {
             Self::Config { key, .. } => {

@@ -50,7 +50,7 @@ impl ResourceKind for SwitchState {
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let Command::SetSwitch { entry, value } = command else { return kind::unhandled() };
+        let Command::SetSwitch { entry, value } = command else { return kind::unhandled_reply() };
         if let Err(error) = self.values.put(entry, value) {
             return CommandReply::rejected(Code::ParameterValidateError, error);
         }
@@ -101,12 +101,16 @@ mod tests {
     use crate::durable::state::ReplicatedState;
     use std::sync::Arc;
 
-    fn state() -> (ReplicatedState, Arc<Tables>) {
+    fn empty_state() -> (ReplicatedState, Arc<Tables>) {
         let tables = Arc::new(Tables::default());
         (ReplicatedState::new(tables.clone()), tables)
     }
 
-    fn set(state: &mut ReplicatedState, entry: &str, value: &str) -> (CommandReply, Vec<Record>) {
+    fn set_switch(
+        state: &mut ReplicatedState,
+        entry: &str,
+        value: &str,
+    ) -> (CommandReply, Vec<Record>) {
         let mut records = Vec::new();
         let command = Command::SetSwitch { entry, value }.encode();
         (state.apply(1, &command, &mut records), records)
@@ -114,15 +118,15 @@ mod tests {
 
     #[test]
     fn switch_is_visible_after_publish_and_loads_from_its_record() {
-        let (mut one, tables) = state();
-        let (answer, _) = set(&mut one, "healthCheckTimes", "9");
+        let (mut one, tables) = empty_state();
+        let (answer, _) = set_switch(&mut one, "healthCheckTimes", "9");
         assert_eq!(answer, CommandReply::Done { revision: 1 });
         assert_eq!(tables.switches().load().check_times, 3);
         one.publish();
         assert_eq!(tables.switches().load().check_times, 9);
-        let (_, records) = set(&mut one, "pushEnabled", "false");
+        let (_, records) = set_switch(&mut one, "pushEnabled", "false");
         assert_eq!(records.len(), 2, "the switches and the revision");
-        let (mut two, tables) = state();
+        let (mut two, tables) = empty_state();
         for record in records {
             two.load(record).unwrap();
         }
@@ -137,9 +141,9 @@ mod tests {
 
     #[test]
     fn rejected_switch_changes_nothing() {
-        let (mut state, _) = state();
+        let (mut state, _) = empty_state();
         for (entry, value) in [("no such entry", "1"), ("pushCacheMillis", "1")] {
-            let (answer, records) = set(&mut state, entry, value);
+            let (answer, records) = set_switch(&mut state, entry, value);
             assert!(matches!(answer, CommandReply::Rejected(_)) && records.is_empty(), "{entry}");
         }
         assert_eq!(state.revision(), 0);
@@ -153,8 +157,8 @@ mod tests {
             Command::decode(&command),
             Ok(Command::SetSwitch { entry: "check", value: "false" })
         );
-        let (mut state, _) = state();
-        let (_, records) = set(&mut state, "check", "false");
+        let (mut state, _) = empty_state();
+        let (_, records) = set_switch(&mut state, "check", "false");
         assert_eq!(records[0].value.as_deref(), Some(&b"\x01\x01\x05check\x05false"[..]));
         for cut in 0..command.len() {
             assert!(Command::decode(&command[..cut]).is_err());

@@ -46,17 +46,15 @@ pub enum UnsupportedError {
     Version(u16),
 }
 
-/// Checks that this binary can apply a committed command exactly as its proposer does.
-///
-/// # Errors
-/// On error the node must halt: skipping the command would make its state diverge.
+/// Checks that this binary can apply a committed command exactly as its proposer does. On error the
+/// node must halt, because skipping the command would make its state diverge.
 pub fn check_supported(command: &[u8]) -> Result<(), UnsupportedError> {
     match Command::decode(command) {
         Ok(Command::RaiseVersion { version }) if version > SUPPORTED => {
             Err(UnsupportedError::Version(version))
         }
-        // Every release rejects these names in the same way. They come from clients, which must not
-        // be able to halt a node.
+        // Invalid names come from clients, which must not be able to halt a node. Every release
+        // rejects them in the same way, so the states do not diverge.
         Ok(_) | Err(INVALID_CONFIG_NAME | INVALID_SERVICE_NAME) => Ok(()),
         Err(reason) => Err(UnsupportedError::Encoding(reason)),
     }
@@ -92,7 +90,7 @@ impl ResourceKind for ClusterVersion {
                 cx.done()
             }
             Command::RaiseVersion { .. } | Command::CheckState => cx.done(),
-            _ => kind::unhandled(),
+            _ => kind::unhandled_reply(),
         }
     }
 
@@ -142,7 +140,7 @@ mod tests {
     use crate::durable::state::ReplicatedState;
     use std::sync::Arc;
 
-    fn raise(state: &mut ReplicatedState, version: u16) -> Vec<Record> {
+    fn raise_version(state: &mut ReplicatedState, version: u16) -> Vec<Record> {
         let mut records = Vec::new();
         state.apply(1, &Command::RaiseVersion { version }.encode(), &mut records);
         records
@@ -151,9 +149,12 @@ mod tests {
     #[test]
     fn cluster_version_never_decreases_and_loads_from_its_record() {
         let mut state = ReplicatedState::new(Arc::default());
-        assert_eq!((state.cluster_version(), raise(&mut state, INITIAL)), (INITIAL, vec![]));
-        let records = raise(&mut state, 2);
-        assert_eq!((raise(&mut state, 1), raise(&mut state, 2)), (vec![], vec![]));
+        assert_eq!(
+            (state.cluster_version(), raise_version(&mut state, INITIAL)),
+            (INITIAL, vec![])
+        );
+        let records = raise_version(&mut state, 2);
+        assert_eq!((raise_version(&mut state, 1), raise_version(&mut state, 2)), (vec![], vec![]));
         assert_eq!((state.cluster_version(), state.revision()), (2, 0));
         state.clear();
         assert_eq!(state.cluster_version(), INITIAL);
@@ -165,7 +166,9 @@ mod tests {
     fn encoding_matches_released_format() {
         assert_eq!(Command::RaiseVersion { version: 2 }.encode(), &b"\x01\x21\x02"[..]);
         assert_eq!(Command::CheckState.encode(), &b"\x01\x22"[..]);
-        let [record] = &raise(&mut ReplicatedState::new(Arc::default()), 2)[..] else { panic!() };
+        let [record] = &raise_version(&mut ReplicatedState::new(Arc::default()), 2)[..] else {
+            panic!()
+        };
         assert_eq!((record.table as u8, &record.key[..]), (11, &b"version"[..]));
         assert_eq!(record.value.as_deref(), Some(&b"\x01\x02"[..]));
     }

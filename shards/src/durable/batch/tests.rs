@@ -15,13 +15,13 @@ const LIMITS: Limits = Limits {
     quotas: Some(Quotas { cluster: 9, namespace: 3, content_bytes: 4 }),
 };
 
-fn name(data_id: &str) -> ConfigName<'_> {
+fn config_name(data_id: &str) -> ConfigName<'_> {
     ConfigName { data_id, group: "g", namespace: "n" }
 }
 
 /// Encodes a single publish, or a deletion if `content` is empty.
 fn single_write(data_id: &str, content: &str) -> Bytes {
-    let (at_ms, limits, name) = (1, LIMITS, name(data_id));
+    let (at_ms, limits, name) = (1, LIMITS, config_name(data_id));
     if content.is_empty() {
         let remove = Remove { at_ms, limits, name, gray: "", source_user: "", source_ip: "" };
         return Command::Remove(remove).encode();
@@ -43,12 +43,12 @@ fn single_write(data_id: &str, content: &str) -> Bytes {
 }
 
 /// Each item is a data ID, the base's content, and the new content or `keep`.
-fn batch(source: &str, items: &[[&str; 3]]) -> Bytes {
+fn encode_batch(source: &str, items: &[[&str; 3]]) -> Bytes {
     let mut builder = BatchBuilder::default();
     for [data_id, base, content] in items {
         let base = (!base.is_empty()).then(|| Md5::digest(base));
         match *content {
-            "keep" => builder.keep(base, name(data_id), false),
+            "keep" => builder.keep(base, config_name(data_id), false),
             _ => builder.write(base, &single_write(data_id, content)),
         }
     }
@@ -83,7 +83,7 @@ fn a_batch_has_the_effect_of_its_single_writes() {
         records
     };
     for items in rounds {
-        let records = apply(&mut batched, &batch("", &items)).unwrap();
+        let records = apply(&mut batched, &encode_batch("", &items)).unwrap();
         let each =
             items.iter().flat_map(|it| apply(&mut singly, &single_write(it[0], it[2])).unwrap());
         assert_eq!(without_revision(records), without_revision(each.collect()));
@@ -94,7 +94,7 @@ fn a_batch_has_the_effect_of_its_single_writes() {
 #[test]
 fn one_failed_check_rejects_the_whole_batch() {
     let mut state = ReplicatedState::new(Arc::default());
-    apply(&mut state, &batch("s", &[["a", "", "1"], ["b", "", "1"]])).unwrap();
+    apply(&mut state, &encode_batch("s", &[["a", "", "1"], ["b", "", "1"]])).unwrap();
     for (item, code) in [
         (["b", "0", "2"], Code::ResourceConflict),
         (["b", "", "2"], Code::ResourceConflict),
@@ -107,7 +107,7 @@ fn one_failed_check_rejects_the_whole_batch() {
         (["c", "", "2"], Code::ParameterValidateError),
         (["a", "1", "3"], Code::ParameterValidateError),
     ] {
-        let command = batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);
+        let command = encode_batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);
         let Err(Ok(CommandReply::Rejected(predicted))) =
             admission::dry_run(state.tables(), &command)
         else {
@@ -116,7 +116,7 @@ fn one_failed_check_rejects_the_whole_batch() {
         assert_eq!((apply(&mut state, &command), predicted.code), (Err(code), code), "{item:?}");
     }
     // The quota applies to the state after the batch.
-    let command = batch("s", &[["c", "", "1"], ["d", "", "1"], ["a", "1", ""]]);
+    let command = encode_batch("s", &[["c", "", "1"], ["d", "", "1"], ["a", "1", ""]]);
     assert_eq!(admission::dry_run(state.tables(), &command), Ok(()));
     apply(&mut state, &command).unwrap();
     assert_eq!(state.config_count("n"), 3);
@@ -127,23 +127,23 @@ fn baselines_outlive_other_writes_and_are_limited() {
     let mut state = ReplicatedState::new(Arc::default());
     let baseline =
         |source: &str, content, is_owner| (source.to_owned(), Md5::digest(content), is_owner);
-    apply(&mut state, &batch("s", &[["a", "", "1"]])).unwrap();
+    apply(&mut state, &encode_batch("s", &[["a", "", "1"]])).unwrap();
     apply(&mut state, &single_write("a", "")).unwrap();
     apply(&mut state, &single_write("a", "2")).unwrap();
     assert_eq!(baselines(&state), [baseline("s", "1", true)]);
-    apply(&mut state, &batch("t", &[["a", "2", "3"]])).unwrap();
+    apply(&mut state, &encode_batch("t", &[["a", "2", "3"]])).unwrap();
     assert_eq!(baselines(&state), [baseline("s", "1", false), baseline("t", "3", true)]);
     let others: Vec<_> = (0..BASELINES_PER_CONFIG_MAX).map(|it| it.to_string()).collect();
     for source in &others {
-        apply(&mut state, &batch(source, &[["a", "3", "keep"]])).unwrap();
+        apply(&mut state, &encode_batch(source, &[["a", "3", "keep"]])).unwrap();
     }
     let mut expected = vec![baseline("t", "3", true)];
     expected.extend(others[1..].iter().map(|source| baseline(source, "3", false)));
     assert_eq!(baselines(&state), expected);
 
-    apply(&mut state, &batch("t", &[["a", "3", ""]])).unwrap();
+    apply(&mut state, &encode_batch("t", &[["a", "3", ""]])).unwrap();
     for source in &others {
-        apply(&mut state, &batch(source, &[["a", "", "keep"]])).unwrap();
+        apply(&mut state, &encode_batch(source, &[["a", "", "keep"]])).unwrap();
     }
     assert_eq!(baselines(&state), []);
     assert_eq!(state.tables().budget().usage().get("n").stored_bytes, 0);
@@ -155,7 +155,7 @@ fn encodings_match_released_format() {
     let items =
         [&[1][..], &md5, b"\x02\x01a\x01g\x01n", &[0, 1, remove.len() as u8], &remove].concat();
     let fixture = [&b"\x01\x09\x01n\x01s"[..], &[items.len() as u8], &items].concat();
-    assert_eq!(batch("s", &[["a", "1", "keep"], ["b", "", ""]]), fixture);
+    assert_eq!(encode_batch("s", &[["a", "1", "keep"], ["b", "", ""]]), fixture);
     let mut state = ReplicatedState::new(Arc::default());
     apply(&mut state, &single_write("a", "1")).unwrap();
     let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
@@ -168,7 +168,7 @@ fn encodings_match_released_format() {
 fn apply_log_is_conditional_bounded_and_persisted() {
     let logged = |number, group, files: &str| {
         let mut builder = BatchBuilder::default();
-        builder.keep(None, name("a"), false);
+        builder.keep(None, config_name("a"), false);
         builder.finish(
             "n",
             "s",
@@ -202,10 +202,10 @@ fn apply_log_is_conditional_bounded_and_persisted() {
 }
 
 #[test]
-fn batch_with_foreign_or_non_write_items_fails_to_decode() {
+fn batch_with_other_namespace_or_non_write_item_fails_to_decode() {
     for (namespace, command) in [
         ("other", single_write("a", "1")),
-        ("n", batch("", &[])),
+        ("n", encode_batch("", &[])),
         ("n", Command::CheckState.encode()),
     ] {
         let mut builder = BatchBuilder::default();

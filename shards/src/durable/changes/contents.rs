@@ -62,13 +62,12 @@ pub fn digest(batch: &[u8], plan: &Option<Plan>) -> Digest {
     Sha256::digest(writer.finish()).into()
 }
 
-/// The digest of the change that reverts the one with this digest.
 pub(super) fn revert_digest(digest: &Digest) -> Digest {
     Sha256::digest(digest).into()
 }
 
-/// Builds the batch that restores `bases`, which has the current variant for each item.
-pub(super) fn undo(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes {
+/// Builds the batch that undoes `batch`. `bases` has the config that each item replaces.
+pub(super) fn undo_batch(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes {
     let mut builder = BatchBuilder::default();
     for (item, base) in batch.items().zip(bases) {
         let (at_ms, limits, name, md5) = match item.operation {
@@ -98,12 +97,12 @@ pub(super) fn undo(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes {
         };
         builder.write(md5, &command);
     }
-    // The copy has no spare capacity.
+    // Copy the buffer to drop its spare capacity.
     Bytes::copy_from_slice(&builder.finish(batch.namespace, "", None))
 }
 
 /// Keeps the attributes that were edited after the draft was saved, unless the draft modifies them.
-/// `bases` has the current variant for each item.
+/// `bases` has the current config for each item.
 pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Variant>]) {
     let Some(batch) = decode(&stored.batch) else { return };
     let mut builder = BatchBuilder::default();
@@ -117,11 +116,11 @@ pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Varia
         builder.write(item.base, &command.encode());
     }
     let merged = builder.finish(batch.namespace, batch.source, None);
-    stored.undo = undo(&batch, bases);
+    stored.undo = undo_batch(&batch, bases);
     stored.batch = Bytes::copy_from_slice(&merged);
 }
 
-/// The batch that completes a change at this time, attributed to its author.
+/// Builds the batch that writes a change's contents at `at_ms`, attributed to the change's author.
 pub fn completion(stored: &StoredChange, at_ms: u64) -> Bytes {
     let (change, mut builder) = (&stored.change, BatchBuilder::default());
     let (source_user, source_ip) = (&*change.author, &*change.author_ip);

@@ -8,7 +8,7 @@ use crate::config::change::policy::Policy;
 use crate::config::change::{Actor, ChangeAction, Digest};
 
 encoded! {
-    /// A change, in the version that the caller was authorized for.
+    /// Identifies a change by its ID and by the digest that the caller was authorized for.
     #[derive(Copy)]
     pub struct ChangeRef {
         pub id: u64,
@@ -22,9 +22,9 @@ encoded! {
         DeletePolicy { name: String } = 2,
         /// Creates or edits a draft, with the items of the command's batch.
         Save { replaces: Option<ChangeRef>, digest: Digest, plan: Option<Plan> } = 3,
-        /// `stage` is the stage that an advance ends.
+        /// A user's action on a change. For an advance, `stage` is the stage to end.
         Act { target: ChangeRef, action: ChangeAction, stage: u32 } = 4,
-        /// `revision` is that of the state from which the leader has decided.
+        /// A rollout step. `revision` is that of the change when the leader decided on it.
         Step { id: u64, revision: u64, step: Step } = 5,
     }
 }

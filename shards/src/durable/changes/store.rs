@@ -16,7 +16,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 encoded! {
-    /// Contents have their own records, so that a transition does not rewrite them.
+    /// The parts of a change, stored separately so that a transition does not rewrite the contents.
     #[derive(Copy)]
     pub enum Part {
         Change = 1,
@@ -121,7 +121,7 @@ impl ChangeStore {
     pub fn evict_closed(&mut self, namespace: &str, bytes_max: u64, cx: &mut ApplyContext) {
         let all = self.table.in_namespace(namespace);
         let mut closed: Vec<_> = all.filter(|it| !it.change.state.is_open()).cloned().collect();
-        // Completed changes have priority, because they can be reverted.
+        // Keep completed changes longest, because they can be reverted.
         closed.sort_by_key(|it| {
             (it.change.state != ChangeState::Completed, Reverse(it.change.revision()))
         });

@@ -91,7 +91,7 @@ fn a_large_withdrawn_draft_does_not_evict_completed_changes() {
 }
 
 #[test]
-fn publishing_the_base_again_ends_a_rollout() {
+fn republishing_the_old_content_ends_a_rollout() {
     let mut replicas = Replicas::new(&["a"], policy(1));
     start_rollout(&mut replicas, "a").unwrap();
     replicas.write("bo", "a", "0", &[]).unwrap();
@@ -105,7 +105,10 @@ fn a_rollout_ranks_below_gray_releases_and_blocks_a_new_policy() {
     let step = Step::StartStage { threshold: ALL_ADDRESSES, baseline: Baseline::default() };
     replicas.step(&change, step).unwrap();
     replicas.write("", "a", "beta", &[("betaIps", "10.0.0.1")]).unwrap();
-    assert_eq!(["10.0.0.1", "10.0.0.2"].map(|ip| replicas.served("a", ip).unwrap()), ["beta", "1"]);
+    assert_eq!(
+        ["10.0.0.1", "10.0.0.2"].map(|ip| replicas.served_content("a", ip).unwrap()),
+        ["beta", "1"]
+    );
     let entry = replicas.states[0].tables().get(name("a")).unwrap();
     assert_eq!(entry.grays_for_query(Some("tag")).len(), 1);
     let set = ChangeOperation::SetPolicy { policy: Policy { data_id: "*".into(), ..policy(1) } };
@@ -151,11 +154,11 @@ fn limits_reject_new_records_and_evict_closed_changes() {
 
 /// Whether a client listens, has the new content, and is listed as healthy.
 type ClientState = [bool; 3];
-const WELL: ClientState = [true; 3];
-const GONE: ClientState = [false; 3];
+const HEALTHY_CLIENT: ClientState = [true; 3];
+const EXITED_CLIENT: ClientState = [false; 3];
 
-/// The first step after the start of stage 1, and its time in seconds. `state` gets the time, and
-/// whether the client is selected.
+/// Runs a rollout from the start of stage 1. Returns the time in seconds of the gate's first step,
+/// and that step. `state` is called with the time and whether the client is selected.
 fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, Step) {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let mut change = start_rollout(&mut replicas, "a").unwrap();
@@ -165,7 +168,7 @@ fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, 
         observed.unreachable.extend((is_node_down && second > 0).then(|| "node".to_owned()));
         for ip in (0..10).map(|number| format!("10.0.0.{number}")) {
             let [listens, is_updated, is_healthy] =
-                if second == 0 { WELL } else { state(second, change.selects(&ip)) };
+                if second == 0 { HEALTHY_CLIENT } else { state(second, change.selects(&ip)) };
             healthy.insert(ip.clone(), is_healthy.into());
             if listens {
                 observed.add_listeners(
@@ -187,9 +190,9 @@ fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, 
 }
 
 #[test]
-fn the_gate_rolls_back_only_for_a_confirmed_loss_among_the_selected() {
+fn gate_rolls_back_only_if_selected_clients_lose_instances() {
     let pause = |reason| (11, Step::Pause { reason });
-    assert!(matches!(first_step(false, |_, _| WELL), (4, Step::StartStage { .. })));
+    assert!(matches!(first_step(false, |_, _| HEALTHY_CLIENT), (4, Step::StartStage { .. })));
     let reconnect = |second, _| [second != 2, true, true];
     assert!(matches!(first_step(false, reconnect), (6, Step::StartStage { .. })));
     let crash = |_, is_selected: bool| [!is_selected; 3];
@@ -203,7 +206,7 @@ fn the_gate_rolls_back_only_for_a_confirmed_loss_among_the_selected() {
     let retained = |_, is_selected: bool| [!is_selected, true, true];
     assert_eq!(first_step(false, retained), (6, Step::RollBack));
     assert_eq!(first_step(true, retained), pause(Reason::NodeUnreachable));
-    assert_eq!(first_step(false, |_, _| GONE), pause(Reason::NoListeners));
+    assert_eq!(first_step(false, |_, _| EXITED_CLIENT), pause(Reason::NoListeners));
     assert_eq!(first_step(false, |_, _| [true, false, true]), pause(Reason::NotDelivered));
 }
 

@@ -2,7 +2,7 @@
 
 use super::contents;
 use super::request::{ChangeCommand, ChangeOperation, ChangeRef, ChangeRequest};
-use super::writes::Cause;
+use super::writes::TransitionCause;
 use crate::config::change::gate::Step;
 use crate::config::change::limits::{OPEN_MAX, PARTICIPANTS_MAX, POLICIES_MAX, ROLLOUTS_MAX};
 use crate::config::change::plan::Plan;
@@ -19,7 +19,7 @@ use crate::limits::BATCH_BYTES_MAX;
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
-type Checked<T = ()> = Result<T, CommandReply>;
+type CheckResult<T = ()> = Result<T, CommandReply>;
 
 impl Configs {
     pub(in crate::durable) fn apply_change(
@@ -38,9 +38,11 @@ impl Configs {
                 transaction.save(*replaces, *digest, plan, command.batch)
             }
             ChangeOperation::Act { target, action, stage } => {
-                transaction.act(*target, *action, *stage)
+                transaction.apply_action(*target, *action, *stage)
             }
-            ChangeOperation::Step { id, revision, step } => transaction.step(*id, *revision, step),
+            ChangeOperation::Step { id, revision, step } => {
+                transaction.apply_rollout_step(*id, *revision, step)
+            }
         };
         let modified = transaction.modified;
         if let Err(rejection) = result {
@@ -52,7 +54,6 @@ impl Configs {
     }
 }
 
-/// One change command while it is applied.
 struct Transaction<'a> {
     configs: &'a mut Configs,
     cx: &'a mut ApplyContext,
@@ -60,15 +61,15 @@ struct Transaction<'a> {
     modified: Vec<StoredChange>,
 }
 
-fn conflict<T>(text: String) -> Checked<T> {
+fn conflict<T>(text: String) -> CheckResult<T> {
     Err(CommandReply::rejected(Code::ResourceConflict, text))
 }
 
-fn invalid<T>(text: impl Into<String>) -> Checked<T> {
+fn invalid<T>(text: impl Into<String>) -> CheckResult<T> {
     Err(CommandReply::rejected(Code::ParameterValidateError, text.into()))
 }
 
-fn check_limit(count: usize, max: usize, unit: &str) -> Checked {
+fn check_limit(count: usize, max: usize, unit: &str) -> CheckResult {
     if count <= max {
         return Ok(());
     }
@@ -83,35 +84,35 @@ fn rejection(verb: &str, id: u64, error: &ActionError) -> CommandReply {
     CommandReply::rejected(code, format!("cannot {verb} change {id}: {error}"))
 }
 
-fn decode(batch: &[u8]) -> Checked<Batch<'_>> {
+fn decode(batch: &[u8]) -> CheckResult<Batch<'_>> {
     contents::decode(batch).map_or_else(|| invalid("the items of the change are malformed"), Ok)
 }
 
 impl<'a> Transaction<'a> {
-    fn cause(&self, reason: Reason) -> Cause<'a> {
+    fn cause(&self, reason: Reason) -> TransitionCause<'a> {
         let ChangeRequest { at_ms, actor, comment, .. } = self.request;
-        Cause { at_ms: *at_ms, user: &actor.user, reason, text: comment }
+        TransitionCause { at_ms: *at_ms, user: &actor.user, reason, text: comment }
     }
 
     fn changes(&self) -> impl Iterator<Item = &Change> {
         self.configs.changes.table.in_namespace(&self.request.namespace).map(|it| &it.change)
     }
 
-    fn find(&self, id: u64) -> Checked<StoredChange> {
+    fn find(&self, id: u64) -> CheckResult<StoredChange> {
         let stored = self.configs.changes.table.get(&self.request.namespace, id);
         stored.map(|stored| StoredChange::clone(stored)).ok_or_else(|| {
             CommandReply::rejected(Code::ResourceNotFound, format!("change {id} does not exist"))
         })
     }
 
-    fn find_version(&self, ChangeRef { id, digest }: ChangeRef) -> Checked<StoredChange> {
+    fn find_version(&self, ChangeRef { id, digest }: ChangeRef) -> CheckResult<StoredChange> {
         match self.find(id)? {
             stored if stored.change.digest == digest => Ok(stored),
             _ => conflict(format!("change {id} was edited meanwhile: review it again")),
         }
     }
 
-    fn set_policy(&mut self, name: &str, policy: Option<&Policy>) -> Checked {
+    fn set_policy(&mut self, name: &str, policy: Option<&Policy>) -> CheckResult {
         let namespace = &self.request.namespace;
         let old = self.configs.changes.table.policies(namespace);
         let others = old.iter().filter(|policy| policy.name != name);
@@ -123,7 +124,7 @@ impl<'a> Transaction<'a> {
         check_limit(policies.len(), POLICIES_MAX, "policies per namespace")?;
         policies.sort_by(|a, b| a.name.cmp(&b.name));
 
-        // Otherwise unapproved content would reach further clients while the policy is in force.
+        // Reject the policy if a running rollout lacks the approvals that it requires.
         let new = policy.map(std::slice::from_ref).unwrap_or_default();
         let unapproved = self.changes().find(|change| {
             let draft = || Change { state: ChangeState::Draft, ..(*change).clone() };
@@ -154,17 +155,17 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    fn check_open_limit(&self) -> Checked {
+    fn check_open_limit(&self) -> CheckResult {
         let open = self.changes().filter(|change| change.state.is_open()).count();
         check_limit(open + 1, OPEN_MAX, "open changes per namespace")
     }
 
-    fn check_edit(&self, change: &Change) -> Checked {
+    fn check_edit(&self, change: &Change) -> CheckResult {
         let checked = self.configs.changes.table.review(change).check_edit(&self.request.actor);
         checked.map_err(|error| rejection("edit", change.id, &error))
     }
 
-    fn check_bases(&self, change: &Change) -> Checked {
+    fn check_bases(&self, change: &Change) -> CheckResult {
         let Some(item) = self.configs.stale_item(change) else { return Ok(()) };
         conflict(format!("{} differs from its base: merge the current content", item.label()))
     }
@@ -175,7 +176,7 @@ impl<'a> Transaction<'a> {
         digest: Digest,
         plan: &Option<Plan>,
         encoded: &[u8],
-    ) -> Checked {
+    ) -> CheckResult {
         let (old, kind) = match replaces {
             Some(target) => (self.find_version(target)?.change, EventKind::Edited),
             None => (self.check_open_limit().map(|()| self.new_change())?, EventKind::Created),
@@ -200,14 +201,14 @@ impl<'a> Transaction<'a> {
         let bases: Vec<_> = change.names().map(|name| self.configs.formal(name)).collect();
         let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().bytes());
         check_limit(replaced.sum(), BATCH_BYTES_MAX, "bytes of replaced content per change")?;
-        let undo = contents::undo(&batch, &bases);
+        let undo = contents::undo_batch(&batch, &bases);
         self.configs.record_apply(&batch, self.cx)?;
         change.transition(kind, self.cause(Reason::User));
         self.modified.push(StoredChange { change, batch: Bytes::copy_from_slice(encoded), undo });
         Ok(())
     }
 
-    fn act(&mut self, target: ChangeRef, action: ChangeAction, stage: u32) -> Checked {
+    fn apply_action(&mut self, target: ChangeRef, action: ChangeAction, stage: u32) -> CheckResult {
         let ChangeRequest { actor, at_ms, namespace, comment, .. } = self.request;
         let mut stored = self.find_version(target)?;
         let change = &mut stored.change;
@@ -240,16 +241,16 @@ impl<'a> Transaction<'a> {
                 return Ok(());
             }
         };
-        self.record(stored, kind, Reason::User);
+        self.record_transition(stored, kind, Reason::User);
         Ok(())
     }
 
     /// Records a transition, and updates the variants that clients are served.
-    fn record(&mut self, mut stored: StoredChange, kind: EventKind, reason: Reason) {
+    fn record_transition(&mut self, mut stored: StoredChange, kind: EventKind, reason: Reason) {
         stored.change.transition(kind, self.cause(reason));
         match kind {
             EventKind::Started | EventKind::StageStarted => {
-                self.configs.put_variants(&stored, self.request.at_ms, self.cx);
+                self.configs.put_rollout_variants(&stored, self.request.at_ms, self.cx);
             }
             EventKind::Completed | EventKind::RolledBack => {
                 self.configs.remove_variants(&stored.change, self.cx);
@@ -259,7 +260,7 @@ impl<'a> Transaction<'a> {
         self.modified.push(stored);
     }
 
-    fn publish(&mut self, stored: StoredChange) -> Checked {
+    fn publish(&mut self, stored: StoredChange) -> CheckResult {
         let rollouts: Vec<_> = self.changes().filter(|it| it.state.has_rollout()).collect();
         if let Some(other) = rollouts.iter().find(|other| other.overlaps(&stored.change)) {
             return conflict(format!("change {} is rolling out one of these configs", other.id));
@@ -269,11 +270,11 @@ impl<'a> Transaction<'a> {
         }
         check_limit(rollouts.len() + 1, ROLLOUTS_MAX, "rollouts per namespace")?;
         self.configs.check_batch(&decode(&stored.batch)?)?;
-        self.record(stored, EventKind::Started, Reason::User);
+        self.record_transition(stored, EventKind::Started, Reason::User);
         Ok(())
     }
 
-    fn complete(&mut self, mut stored: StoredChange, reason: Reason) -> Checked {
+    fn complete(&mut self, mut stored: StoredChange, reason: Reason) -> CheckResult {
         let ChangeRequest { at_ms, namespace, .. } = self.request;
         self.check_bases(&stored.change)?;
         let bases: Vec<_> = stored.change.names().map(|name| self.configs.formal(name)).collect();
@@ -285,12 +286,12 @@ impl<'a> Transaction<'a> {
         }
         let (names, writer) = (stored.change.names().collect(), Some(stored.change.id));
         self.modified.extend(self.configs.invalidate(namespace, &names, writer, *at_ms, self.cx));
-        self.record(stored, EventKind::Completed, reason);
+        self.record_transition(stored, EventKind::Completed, reason);
         Ok(())
     }
 
     /// Creates the opposite change. It needs no approval if it undoes each config's latest change.
-    fn revert(&mut self, original: StoredChange) -> Checked {
+    fn revert(&mut self, original: StoredChange) -> CheckResult {
         let StoredChange { change: original, batch, undo } = original;
 
         if let Some(revert) = self.configs.changes.table.revert_of(&original) {
@@ -310,7 +311,7 @@ impl<'a> Transaction<'a> {
         let is_latest = self.configs.stale_item(&change).is_none()
             && !later().any(|it| it.state == ChangeState::Completed && it.overlaps(&original));
 
-        // Undoing a revert publishes content that a user has rejected, so it is reviewed again.
+        // Reverting a revert republishes rejected content, so it needs approval again.
         let needs_review = original.reverts.is_some()
             && self.configs.changes.table.review(&change).approvals_missing() > 0;
         let stored = StoredChange { change, batch: undo, undo: batch };
@@ -320,7 +321,7 @@ impl<'a> Transaction<'a> {
         self.check_open_limit().map(|()| self.modified.push(stored))
     }
 
-    fn step(&mut self, id: u64, revision: u64, step: &Step) -> Checked {
+    fn apply_rollout_step(&mut self, id: u64, revision: u64, step: &Step) -> CheckResult {
         let mut stored = self.find(id)?;
         if stored.change.revision() != revision || !stored.change.state.has_rollout() {
             return conflict(format!("change {id} is no longer at revision {revision}"));
@@ -339,7 +340,7 @@ impl<'a> Transaction<'a> {
             Step::Resume => (EventKind::Resumed, Reason::GatesPassed),
             Step::RollBack => (EventKind::RolledBack, Reason::InstancesLost),
         };
-        self.record(stored, kind, reason);
+        self.record_transition(stored, kind, reason);
         Ok(())
     }
 }

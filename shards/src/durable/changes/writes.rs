@@ -1,4 +1,4 @@
-//! The interaction of changes with config writes: policies, rollout variants and stale bases.
+//! How config writes interact with changes: approval policies, rollouts and outdated drafts.
 
 use crate::auth::api_token::USER_PREFIX;
 use crate::config::change::limits::EVENTS_MAX;
@@ -19,9 +19,8 @@ use crate::key::ConfigName;
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 
-/// The time, user and explanation of a transition.
 #[derive(Clone, Copy)]
-pub(super) struct Cause<'a> {
+pub(super) struct TransitionCause<'a> {
     pub at_ms: u64,
     pub user: &'a str,
     pub reason: Reason,
@@ -30,7 +29,7 @@ pub(super) struct Cause<'a> {
 
 impl Change {
     /// Records an event, and enters the state that it leads to.
-    pub(super) fn transition(&mut self, kind: EventKind, cause: Cause<'_>) {
+    pub(super) fn transition(&mut self, kind: EventKind, cause: TransitionCause<'_>) {
         use EventKind::*;
         self.state = match kind {
             Created | Edited | Approved | ApprovalsVoided => ChangeState::Draft,
@@ -40,7 +39,7 @@ impl Change {
             Withdrawn => ChangeState::Withdrawn,
             RolledBack => ChangeState::RolledBack,
         };
-        let (Cause { at_ms, user, reason, text }, stage) = (cause, self.progress.stage);
+        let (TransitionCause { at_ms, user, reason, text }, stage) = (cause, self.progress.stage);
         self.progress.pause_reason = (kind == Paused).then_some(reason);
         self.progress.is_advance_requested = kind == AdvanceRequested;
         if !self.state.is_open() {
@@ -75,7 +74,9 @@ impl ChangeTable {
     /// Rejects a direct write of a config that requires approval.
     pub(in crate::durable) fn check_write(&self, write: &Command<'_>) -> Result<(), CommandReply> {
         let Some((name, _, user)) = write.config_write() else { return Ok(()) };
-        let Some(policy) = self.covering(name).find(|it| !it.exempts(user)) else { return Ok(()) };
+        let Some(policy) = self.policies_covering(name).find(|it| !it.exempts(user)) else {
+            return Ok(());
+        };
         let ConfigName { data_id, group, namespace } = name;
         let text = format!(
             "{group}/{data_id} in namespace {namespace} requires approval by policy {}: propose a \
@@ -123,8 +124,8 @@ impl Configs {
         cx.done()
     }
 
-    /// Ends the rollouts of `names`, and voids the approvals whose base their write has replaced.
-    /// `writer` is the change that has made the write.
+    /// After a write of `names`, ends their rollouts and revokes the approvals of drafts that were
+    /// based on the old content. `writer` is the change that made the write.
     pub(super) fn invalidate(
         &mut self,
         namespace: &str,
@@ -143,7 +144,7 @@ impl Configs {
         let affected: Vec<_> = all.filter(|it| is_affected(&it.change)).cloned().collect();
         let mut modified = Vec::new();
         for stored in affected {
-            // Publishing the base again also ends a rollout: its writer wants clients to have it.
+            // Republishing the old content also ends a rollout: the writer wants it served.
             let change = &stored.change;
             let written = change.items.iter().find(|item| names.contains(&change.name(item)));
             let item = if change.state.has_rollout() { written } else { self.stale_item(change) };
@@ -154,7 +155,7 @@ impl Configs {
                 ChangeState::Draft => EventKind::ApprovalsVoided,
                 _ => EventKind::RolledBack,
             };
-            let cause = Cause { at_ms, user: "", reason: Reason::BaseChanged, text };
+            let cause = TransitionCause { at_ms, user: "", reason: Reason::BaseChanged, text };
             stored.change.transition(kind, cause);
             self.remove_variants(&stored.change, cx);
             modified.push(stored);
@@ -162,7 +163,7 @@ impl Configs {
         modified
     }
 
-    /// Voids the approvals of each draft with an approver whose access `command` has removed.
+    /// Revokes the approvals of each draft with an approver whose access `command` has removed.
     pub(in crate::durable) fn remove_approver(
         &mut self,
         command: &Command<'_>,
@@ -180,10 +181,10 @@ impl Configs {
         let voided = drafts.filter_map(|stored| {
             let approval = stored.change.approvals.iter().find(|it| is_removed(&it.approver))?;
             let text = &format!("{} can no longer approve", approval.approver.user);
-            // These commands carry no time.
+            // User and role commands carry no timestamp.
             let at_ms = stored.change.events.last()?.at_ms;
             let mut stored = StoredChange::clone(stored);
-            let cause = Cause { at_ms, user: "", reason: Reason::ApproverRemoved, text };
+            let cause = TransitionCause { at_ms, user: "", reason: Reason::ApproverRemoved, text };
             stored.change.transition(EventKind::ApprovalsVoided, cause);
             Some(stored)
         });
@@ -194,14 +195,14 @@ impl Configs {
         self.entries.get(name)?.formal.as_ref()
     }
 
-    /// The first item whose config no longer has its base.
+    /// The first item whose config has changed since the draft was saved.
     pub(super) fn stale_item<'c>(&self, change: &'c Change) -> Option<&'c ChangeItem> {
         let md5 = |item| self.formal(change.name(item)).map(|formal| formal.md5);
         change.items.iter().find(|item| md5(item) != item.base)
     }
 
     /// Serves the staged contents to the addresses below the change's threshold.
-    pub(super) fn put_variants(
+    pub(super) fn put_rollout_variants(
         &mut self,
         stored: &StoredChange,
         at_ms: u64,
@@ -248,7 +249,8 @@ impl Configs {
     }
 }
 
-/// A slash is illegal in the name of a gray release, so no request can replace this variant.
+/// The name of a rollout's gray variant. It contains a slash, which is illegal in a gray release's
+/// name, so no request can replace the variant.
 fn variant_name(change: &Change) -> String {
     format!("change/{}", change.id)
 }

@@ -45,7 +45,7 @@ const ENCODED_HOST: &[u8] =
 /// One encoded health change: the registration of revision 300 becomes unhealthy.
 const HEALTH_CHANGES: &[u8] = b"\x01\x06public\x01G\x01s\x0810.0.0.1\x50\x00\xac\x02";
 
-/// One instance, at revision 7.
+/// An encoded list of one instance, at revision 7.
 const INSTANCES: &[u8] = b"\x01\x0810.0.0.1\x50\x07DEFAULT\x07";
 
 fn examples() -> Vec<Command<'static>> {

@@ -147,7 +147,7 @@ impl Configs {
     ) {
         let old = current.and_then(|current| current.formal.as_ref());
         let key = entry_key(current, publish.name);
-        let draft = draft(publish, old, cx.revision);
+        let draft = variant_draft(publish, old, cx.revision);
         let notifies = old.is_none_or(|old| old.md5 != publish.md5);
         match old {
             Some(old) => self.write_history(Operation::Update, &key, None, old, info, cx),
@@ -184,7 +184,7 @@ impl Configs {
         let mut grays = current.map_or_else(Vec::new, |current| current.grays.to_vec());
         let at = grays.iter().position(|other| *other.name == *gray.name);
         let old = at.map(|at| grays.swap_remove(at));
-        let draft = draft(publish, old.as_ref().map(|old| &old.variant), cx.revision);
+        let draft = variant_draft(publish, old.as_ref().map(|old| &old.variant), cx.revision);
         let same = |old: &Gray| old.variant.md5 == publish.md5 && old.rule() == gray.rule;
         let notifies = !old.as_ref().is_some_and(same);
         match &old {
@@ -295,15 +295,15 @@ impl Configs {
         cx: &mut ApplyContext,
     ) {
         if omits_history(limits, cx) {
-            // Drop the config's whole history: an insert row takes its content from the next row,
-            // so a gap is not allowed.
+            // Drop the config's whole history instead of leaving a gap, because an insert row takes
+            // its content from the next row.
             return self.history.remove_all(key, &mut cx.records);
         }
         let number = cx.revision;
         let (record, content_record, weight) = record::history(number, row);
         cx.records.push(record);
         cx.records.extend(content_record);
-        self.history.account_to(cx.tables.budget().usage());
+        self.history.set_usage_accounting(cx.tables.budget().usage());
         let config = self.history.add(number, row.at_ms, weight, key);
         let Limits { history_entries_max, history_bytes_max, .. } = *limits;
         self.history.enforce_limits(
@@ -323,7 +323,11 @@ impl Configs {
 
 /// Builds the new variant of a config. Its modification time never decreases, even if the
 /// proposers' clocks differ.
-fn draft<'a>(publish: &Publish<'a>, old: Option<&Variant>, revision: u64) -> VariantDraft<'a> {
+fn variant_draft<'a>(
+    publish: &Publish<'a>,
+    old: Option<&Variant>,
+    revision: u64,
+) -> VariantDraft<'a> {
     VariantDraft {
         content: publish.content,
         md5: publish.md5,

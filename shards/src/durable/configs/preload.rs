@@ -19,8 +19,8 @@ pub(super) struct Preload {
     pass: Option<Pass>,
     /// The visible variants that the snapshot also has; `None` is the formal one.
     present: BTreeSet<(ConfigKey, Option<Box<str>>)>,
-    /// Configs with a variant that grows. Their deleted variants stay until it is replaced, or the
-    /// clients of a promoted gray release would read the old formal content again.
+    /// Configs whose replacement is larger. Their deleted variants stay until the second pass, or
+    /// the clients of a promoted gray release would read the old formal content again.
     deferred: BTreeSet<ConfigKey>,
     pub dirty: Vec<DirtyConfig>,
 }

@@ -66,7 +66,7 @@ enum Action {
     Sweep { back_ms: u64 },
 }
 
-fn action() -> impl Strategy<Value = Action> {
+fn arb_action() -> impl Strategy<Value = Action> {
     prop_oneof![
         8 => (0u8..4, 1u32..100).prop_map(|(config, bytes)| Action::Add { config, bytes }),
         2 => (0u8..4, 0u32..6, 0u64..2_000)
@@ -79,7 +79,7 @@ fn action() -> impl Strategy<Value = Action> {
 
 proptest! {
     #[test]
-    fn history_matches_list_model(actions in vec(action(), 0..200)) {
+    fn history_matches_list_model(actions in vec(arb_action(), 0..200)) {
         let (mut history, mut model) = (History::default(), Model::default());
         for (now, act) in actions.into_iter().enumerate() {
             let now = now as u64;

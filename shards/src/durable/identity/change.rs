@@ -50,7 +50,7 @@ pub enum IdentityChange<'a> {
         resource: &'a str,
         action: PermissionAction,
     },
-    /// Sets the key that signs tokens, if there is none yet.
+    /// Sets the key that signs tokens, unless one is stored already.
     OfferKey {
         key: &'a [u8],
     },

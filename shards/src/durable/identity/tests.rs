@@ -164,7 +164,7 @@ fn role_and_permission_limits_are_enforced() {
 }
 
 #[test]
-fn first_offered_signing_key_wins() {
+fn only_the_first_proposed_signing_key_is_stored() {
     let mut fixture = Fixture::new();
     fixture.apply_ok(IdentityChange::OfferKey { key: b"first" });
     fixture.apply_ok(IdentityChange::OfferKey { key: b"second" });

@@ -89,7 +89,7 @@ fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
 }
 
 #[test]
-fn with_a_database_each_kind_is_published_by_one_state_only() {
+fn each_kind_is_published_from_either_the_log_or_the_database() {
     for kind in ALL {
         let mut state = ReplicatedState::with_scope(
             Arc::default(),

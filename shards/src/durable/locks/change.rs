@@ -5,8 +5,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockChange<'a> {
-    /// The proposer's Unix time. For display and as a lower bound of fencing tokens, not for
-    /// leases.
+    /// The proposer's Unix time: for display and as a minimum fencing token, not for leases.
     pub at_ms: u64,
     pub operation: LockOperation<'a>,
 }
@@ -34,7 +33,7 @@ pub enum LockOperation<'a> {
     EndSession {
         session: Session,
     },
-    /// Removes a claim, unless it has been renewed since the proposer saw this version.
+    /// Removes a holder or waiter, unless it has been renewed since the proposer saw this version.
     Expire {
         version: u64,
     },
@@ -84,7 +83,7 @@ pub enum LockOutcome {
     Released {
         hold_count: u32,
     },
-    /// Claims were removed by a cancellation, session end or expiry.
+    /// Holders or waiters were removed by a cancellation, the end of a session, or expiry.
     Removed,
     NotFound,
     TooManyClaims,
@@ -190,7 +189,7 @@ impl<'a> Acquire<'a> {
         }
     }
 
-    /// Returns true if this acquisition only keeps an existing claim alive.
+    /// Whether this acquisition only extends the timeout of an existing holder or waiter.
     pub(super) fn is_refresh(&self) -> bool {
         self.api == Api::Typed && self.is_retry
     }

@@ -42,9 +42,10 @@ pub struct LockKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Api {
-    /// Acquisitions are counted. A waiter is offered a free lock, and must acquire it again.
+    /// Nacos' protocol: acquisitions are counted. A free lock is reserved for the first waiter,
+    /// which must then acquire it again.
     Nacos = 1,
-    /// Acquiring is idempotent. A waiter is granted a free lock by the command that frees it.
+    /// The typed API: acquiring is idempotent, and a freed lock goes to the first waiter at once.
     Typed = 2,
 }
 
@@ -68,7 +69,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Placeholder session for claims that no disconnect or cancellation may end.
+    /// A placeholder session for holders and waiters that no disconnect or cancellation may remove.
     pub const NONE: Self = Self { process: 0, id: 0 };
 
     pub(super) fn write(self, writer: &mut Writer) {
@@ -93,11 +94,11 @@ pub struct Claim {
     pub number: u64,
     /// Acquisitions that were not released yet; 0 for a waiter.
     pub hold_count: u32,
-    /// The lease that the owner has, or will have.
+    /// The holder's lease, or the lease that a waiter will be granted.
     pub lease_ms: u32,
     /// Time after which this version of the claim expires. For a holder it is the lease.
     pub timeout_ms: u32,
-    /// Unique among all claims, and replaced whenever the timeout restarts.
+    /// Unique among all holders and waiters, and replaced whenever the timeout restarts.
     pub version: u64,
     /// The lock is free and reserved for this waiter.
     pub is_offered: bool,
@@ -116,7 +117,7 @@ impl Claim {
 /// A lock that is held or has waiters. Free locks are not stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lock {
-    /// `None` while the lock is offered to the first waiter.
+    /// `None` while the lock is reserved for the first waiter.
     pub holder: Option<Claim>,
     /// Sorted by [`Claim::number`].
     pub waiters: VecDeque<Claim>,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct LockTable {
     locks: BTreeMap<LockKey, Lock>,
-    /// The lock and the timeout of each claim.
+    /// The lock and the timeout of each holder and waiter, by its version.
     by_version: BTreeMap<u64, (LockKey, u32)>,
     /// The versions of each session's claims.
     by_session: BTreeSet<(Session, u64)>,
@@ -45,7 +45,7 @@ impl LockTable {
         self.holders
     }
 
-    /// The lock of a claim; `None` if the claim has ended or has been renewed.
+    /// The lock of the holder or waiter with this version; `None` if it was removed or renewed.
     pub fn key_by_version(&self, version: u64) -> Option<&LockKey> {
         self.by_version.get(&version).map(|(key, _)| key)
     }

@@ -79,7 +79,7 @@ fn only_a_reentrant_lock_counts_acquisitions() {
 }
 
 #[test]
-fn an_offered_lock_is_reserved_until_the_offer_expires() {
+fn free_lock_is_reserved_for_the_first_waiter_until_timeout() {
     let mut locks = Fixture::new();
     for (id, owner) in (1..).zip(["a", "b", "c"]) {
         locks.acquire(acquire(owner, Api::Nacos, id));

@@ -124,7 +124,7 @@ fn only_the_owner_reads_the_configs_of_a_private_resource() {
     assert_eq!([VERSION, MIRROR].map(|it| store.readers(it)), [["alice"]; 2]);
     assert_eq!(store.readers(("nacos-ai-prompt", "b.json")), both);
 
-    // The index is not stored, so it also covers the data of older releases.
+    // The ownership index is rebuilt on load, so it also covers data of older releases.
     store.state.clear();
     let latest: BTreeMap<_, _> =
         store.records.iter().map(|it| ((it.table as u8, it.key.clone()), it.clone())).collect();
@@ -142,7 +142,7 @@ fn only_the_owner_reads_the_configs_of_a_private_resource() {
 }
 
 #[test]
-fn a_released_resource_has_no_owner_and_keeps_its_size() {
+fn clearing_the_owner_keeps_the_record_size() {
     let (mut store, content) = (Store::new(), record("PRIVATE").to_string());
     store.put(RECORD, &content, 9);
     let tables = store.state.tables().clone();

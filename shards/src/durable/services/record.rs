@@ -10,7 +10,7 @@ use crate::naming::replicated::{
     Cluster, ExplicitSettings, Override, PersistentInstance, pairs_json,
 };
 use bytes::Bytes;
-use nacre_proto::open_api::json_object;
+use nacre_proto::open_api::parse_json_object;
 use nacre_proto::text::Pairs;
 
 /// First byte of a key of [`Table::Metadata`]: the type of the record.
@@ -127,7 +127,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
     let revision = value.u64()?;
     let read = match kind {
         SERVICE_TAG => {
-            let explicit = read_explicit(revision, &mut value)?;
+            let explicit = read_explicit_settings(revision, &mut value)?;
             Metadata::Service(service, explicit)
         }
         INSTANCE_TAG => {
@@ -136,7 +136,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
             let metadata = match metadata {
                 None => Pairs::default(),
                 Some(json) => {
-                    json_object(json).ok_or("metadata is not a JSON object of strings")?
+                    parse_json_object(json).ok_or("metadata is not a JSON object of strings")?
                 }
             };
             let over = Override {
@@ -157,7 +157,10 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
     Ok(read)
 }
 
-fn read_explicit(revision: u64, value: &mut Reader<'_>) -> Result<ExplicitSettings, DecodeError> {
+fn read_explicit_settings(
+    revision: u64,
+    value: &mut Reader<'_>,
+) -> Result<ExplicitSettings, DecodeError> {
     let ephemeral = read_bool(value)?;
     let settings = super::to_settings(&SettingsDraft::read(value)?);
     let mut clusters: Vec<std::sync::Arc<Cluster>> = Vec::new();

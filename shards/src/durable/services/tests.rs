@@ -43,7 +43,7 @@ impl Fixture {
         Self { state, disk: BTreeMap::new() }
     }
 
-    fn change(&mut self, change: NamingChange<'_>) -> CommandReply {
+    fn apply_change(&mut self, change: NamingChange<'_>) -> CommandReply {
         let mut records = Vec::new();
         let reply = self.state.apply(1, &Command::Naming(change).encode(), &mut records);
         for Record { table, key, value } in records {
@@ -57,7 +57,10 @@ impl Fixture {
 
     fn register(&mut self, ip: &str, healthy: bool) -> CommandReply {
         let host = encode_host(ip, 80, healthy);
-        self.change(NamingChange::Register { service: SERVICE, instance: EncodedInstance(&host) })
+        self.apply_change(NamingChange::Register {
+            service: SERVICE,
+            instance: EncodedInstance(&host),
+        })
     }
 
     fn entry(&mut self) -> Option<Arc<Entry>> {
@@ -68,7 +71,7 @@ impl Fixture {
     fn edit(&mut self, ip: &str, edit: EditDraft<'_>) -> CommandReply {
         let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: 0 };
         let instances = InstanceRef::encode_list(std::iter::once(instance));
-        self.change(NamingChange::Edit {
+        self.apply_change(NamingChange::Edit {
             service: SERVICE,
             edit,
             instances: InstanceRefs::new(&instances),
@@ -78,7 +81,7 @@ impl Fixture {
     fn set_health(&mut self, ip: &str, healthy: bool, seen: u64) -> CommandReply {
         let change = HealthChange { service: SERVICE, ip, port: 80, healthy, revision: seen };
         let list = HealthChange::encode_list(std::iter::once(change));
-        self.change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
+        self.apply_change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
     }
 
     fn reload(&self) -> ReplicatedState {
@@ -129,9 +132,9 @@ fn batch_is_published_atomically_and_marks_its_slot() {
     fixture.state.publish();
     assert_eq!((*fixture.state.take_touched_slots()).len(), 0);
     let deregister = |ip| NamingChange::Deregister { service: SERVICE, ip, port: 80 };
-    fixture.change(deregister("10.0.0.1"));
-    fixture.change(deregister("10.0.0.1"));
-    fixture.change(deregister("10.0.0.2"));
+    fixture.apply_change(deregister("10.0.0.1"));
+    fixture.apply_change(deregister("10.0.0.1"));
+    fixture.apply_change(deregister("10.0.0.2"));
     assert_eq!((fixture.entry(), fixture.disk.len()), (None, 1), "only the revision is left");
     assert_eq!(fixture.state.service_counts(), (0, 0, 0));
 }
@@ -170,28 +173,28 @@ fn service_create_and_remove_check_the_revision() {
         ephemeral,
         settings: SETTINGS,
     };
-    assert_eq!(fixture.change(create(0, true)), CommandReply::Done { revision: 1 });
-    assert_eq!(rejection_code(fixture.change(create(0, true))), Code::ServiceAlreadyExist);
+    assert_eq!(fixture.apply_change(create(0, true)), CommandReply::Done { revision: 1 });
+    assert_eq!(rejection_code(fixture.apply_change(create(0, true))), Code::ServiceAlreadyExist);
     assert_eq!(
         rejection_code(fixture.register("10.0.0.1", true)),
         Code::InvalidParam,
         "of clients"
     );
-    assert_eq!(fixture.change(create(1, false)), CommandReply::Done { revision: 2 });
+    assert_eq!(fixture.apply_change(create(1, false)), CommandReply::Done { revision: 2 });
     fixture.register("10.0.0.1", true);
     let remove = |seen| NamingChange::Remove { service: SERVICE, seen };
-    assert_eq!(rejection_code(fixture.change(remove(2))), Code::ServiceDeleteFailure);
-    fixture.change(NamingChange::Deregister { service: SERVICE, ip: "10.0.0.1", port: 80 });
+    assert_eq!(rejection_code(fixture.apply_change(remove(2))), Code::ServiceDeleteFailure);
+    fixture.apply_change(NamingChange::Deregister { service: SERVICE, ip: "10.0.0.1", port: 80 });
     assert_eq!(
-        rejection_code(fixture.change(remove(1))),
+        rejection_code(fixture.apply_change(remove(1))),
         Code::ServiceDeleteFailure,
         "changed since"
     );
-    assert!(matches!(fixture.change(remove(2)), CommandReply::Done { .. }));
-    assert!(matches!(fixture.change(remove(2)), CommandReply::Done { .. }), "and again");
+    assert!(matches!(fixture.apply_change(remove(2)), CommandReply::Done { .. }));
+    assert!(matches!(fixture.apply_change(remove(2)), CommandReply::Done { .. }), "and again");
     assert_eq!(fixture.entry(), None);
     fixture.register("10.0.0.1", true);
-    fixture.change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
+    fixture.apply_change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
     let explicit = fixture.entry().unwrap().explicit.clone().unwrap();
     assert!(!explicit.ephemeral && explicit.settings.protect_threshold == 0.5);
     let cluster = ClusterDraft {
@@ -201,8 +204,8 @@ fn service_create_and_remove_check_the_revision() {
         checker: "{\"type\":\"NONE\"}",
         metadata: "{}",
     };
-    fixture.change(NamingChange::SetCluster { service: SERVICE, cluster });
-    fixture.change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
+    fixture.apply_change(NamingChange::SetCluster { service: SERVICE, cluster });
+    fixture.apply_change(NamingChange::Update { service: SERVICE, settings: SETTINGS });
     let entry = fixture.entry().unwrap();
     assert_eq!(
         entry.checker("c"),
@@ -239,7 +242,7 @@ fn edit_modes_combine_with_existing_override() {
     for (seen, left) in [(revision - 1, 1), (revision, 0), (revision, 0)] {
         let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: seen };
         let instances = InstanceRef::encode_list(std::iter::once(instance));
-        fixture.change(NamingChange::RemoveOverrides {
+        fixture.apply_change(NamingChange::RemoveOverrides {
             service: SERVICE,
             instances: InstanceRefs::new(&instances),
         });
@@ -259,7 +262,7 @@ fn instances_services_and_overrides_over_the_limit_are_rejected() {
     );
     fixture.state.kinds.services.explicit_count = EXPLICIT_SERVICES_MAX;
     let update = NamingChange::Update { service: SERVICE, settings: SETTINGS };
-    assert_eq!(rejection_code(fixture.change(update)), Code::OverThreshold);
+    assert_eq!(rejection_code(fixture.apply_change(update)), Code::OverThreshold);
     fixture.state.kinds.services.overrides = OVERRIDES_MAX;
     assert_eq!(rejection_code(fixture.edit("10.0.0.1", patch(None, None))), Code::OverThreshold);
 }
@@ -303,7 +306,7 @@ enum Step {
     Publish,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn arb_step() -> impl Strategy<Value = Step> {
     let mode = prop_oneof![
         Just(EditMode::Replace),
         Just(EditMode::Patch),
@@ -331,19 +334,19 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
         Step::Register(number, healthy) => fixture.register(&ip(number), healthy),
         Step::Deregister(number) => {
             let ip = ip(number);
-            fixture.change(NamingChange::Deregister { service: SERVICE, ip: &ip, port: 80 })
+            fixture.apply_change(NamingChange::Deregister { service: SERVICE, ip: &ip, port: 80 })
         }
         Step::Health(number, healthy, seen) => fixture.set_health(&ip(number), healthy, seen),
-        Step::Create(seen, ephemeral) => fixture.change(NamingChange::Create {
+        Step::Create(seen, ephemeral) => fixture.apply_change(NamingChange::Create {
             service: SERVICE,
             seen,
             ephemeral,
             settings: SETTINGS,
         }),
         Step::Update => {
-            fixture.change(NamingChange::Update { service: SERVICE, settings: SETTINGS })
+            fixture.apply_change(NamingChange::Update { service: SERVICE, settings: SETTINGS })
         }
-        Step::Remove(seen) => fixture.change(NamingChange::Remove { service: SERVICE, seen }),
+        Step::Remove(seen) => fixture.apply_change(NamingChange::Remove { service: SERVICE, seen }),
         Step::Cluster(number) => {
             let name = format!("c{number}");
             let cluster = ClusterDraft {
@@ -353,7 +356,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
                 checker: replicated::DEFAULT_CHECKER_JSON,
                 metadata: "{}",
             };
-            fixture.change(NamingChange::SetCluster { service: SERVICE, cluster })
+            fixture.apply_change(NamingChange::SetCluster { service: SERVICE, cluster })
         }
         Step::Edit(number, mode, key) => {
             let metadata = key.map(|key| format!("{{\"k{key}\":\"{key}\"}}"));
@@ -365,7 +368,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
             let ip = ip(number);
             let instance = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", revision: seen };
             let instances = InstanceRef::encode_list(std::iter::once(instance));
-            fixture.change(NamingChange::RemoveOverrides {
+            fixture.apply_change(NamingChange::RemoveOverrides {
                 service: SERVICE,
                 instances: InstanceRefs::new(&instances),
             })
@@ -381,8 +384,8 @@ proptest! {
     /// The same commands give the same state, replies and records, despite batching and restarts.
     #[test]
     fn state_is_identical_after_restart(
-        before in vec(step(), 0..40),
-        after in vec(step(), 0..10),
+        before in vec(arb_step(), 0..40),
+        after in vec(arb_step(), 0..10),
     ) {
         let mut fixture = Fixture::new();
         before.iter().for_each(|step| _ = run_step(&mut fixture, step));

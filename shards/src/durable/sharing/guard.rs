@@ -1,5 +1,5 @@
-//! The conditions on exports and links, which also involve namespaces and approval policies. They
-//! are evaluated when a command is applied, so concurrent commands cannot evade them.
+//! Validates exports and links against namespaces and approval policies. The checks run when a
+//! command is applied, so concurrent commands cannot evade them.
 
 use crate::config::change::policy::Policy;
 use crate::config::change::table::ChangeTable;
@@ -18,13 +18,13 @@ use crate::durable::namespace::Namespaces;
 use crate::key::PUBLIC;
 use nacre_proto::code::Code;
 
-type Checked = Result<(), CommandReply>;
+type CheckResult = Result<(), CommandReply>;
 
-fn reject(code: Code, text: String) -> Checked {
+fn reject(code: Code, text: String) -> CheckResult {
     Err(CommandReply::rejected(code, text))
 }
 
-fn check_limit(count: usize, max: usize, what: &str) -> Checked {
+fn check_limit(count: usize, max: usize, what: &str) -> CheckResult {
     if count > max {
         reject(Code::OverThreshold, format!("the limit is {max} {what}"))
     } else {
@@ -32,9 +32,9 @@ fn check_limit(count: usize, max: usize, what: &str) -> Checked {
     }
 }
 
-/// A source's changes reach the linked names without the approvals of their namespace, so a link
-/// and a policy may overlap only if the link says so, whichever is written first.
-fn check_approval(link: &Link, policy: &Policy) -> Checked {
+/// Rejects an overlap of a link and an approval policy, unless the link explicitly bypasses
+/// approval. A source's changes would otherwise reach the linked names without approval.
+fn check_approval(link: &Link, policy: &Policy) -> CheckResult {
     let Header { name, kind, group, pattern, .. } = &link.header;
     let overlaps = overlap(group, &policy.group) && overlap(pattern, &policy.data_id);
     if *kind != Kind::Config || link.bypasses_approval || !overlaps {
@@ -48,23 +48,24 @@ fn check_approval(link: &Link, policy: &Policy) -> Checked {
     reject(Code::ApprovalRequired, text)
 }
 
-pub struct Guard<'a> {
+pub struct SharingValidator<'a> {
     pub rules: &'a Rules,
     pub namespaces: &'a Namespaces,
     pub changes: &'a ChangeTable,
     pub(in crate::durable) config_counts: &'a NamespaceCounts,
 }
 
-impl Guard<'_> {
-    pub fn check(&self, command: &Command<'_>) -> Checked {
+impl SharingValidator<'_> {
+    pub fn check(&self, command: &Command<'_>) -> CheckResult {
         match command {
             Command::Sharing { request } => {
-                self.check_edit(&decode(request).map_err(|_| kind::unhandled())?)
+                self.check_edit(&decode(request).map_err(|_| kind::unhandled_reply())?)
             }
             Command::DeleteNamespace { id } => self.check_deletion(id),
             Command::Change(change) => match change.request().operation {
                 ChangeOperation::SetPolicy { policy } => {
-                    // A mistyped ID would protect nothing. Configs can exist without a namespace.
+                    // A policy for a mistyped namespace ID would protect nothing. Configs can exist
+                    // without a namespace record, so they count too.
                     if self.config_counts.get(change.namespace()) == 0 {
                         self.check_namespace(change.namespace())?;
                     }
@@ -77,8 +78,8 @@ impl Guard<'_> {
         }
     }
 
-    /// A later namespace with the same ID would otherwise inherit the access.
-    fn check_deletion(&self, id: &str) -> Checked {
+    /// Rejects deleting a namespace with exports or links, which a later one would inherit.
+    fn check_deletion(&self, id: &str) -> CheckResult {
         if self.rules.links_of(id).is_empty() && self.rules.exports_of(id).is_empty() {
             return Ok(());
         }
@@ -88,7 +89,7 @@ impl Guard<'_> {
         )
     }
 
-    fn check_edit(&self, EditRequest { if_revision, edit }: &EditRequest) -> Checked {
+    fn check_edit(&self, EditRequest { if_revision, edit }: &EditRequest) -> CheckResult {
         edit.validate().or_else(|text| reject(Code::ParameterValidateError, text))?;
         let (rules, (side, namespace, name)) = (self.rules, edit.target());
         let (headers, total): (Vec<&Header>, usize) = match side {
@@ -126,7 +127,7 @@ impl Guard<'_> {
         }
     }
 
-    fn check_namespace(&self, id: &str) -> Checked {
+    fn check_namespace(&self, id: &str) -> CheckResult {
         if id == PUBLIC || self.namespaces.get(id).is_some() {
             return Ok(());
         }
@@ -134,12 +135,12 @@ impl Guard<'_> {
         reject(Code::NamespaceNotExist, text)
     }
 
-    fn check_export(&self, export: &Export) -> Checked {
+    fn check_export(&self, export: &Export) -> CheckResult {
         let Header { namespace, name, .. } = &export.header;
-        check_unreserved(&export.header)?;
+        check_not_reserved(&export.header)?;
         check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
         let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
-        // A consumer that was deleted meanwhile must not prevent the removal of another.
+        // A consumer namespace that no longer exists must not prevent removing another consumer.
         let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));
         added.try_for_each(|consumer| self.check_namespace(consumer))?;
         let total: usize = self.rules.exports().map(|export| export.consumers.len()).sum();
@@ -147,11 +148,12 @@ impl Guard<'_> {
         check_limit(total, ALL_CONSUMERS_MAX, "consumers of all exports")
     }
 
-    fn check_link(&self, link: &Link) -> Checked {
+    fn check_link(&self, link: &Link) -> CheckResult {
         let Header { namespace, name, kind, group, pattern, .. } = &link.header;
-        check_unreserved(&link.header)?;
+        check_not_reserved(&link.header)?;
         let mut others = self.rules.links_of(namespace).iter().map(|other| &other.header);
-        if let Some(same) = others.find(|it| it.name != *name && it.has_patterns_of(&link.header)) {
+        if let Some(same) = others.find(|it| it.name != *name && it.has_same_patterns(&link.header))
+        {
             let text = format!("link {} has the same patterns: add the source to it", same.name);
             return reject(Code::ResourceConflict, text);
         }
@@ -168,7 +170,7 @@ impl Guard<'_> {
     }
 }
 
-fn check_unreserved(Header { kind, group, pattern, .. }: &Header) -> Checked {
+fn check_not_reserved(Header { kind, group, pattern, .. }: &Header) -> CheckResult {
     if is_reserved(*kind, group, pattern) {
         let text =
             format!("{group}/{pattern} is reserved for the AI registry and cannot be shared");

@@ -124,7 +124,7 @@ fn a_conditional_edit_requires_the_current_revision() {
 }
 
 #[test]
-fn a_link_and_a_policy_overlap_only_with_a_bypass() {
+fn link_overlaps_a_policy_only_if_it_bypasses_approval() {
     let mut store = Store::new();
     store.set_policy("db*").unwrap();
     assert_eq!(store.link(config_link("l", "*.yaml")), Err(Code::ApprovalRequired));
@@ -138,7 +138,7 @@ fn a_link_and_a_policy_overlap_only_with_a_bypass() {
 }
 
 #[test]
-fn names_of_the_ai_registry_never_cross() {
+fn ai_registry_names_are_never_shared() {
     let mut store = Store::new();
     for kind in Kind::ALL {
         store.link(link(header(*kind, ["dev", kind.name(), "*", "*"]), &[["base", ""]])).unwrap();

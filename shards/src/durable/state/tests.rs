@@ -101,17 +101,17 @@ impl Fixture {
     }
 
     /// History rows on disk, oldest first: operation, content, id of the config.
-    fn rows(&self) -> Vec<(Operation, String, u64)> {
+    fn history_rows(&self) -> Vec<(Operation, String, u64)> {
         let history = self.disk.iter().filter(|((table, _), _)| *table == Table::History);
         let row = |((_, key), value): (&(Table, Bytes), &Bytes)| {
             let number = record::read_history_key(key).unwrap();
             let entry = HistoryRow::read(number, value, true).unwrap();
-            (entry.operation, self.content_of(&entry), entry.id)
+            (entry.operation, self.history_content(&entry), entry.id)
         };
         history.map(row).collect()
     }
 
-    fn content_of(&self, target: &HistoryRow) -> String {
+    fn history_content(&self, target: &HistoryRow) -> String {
         match target.location {
             ContentLocation::Inline => target.content.clone().unwrap(),
             ContentLocation::Separate => {
@@ -131,7 +131,7 @@ impl Fixture {
                             (next.md5, next.location),
                             (target.md5, ContentLocation::Separate)
                         );
-                        self.content_of(&next)
+                        self.history_content(&next)
                     }
                     None => {
                         let entry =
@@ -158,7 +158,7 @@ fn name(data_id: &str) -> ConfigName<'_> {
     ConfigName { data_id, group: "g", namespace: "public" }
 }
 
-fn summary(changes: &[ConfigChange]) -> Vec<(&str, bool, Option<NameChange>)> {
+fn summarize(changes: &[ConfigChange]) -> Vec<(&str, bool, Option<NameChange>)> {
     let change = |change: &ConfigChange| (change.notifies, change.presence);
     changes.iter().map(|it| (it.key.name().data_id, change(it).0, change(it).1)).collect()
 }
@@ -181,11 +181,11 @@ fn batch_is_published_atomically_with_one_change_per_config() {
     assert_eq!(fixture.content("a"), None, "readers see nothing before the batch is settled");
     let changes = fixture.state.publish();
     let added = Some(NameChange::Added);
-    assert_eq!(summary(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
+    assert_eq!(summarize(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
     assert_eq!((fixture.content("a").as_deref(), fixture.content("c")), (Some("2"), None));
     fixture.remove("a", "");
-    assert_eq!(summary(&fixture.state.publish()), [("a", true, Some(NameChange::Deleted))]);
-    assert_eq!(summary(&fixture.state.publish()), []);
+    assert_eq!(summarize(&fixture.state.publish()), [("a", true, Some(NameChange::Deleted))]);
+    assert_eq!(summarize(&fixture.state.publish()), []);
     assert_eq!(fixture.state.tables().config_count(), 1);
 }
 
@@ -198,22 +198,22 @@ fn listeners_are_notified_only_of_content_changes() {
     let draft = fixture.draft("a", "1");
     let details = Details { config_type: "yaml", ..draft.details };
     fixture.apply(Command::Publish(Publish { details, ..draft }));
-    assert_eq!(summary(&fixture.state.publish()), []);
+    assert_eq!(summarize(&fixture.state.publish()), []);
     let entry = fixture.state.tables().get(name("a")).unwrap();
     let formal = entry.formal.as_ref().unwrap();
     assert_eq!(formal.details().config_type, "yaml");
     assert_eq!((formal.created_ms, formal.modified_ms), (1_001, 1_002));
-    assert_eq!(fixture.rows().len(), 2, "there is a history row anyway");
+    assert_eq!(fixture.history_rows().len(), 2, "there is a history row anyway");
     // The rule of a gray variant counts as content.
     fixture.publish_tag("a", "t", "x");
-    assert_eq!(summary(&fixture.state.publish()), [("a", true, None)]);
+    assert_eq!(summarize(&fixture.state.publish()), [("a", true, None)]);
     fixture.publish_tag("a", "t", "x");
-    assert_eq!(summary(&fixture.state.publish()), []);
+    assert_eq!(summarize(&fixture.state.publish()), []);
     let draft = fixture.draft("a", "x");
     let rule = Rule { kind: RuleKind::Tag, expression: "other", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
     fixture.apply(Command::Publish(Publish { gray, ..draft }));
-    assert_eq!(summary(&fixture.state.publish()), [("a", true, None)]);
+    assert_eq!(summarize(&fixture.state.publish()), [("a", true, None)]);
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     );
     fixture.remove("a", "");
     assert_eq!(
-        summary(&fixture.state.publish()),
+        summarize(&fixture.state.publish()),
         [("a", true, None)],
         "created and removed in one batch"
     );
@@ -286,7 +286,7 @@ fn removing_absent_config_changes_nothing() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.remove("a", ""), CommandReply::Done { revision: 0 });
     assert_eq!(fixture.remove("a", "beta"), CommandReply::Done { revision: 0 });
-    assert_eq!((summary(&fixture.state.publish()), fixture.disk.len()), (vec![], 0));
+    assert_eq!((summarize(&fixture.state.publish()), fixture.disk.len()), (vec![], 0));
 }
 
 /// `config.md` 11: the row of an insert has the new content, the others the old one.
@@ -301,7 +301,7 @@ fn history_rows_record_inserted_or_replaced_content() {
     use Operation::{Delete, Insert, Update};
     let row = |operation, content: &str, id| (operation, content.to_owned(), id);
     assert_eq!(
-        fixture.rows(),
+        fixture.history_rows(),
         [
             row(Insert, "one\n", 0),
             row(Update, "one\n", 1),
@@ -326,13 +326,13 @@ fn history_is_bounded_by_number_bytes_and_age() {
         fixture.apply(Command::Publish(Publish { limits, ..draft }));
     };
     (0..9).for_each(|_| write(&mut fixture, 5, u64::MAX));
-    assert_eq!(fixture.rows().len(), 5);
+    assert_eq!(fixture.history_rows().len(), 5);
     write(&mut fixture, 5, 1);
-    assert_eq!(fixture.rows().len(), 1);
+    assert_eq!(fixture.history_rows().len(), 1);
     (0..4).for_each(|_| write(&mut fixture, 5, u64::MAX));
     let before_ms = fixture.now_ms - 1;
     fixture.apply(Command::SweepHistory { before_ms });
-    assert_eq!(fixture.rows().len(), 2);
+    assert_eq!(fixture.history_rows().len(), 2);
     assert_eq!(fixture.state.history().len(), 2);
 }
 
@@ -450,7 +450,7 @@ fn reload_is_atomic_for_readers() {
     assert_eq!(fixture.content("a").as_deref(), Some("1"));
     let changes = fixture.state.loaded();
     assert_eq!(
-        summary(&changes),
+        summarize(&changes),
         [
             ("a", true, Some(NameChange::Deleted)),
             ("b", true, None),
@@ -499,7 +499,7 @@ fn low_memory_preload_frees_before_allocating() {
     fixture.state.clear();
     records().for_each(|record| fixture.state.load(record).unwrap());
     assert_eq!(
-        summary(&fixture.state.loaded()),
+        summarize(&fixture.state.loaded()),
         [
             ("deleted", true, Some(NameChange::Deleted)),
             ("grows", true, None),
@@ -522,7 +522,7 @@ enum Action {
     Garbage(Vec<u8>),
 }
 
-fn action() -> impl Strategy<Value = Action> {
+fn arb_action() -> impl Strategy<Value = Action> {
     let content = || "[a-z\n\"é]{1,20}";
     prop_oneof![
         6 => (0u8..5, content(), any::<bool>())
@@ -572,7 +572,7 @@ fn run_action(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
     })
 }
 
-fn assert_same(a: &ReplicatedState, b: &ReplicatedState) {
+fn assert_same_state(a: &ReplicatedState, b: &ReplicatedState) {
     assert!(a.kinds.configs.entries.iter().eq(b.kinds.configs.entries.iter()));
     assert_eq!((a.revision(), &a.kinds.configs.counts), (b.revision(), &b.kinds.configs.counts));
     assert_eq!((a.namespaces(), a.capacities()), (b.namespaces(), b.capacities()));
@@ -588,7 +588,7 @@ proptest! {
 
     /// The same commands give the same state, replies and records; the records restore that state.
     #[test]
-    fn applying_commands_is_deterministic(actions in vec(action(), 0..60)) {
+    fn applying_commands_is_deterministic(actions in vec(arb_action(), 0..60)) {
         let (mut one, mut other) = (Fixture::new(), Fixture::new());
         for act in &actions {
             prop_assert_eq!(run_action(&mut one, act), run_action(&mut other, act));
@@ -596,9 +596,9 @@ proptest! {
         }
         one.state.publish();
         other.state.publish();
-        assert_same(&one.state, &other.state);
+        assert_same_state(&one.state, &other.state);
         let mut restarted = one.reload();
-        assert_same(&one.state, &restarted);
+        assert_same_state(&one.state, &restarted);
         // The restarted state must behave the same from here on.
         std::mem::swap(&mut other.state, &mut restarted);
         for act in &actions {

@@ -86,7 +86,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
         scratch.evaluate(&command, vec![existing_row("one")], QuotaUsage::default()).unwrap();
     let CommandReply::Rejected(rejection) = &evaluation.reply else { panic!("{evaluation:?}") };
     assert_eq!((rejection.code, evaluation.rows.len()), (Code::ResourceConflict, 0));
-    // Without the row, any md5 is accepted: the rejected command has left no state.
+    // Without the config's row any MD5 is accepted, so the rejected command left no state.
     let evaluation = scratch.evaluate(&command, vec![], QuotaUsage::default()).unwrap();
     assert!(matches!(evaluation.reply, CommandReply::Done { .. }));
     let quotas = Some(Quotas { cluster: 3, namespace: 2, content_bytes: 9 });

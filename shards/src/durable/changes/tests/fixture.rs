@@ -197,7 +197,7 @@ impl Replicas {
         Some(self.states[1].tables().get(name(data_id))?.formal.as_ref()?.content().into_owned())
     }
 
-    pub fn served(&self, data_id: &str, ip: &str) -> Option<String> {
+    pub fn served_content(&self, data_id: &str, ip: &str) -> Option<String> {
         let [first, second] = self.states.each_ref().map(|it| it.tables().get(name(data_id)));
         assert_eq!(first, second);
         Some(first?.variant_for(Labels::new(ip, None))?.content().into_owned())

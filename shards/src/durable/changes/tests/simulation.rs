@@ -13,29 +13,29 @@ const CONFIGS: [&str; 4] = ["p1", "p2", "p3", "free"];
 const USERS: [&str; 6] = ["ann", "bo", "cy", "oncall", "robot", ""];
 const CLIENTS: [&str; 6] = ["::1", "::2", "::3", "::4", "::5", "::6"];
 
-/// What the simulation itself has seen of a change.
+/// The model's expected state of a change.
 #[derive(Default)]
-struct Expected {
+struct ExpectedChange {
     editors: BTreeSet<&'static str>,
     approvers: BTreeSet<&'static str>,
     selected: BTreeSet<&'static str>,
-    /// The complete observations of the current stage by the current leader.
+    /// The number of complete observations that the current leader has made in the current stage.
     observations: u32,
 }
 
-struct World {
+struct Simulation {
     random: Random,
     replicas: Replicas,
-    expected: BTreeMap<u64, Expected>,
+    expected: BTreeMap<u64, ExpectedChange>,
     formal: BTreeMap<String, Option<Md5>>,
     gates: BTreeMap<u64, Gate>,
-    /// Earlier versions of changes, as slow users and deposed leaders have them.
+    /// Outdated copies of changes, which simulate slow users and deposed leaders.
     outdated: Vec<Change>,
     now_ms: u64,
 }
 
-impl World {
-    fn content(&mut self) -> String {
+impl Simulation {
+    fn random_content(&mut self) -> String {
         match self.random.below(10) {
             0 => String::new(),
             1..=2 => format!("crash {}", self.random.next_u64()),
@@ -53,7 +53,7 @@ impl World {
     fn save(&mut self, user: &'static str) {
         let replaces = self.pick_change().filter(|_| self.random.percent(40));
         let data_ids = BTreeSet::from([(); 2].map(|()| self.random.pick(&CONFIGS)));
-        let contents = [self.content(), self.content()];
+        let contents = [self.random_content(), self.random_content()];
         let items: Vec<_> = data_ids.into_iter().zip(contents.iter().map(|it| &**it)).collect();
         let plan = plan().filter(|_| self.random.percent(70));
         if let Ok(change) = self.replicas.save(user, replaces.as_ref(), &items, plan) {
@@ -65,7 +65,8 @@ impl World {
     }
 
     fn write(&mut self, user: &str) {
-        let (data_id, content) = (self.random.pick(&CONFIGS), self.content().replace("crash", ""));
+        let (data_id, content) =
+            (self.random.pick(&CONFIGS), self.random_content().replace("crash", ""));
         let is_written =
             self.replicas.write(user, data_id, &content, &[("src_user", "robot")]).is_ok();
         assert_eq!(is_written, user == "robot" || data_id == "free", "C3, C7");
@@ -75,7 +76,7 @@ impl World {
         }
     }
 
-    fn act(&mut self, user: &'static str) {
+    fn random_action(&mut self, user: &'static str) {
         use ChangeAction::*;
         let Some(seen) = self.pick_change() else { return };
         let rare = [Bypass, Withdraw, Pause, Advance, Rollback, Revert];
@@ -87,7 +88,7 @@ impl World {
         }
         assert_eq!((&seen.items, &seen.plan), (&before.items, &before.plan), "C1");
         let is_covered = before.items.iter().any(|item| item.data_id != "free");
-        let Expected { editors, approvers, .. } = self.expected.get_mut(&seen.id).unwrap();
+        let ExpectedChange { editors, approvers, .. } = self.expected.get_mut(&seen.id).unwrap();
         match action {
             Approve => assert!(!editors.contains(user) && approvers.insert(user), "C2"),
             Publish if is_covered && *editors != ["robot"].into() => {
@@ -115,13 +116,14 @@ impl World {
         }
     }
 
-    /// One round of the leader. A client exits while it is served staged content with "crash".
+    /// Simulates a gate check by the leader. A client exits if its staged content has "crash".
     fn observe(&mut self, change: &Change) {
         let mut observed = Observation { healthy: Some(BTreeMap::new()), ..Default::default() };
         let (is_slow, mut has_crashed) = (self.random.percent(10), false);
         for ip in CLIENTS {
             let staged = change.items.iter().filter(|item| item.is_staged());
-            let mut contents = staged.map(|item| self.replicas.served(&item.data_id, ip).unwrap());
+            let mut contents =
+                staged.map(|item| self.replicas.served_content(&item.data_id, ip).unwrap());
             if change.selects(ip) && contents.any(|content| content.starts_with("crash")) {
                 has_crashed = true;
                 continue;
@@ -169,7 +171,7 @@ impl World {
             for ip in CLIENTS {
                 let staged = items.iter().find(|(it, item)| item.is_staged() && it.selects(ip));
                 let expected = staged.map_or(*formal, |(_, item)| item.md5);
-                assert_eq!(md5(self.replicas.served(data_id, ip)), expected, "C5, C6");
+                assert_eq!(md5(self.replicas.served_content(data_id, ip)), expected, "C5, C6");
             }
         }
         for change in rollouts {
@@ -191,7 +193,7 @@ impl World {
             }
             1..=3 => self.write(user),
             4..=9 => self.save(user),
-            10..=59 => self.act(user),
+            10..=59 => self.random_action(user),
             _ => {
                 self.now_ms += 1_000;
                 let all = self.replicas.changes();
@@ -207,7 +209,7 @@ fn change_invariants_hold_for_random_users_and_faults() {
     let seeds = std::env::var("NACRE_CHANGE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     let mut events = Vec::new();
     for seed in 0..seeds {
-        let mut world = World {
+        let mut world = Simulation {
             random: Random::new(seed),
             replicas: Replicas::new(&CONFIGS, policy(2)),
             expected: BTreeMap::new(),
