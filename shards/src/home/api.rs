@@ -35,17 +35,17 @@ impl HomeState {
         // These calls are also served while the node is starting or stopping.
         let call = match call {
             Call::Inspection { core, query: inspection } => {
-                return self.send_to(
+                return self.try_send_to_core(
                     core,
                     CoreRequest::Inspection { waiter, query: inspection },
                     turn,
                 );
             }
             Call::Distro { core, request } => {
-                return self.send_to(core, CoreRequest::Distro { waiter, request }, turn);
+                return self.try_send_to_core(core, CoreRequest::Distro { waiter, request }, turn);
             }
             Call::Reset { core, reset } => {
-                return self.send_to(core, CoreRequest::Reset { waiter, reset }, turn);
+                return self.try_send_to_core(core, CoreRequest::Reset { waiter, reset }, turn);
             }
             call => call,
         };
@@ -53,7 +53,7 @@ impl HomeState {
             return Err(CallError::busy("server is STARTING now, please try again later!"));
         }
         let call = match call {
-            Call::Propose(command) => return self.propose_api(ticket, command, turn),
+            Call::Propose(command) => return self.propose_for_api_call(ticket, command, turn),
             Call::ReadState(query) => {
                 let raft_core = self.cx.env.map.raft_core();
                 if !self.cx.env.queues.has_capacity(raft_core, turn) {
@@ -85,7 +85,7 @@ impl HomeState {
         Ok(())
     }
 
-    fn send_to(
+    fn try_send_to_core(
         &mut self,
         core: Core,
         request: CoreRequest,

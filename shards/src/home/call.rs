@@ -120,7 +120,7 @@ impl Connections {
 }
 
 impl HomeState {
-    /// Handles any unary call other than `ServerCheckRequest` whose type has a handler.
+    /// Handles a unary call that has a handler, except `ServerCheckRequest`.
     pub(crate) fn call(
         &mut self,
         waiter: Waiter,
@@ -150,8 +150,8 @@ impl HomeState {
         };
         connection.record_activity(turn.run_time_ms);
         let kind = request.kind();
-        // Until the log was replayed, the response "no such config" would be wrong, and clients
-        // would drop the content they have.
+        // Until the log is replayed, "no such config" would be wrong, and clients would delete
+        // their cached content.
         if kind.module() == Module::Config && !self.cx.env.config_tables.is_ready() {
             self.cx.env.counters.rejections.starting += 1;
             return self.cx.conns.respond(waiter, starting_error(), turn);
@@ -192,7 +192,7 @@ impl HomeState {
     }
 
     /// Returns the service's owner core, or rejects the request if the queue to that core is full.
-    pub(crate) fn owner_with_capacity(
+    pub(crate) fn checked_owner(
         &mut self,
         service: &ServiceKey,
         turn: &mut Turn<'_>,

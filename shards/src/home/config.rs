@@ -1,4 +1,4 @@
-//! The config module on the home side: listeners, long polls, fuzzy watches.
+//! Config listeners, long polls and fuzzy watches, on the core that holds the client's connection.
 //!
 //! [`ConfigListeners`] holds the listeners, the long polls and their verification. Invariants:
 //!
@@ -80,7 +80,7 @@ impl ConfigListeners {
         let (index, is_verified) =
             self.listeners.register(conn, connection, key, client, is_verified);
         if !is_verified {
-            self.verify_later(cx, UnverifiedRecord::Listener(index), [key.clone()]);
+            self.queue_for_verification(cx, UnverifiedRecord::Listener(index), [key.clone()]);
         }
         is_verified
     }
@@ -114,7 +114,7 @@ impl ConfigListeners {
         self.polls.cancel(ticket, &cx.env.config_tables);
     }
 
-    /// Starts a delivery receipt for each change, which counts the long polls that fetch it.
+    /// Starts counting, for each changed config, the long polls that receive the change.
     pub(crate) fn begin_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
         for change in changes.iter().filter(|change| change.notifies) {
             self.polls.receipts.begin(&change.key, turn);

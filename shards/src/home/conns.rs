@@ -1,4 +1,5 @@
-//! Connections of this home core: their records and setups, and the server's announced abilities.
+//! The client connections of one core: their records and setups, and the server's announced
+//! abilities.
 //!
 //! [`Connections`] also detects dead clients and stores each connection's user. Invariants:
 //!
@@ -40,14 +41,14 @@ pub struct Connections {
     setup_rate: SetupRate,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
-    /// Running time in ms until which a disconnect is attributed to a stall of this process.
+    /// Until this running time (ms), disconnects are blamed on a stall of this process.
     stall_window_until_ms: u64,
     /// Closed connections whose publications take several event loop iterations to withdraw.
     withdrawals: VecDeque<setup::Withdrawal>,
 }
 
-/// A request from a component to close a connection. The caller must do so before anything else,
-/// because a close changes every component.
+/// A component's request to close a connection. The caller must close it before anything else,
+/// because that changes the state of every component.
 #[derive(Debug)]
 pub(crate) struct Close(pub ConnKey, pub CloseReason);
 

@@ -1,5 +1,5 @@
-//! State shared by subscriptions, config listeners and fuzzy watches. It contains none of them, so
-//! they can reach each other only through an explicit argument.
+//! The state that subscriptions, config listeners and fuzzy watches share. It does not contain
+//! these components, so one can access another only through an explicit argument.
 
 use crate::home::conns::Connections;
 use crate::home::env::Env;

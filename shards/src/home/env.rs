@@ -1,4 +1,4 @@
-//! The settings, timers, queues and counters of a home core. They hold no state of clients.
+//! The settings, timers, queues and counters of a `HomeState`. They hold no per-client state.
 
 use crate::config::table::Tables;
 use crate::counts::Counters;

@@ -1,4 +1,4 @@
-//! Test fixture: the home state of core 0 of two. Core 1 owns all services; the test simulates it.
+//! Test fixture: the `HomeState` of core 0 of two. Core 1 owns all services; the test simulates it.
 
 use crate::home::HomeState;
 use crate::home::push::subscription::Stage;

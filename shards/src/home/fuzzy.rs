@@ -1,9 +1,9 @@
 //! Messages to fuzzy (pattern) watchers: an initial sync in batches, then added and removed names.
 //!
-//! Matching names are found elsewhere: by the directory core for services, by a scan of the tables
-//! for configs. This module keeps the watchers; `delivery` keeps the messages that each of
-//! them has not acknowledged. Services and configs differ in names, message formats and timing,
-//! which [`FuzzyModule`] defines.
+//! Matching names are found elsewhere: for services by the core that holds the namespace's
+//! directory, for configs by a scan of the tables. This module keeps the watchers; `delivery` keeps
+//! their unacknowledged messages. [`FuzzyModule`] defines the names, message formats and timing of
+//! services and configs.
 //!
 //! Invariant: [`FuzzyWatches`] lists a connection under a pattern exactly while that watch is
 //! active in the connection's record.
@@ -44,11 +44,9 @@ use std::num::NonZeroU64;
 /// A module that has fuzzy watches: naming or config.
 pub trait FuzzyModule {
     type Name: Name + Ord;
-    /// The kind of resource that permissions are checked for.
     const KIND: ResourceKind;
 
     fn timing(settings: &Settings) -> FuzzyTiming;
-    /// A connection's fuzzy watches of this module.
     fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<Self::Name>>>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
@@ -65,10 +63,8 @@ pub trait FuzzyModule {
     fn change_message(request_id: u64, name: &Self::Name, change: NameChange) -> Body;
 }
 
-/// Fuzzy watches of services.
 pub struct Services;
 
-/// Fuzzy watches of configs.
 pub struct Configs;
 
 impl FuzzyModule for Services {
@@ -122,7 +118,6 @@ impl FuzzyModule for Services {
     }
 }
 
-/// The fuzzy watches of one module on one home core.
 pub struct FuzzyWatches<M: FuzzyModule> {
     patterns: Patterns<M::Name>,
 }
@@ -151,7 +146,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         self.patterns.stop();
     }
 
-    /// Adds a watch, before the directory core is asked for matching names.
+    /// Adds an inactive watch. Call it before the matching names are looked up.
     pub(crate) fn watch(
         &mut self,
         cx: &mut Context,
@@ -201,7 +196,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Queues the first messages of a watch. `differences` must not add a hidden name.
+    /// Queues a watch's initial sync. `differences` must not add a name hidden from the user.
     pub(crate) fn on_watch_reply(
         &mut self,
         cx: &mut Context,
@@ -254,7 +249,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Sends messages that are due, at most `left`.
+    /// Sends at most `left` of the messages that are due.
     pub(crate) fn send_due(
         &mut self,
         cx: &mut Context,
@@ -294,7 +289,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     ) -> Result<(), Close> {
         let now_ms = turn.run_time_ms;
         let Some(conn) = cx.conns.table().key_at(slot) else { return Ok(()) };
-        self.end_forbidden(cx, conn, turn);
+        self.end_forbidden_watches(cx, conn, turn);
         self.update_visibility(cx, slot, left, now_ms)?;
         let connection = cx.conns.at_mut(slot).expect("looked at above");
         if connection.congested {
@@ -399,7 +394,12 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     /// Ends the fuzzy watches of a connection for which its user has no permission any more.
-    pub(crate) fn end_forbidden(&mut self, cx: &mut Context, conn: ConnKey, turn: &mut Turn<'_>) {
+    pub(crate) fn end_forbidden_watches(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnKey,
+        turn: &mut Turn<'_>,
+    ) {
         let Some(connection) = cx.conns.get_mut(conn) else { return };
         if connection.user == END && cx.env.config_tables.sharing().version() == 0 {
             return;

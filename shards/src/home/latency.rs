@@ -7,7 +7,6 @@ use crate::config::function_mode::Module;
 use crate::key::mix;
 use crate::limits::CHANGE_TIMES_MAX;
 
-/// An acknowledged push of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delivery {
     pub module: Module,
@@ -28,12 +27,11 @@ struct ChangeTime {
     at_us: u32,
 }
 
-/// The times of recent changes on one home core.
 #[derive(Debug, Default)]
 pub(crate) struct PushLatency {
     /// Start time of the current event loop iteration. Wraps around.
     pub turn_us: u32,
-    /// The last acknowledgement, until the driver takes it.
+    /// The latest acknowledgement, until the event loop takes it for the metrics.
     pub delivery: Option<Delivery>,
     /// The direct-mapped table of change times; allocated on the first change.
     times: Vec<ChangeTime>,

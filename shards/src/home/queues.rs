@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 /// Capacity that an empty queue keeps; more is freed.
 const IDLE_CAPACITY_MAX: usize = 64;
 
-/// The core requests sent by one core. Lives on that core.
+/// One core's outgoing requests to the other cores, in flight and queued.
 #[derive(Debug)]
 pub struct CoreQueues {
     core: Core,
@@ -27,7 +27,7 @@ pub struct CoreQueues {
     in_flight: Vec<u32>,
     waiting: Vec<VecDeque<QueuedRequest>>,
     queued: usize,
-    /// For each queue, how many of the waiting requests are optional.
+    /// For each destination core, the number of queued requests that are optional.
     optional: Vec<u32>,
     /// Enables [`crate::settings::PlantedBug::WaitingIsOvertaken`].
     has_reordering_bug: bool,
@@ -53,7 +53,7 @@ impl CoreQueues {
         }
     }
 
-    /// Plants [`crate::settings::PlantedBug::WaitingIsOvertaken`].
+    /// Enables the injected bug [`crate::settings::PlantedBug::WaitingIsOvertaken`].
     pub fn with_overtaking(self, has_reordering_bug: bool) -> Self {
         Self { has_reordering_bug, ..self }
     }
@@ -64,7 +64,7 @@ impl CoreQueues {
         if to.0 == self.core {
             return true;
         }
-        self.flush_one(usize::from(to.0.0), turn);
+        self.flush_queue(usize::from(to.0.0), turn);
         (self.optional[usize::from(to.0.0)] as usize) < self.optional_max()
     }
 
@@ -100,7 +100,7 @@ impl CoreQueues {
     pub fn send_or_queue(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         if to.0 != self.core {
-            self.flush_one(at, turn);
+            self.flush_queue(at, turn);
             if !self.waiting[at].is_empty() || !self.can_send(at, false) {
                 self.queued += 1;
                 self.waiting[at].push_back(QueuedRequest { core_request, is_optional: false });
@@ -139,11 +139,10 @@ impl CoreQueues {
             return;
         }
         for at in 0..self.waiting.len() {
-            self.flush_one(at, turn);
+            self.flush_queue(at, turn);
         }
     }
 
-    /// The number of requests that wait for capacity.
     pub fn waiting(&self) -> usize {
         self.queued
     }
@@ -157,7 +156,7 @@ impl CoreQueues {
         (self.in_flight[at] as usize) < limit
     }
 
-    fn flush_one(&mut self, at: usize, turn: &mut Turn<'_>) {
+    fn flush_queue(&mut self, at: usize, turn: &mut Turn<'_>) {
         while let Some(next) = self.waiting[at].front()
             && self.can_send(at, next.is_optional)
         {

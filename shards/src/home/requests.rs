@@ -2,8 +2,8 @@
 //! permission, validates the request in the same order as Nacos, and executes it.
 //!
 //! To add a request, write its fields (`proto/src/naming.rs`, `proto/src/config.rs`), its row in
-//! `proto/src/request.rs`, its file here, and its line in `handler`. It can use every owner call of
-//! the HTTP API (`HomeState::read`).
+//! `proto/src/request.rs`, its file here, and its line in `handler`. It can use every read call of
+//! the HTTP API through `HomeState::read`.
 //!
 //! An expected failure uses the request's own response type, since SDKs retry a call that returns
 //! `ErrorResponse` (`grpc-protocol.md` 15).
@@ -36,7 +36,7 @@ pub(crate) struct UnaryCall<'a> {
     pub kind: Kind,
     /// The header `Vipserver-Tag`.
     pub tag: Option<&'a str>,
-    /// The user of a durable write or a service list; empty while authentication is off.
+    /// The authenticated user of a persistent write or service list; empty without authentication.
     pub author: &'a str,
 }
 

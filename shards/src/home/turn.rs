@@ -1,4 +1,4 @@
-//! The node's phase, and the time and output buffers passed to every home-side handler.
+//! The node's lifecycle phase, and the time and output buffers passed to every `HomeState` handler.
 
 use crate::message::CoreRequest;
 use crate::message::effect::{Effect, Effects};
@@ -20,7 +20,7 @@ pub struct Turn<'a> {
     /// Running time: `tick_ms` without the stalls of this process.
     pub run_time_ms: u64,
     pub effects: &'a mut Effects,
-    /// Requests to the owner side of this core, executed before the call returns.
+    /// Requests to this core's own `OwnerState`, which are executed before the call returns.
     pub local: &'a mut VecDeque<CoreRequest>,
 }
 

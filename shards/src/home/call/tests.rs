@@ -9,7 +9,7 @@ use nacre_proto::naming::ServiceQueryRequest;
 use nacre_proto::request::Request;
 
 #[test]
-fn pipeline_checks_run_in_order() {
+fn node_connection_and_body_checks_run_in_order() {
     let mut bench = Fixture::starting(Settings::default());
     let conn = bench.connect(1);
     let malformed = || Message::Call {

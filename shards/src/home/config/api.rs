@@ -48,24 +48,24 @@ impl HomeState {
                 let caller = caller(&source, turn);
                 let command = validate::config::remove_gray(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_with(source.purpose, ticket, command, turn)
+                self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
                 let command = validate::config::remove(&request, rules, caller(&source, turn))?;
                 env.counters.configs.removes += 1;
-                self.propose_with(source.purpose, ticket, command, turn)
+                self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, source } => {
                 let caller = caller(&source, turn);
                 let command = validate::config::registry_publish(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
-                self.propose_with(source.purpose, ticket, command, turn)
+                self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, source } => {
                 let caller = caller(&source, turn);
                 let command = validate::config::registry_remove(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
-                self.propose_with(source.purpose, ticket, command, turn)
+                self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::Namespace { id, name, description, exists } => {
                 let (id, name, description) = (&*id, &*name, &*description);
@@ -74,11 +74,11 @@ impl HomeState {
                     true => Command::UpdateNamespace(draft),
                     false => Command::CreateNamespace(draft),
                 };
-                self.propose_api(ticket, command.encode(), turn)
+                self.propose_for_api_call(ticket, command.encode(), turn)
             }
             Call::Capacity { scope, id, sizes } => {
                 let draft = CapacityDraft { at_ms: turn.now.unix_ms, scope, id: &id, sizes };
-                self.propose_api(ticket, Command::SetCapacity(draft).encode(), turn)
+                self.propose_for_api_call(ticket, Command::SetCapacity(draft).encode(), turn)
             }
             Call::Poll(poll) => self.listeners.poll(&mut self.cx, ticket, *poll, turn),
             Call::CancelPoll => {
@@ -110,7 +110,7 @@ impl HomeState {
         let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
-        self.propose_with(source.purpose, ticket, command, turn)
+        self.propose_with_purpose(source.purpose, ticket, command, turn)
     }
 
     fn propose_batch(
@@ -136,7 +136,7 @@ impl HomeState {
                 BatchAction::Keep | BatchAction::Claim => {}
             }
         }
-        self.propose_with(source.purpose, ticket, command, turn)
+        self.propose_with_purpose(source.purpose, ticket, command, turn)
     }
 
     fn send_to_core(
@@ -157,16 +157,16 @@ impl HomeState {
     }
 
     /// Sends a command to the Raft core; the result arrives as a `Proposed` reply.
-    pub(crate) fn propose_api(
+    pub(crate) fn propose_for_api_call(
         &mut self,
         ticket: u32,
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        self.propose_with(Purpose::Http, ticket, command, turn)
+        self.propose_with_purpose(Purpose::Http, ticket, command, turn)
     }
 
-    fn propose_with(
+    fn propose_with_purpose(
         &mut self,
         purpose: Purpose,
         ticket: u32,

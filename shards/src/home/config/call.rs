@@ -65,14 +65,14 @@ impl Connections {
             return turn.reply(ticket, result);
         }
         let body = if matches!(purpose, Purpose::Register | Purpose::Deregister) {
-            crate::response::naming::proposed(purpose, outcome)
+            crate::response::naming::proposal_response(purpose, outcome)
         } else {
             match outcome {
                 Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {}
                 Ok(CommandReply::Rejected(_)) => env.counters.configs.rejected += 1,
                 Err(_) => env.counters.configs.commit_failures += 1,
             }
-            response::config::proposed(purpose, outcome)
+            response::config::proposal_response(purpose, outcome)
         };
         // Every 503 is delayed, to slow down clients that retry immediately.
         let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };

@@ -1,5 +1,6 @@
-//! Queries config clients for their metrics on behalf of an operator (`config.md` 15). The clients'
-//! home core pushes a request to each, and returns the responses that arrive within one second.
+//! Queries config clients for their metrics on behalf of an operator (`config.md` 15). The core
+//! that holds their connections pushes a request to each, and returns the responses that arrive
+//! within one second.
 
 pub mod query;
 

@@ -1,5 +1,5 @@
-//! A test node with configs: the home side of core 0 of two. Core 1 is the Raft core; its state
-//! machine is part of the fixture, so tests apply commands themselves.
+//! A test node with configs: the connection state of core 0 of two. The fixture also holds the
+//! state machine of core 1, the Raft core, so tests apply commands themselves.
 
 use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
@@ -77,8 +77,8 @@ impl ConfigFixture {
         one_reply(&self.call(conn, kind, json))
     }
 
-    /// Applies the proposals among the effects and delivers the changes and replies to the home
-    /// side. Returns the resulting effects.
+    /// Applies the proposals among the effects, and delivers the changes and replies to core 0.
+    /// Returns the resulting effects.
     pub fn execute(&mut self, effects: &[Effect]) -> Vec<Effect> {
         let mut replies = Vec::new();
         for core_request in requests(effects) {
@@ -100,7 +100,7 @@ impl ConfigFixture {
         all
     }
 
-    /// Publishes formal content without a client connection. Returns the effects on the home side.
+    /// Publishes formal content without a client connection. Returns the effects on core 0.
     pub fn publish(&mut self, data_id: &str, content: &str) -> Vec<Effect> {
         self.publish_with(data_id, content, "")
     }

@@ -23,12 +23,12 @@ enum Job {
     Source(ConfigKey),
     /// Switches to the current sharing rules. Queued at most once.
     Rules,
-    /// Visits the listened and polled configs from this index, after a change of the rules.
+    /// Rechecks listened and polled configs from this index on, after the sharing rules changed.
     Listeners {
         previous_epoch: u64,
         next: u32,
     },
-    /// Reports the names that a change of the rules has added to a namespace, or removed from it.
+    /// Notifies a namespace's fuzzy watchers of names that new sharing rules added or removed.
     Watches(String),
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct LinkNotifier {
     rules: Arc<Rules>,
     has_queued_rules: bool,
     jobs: VecDeque<Job>,
-    /// The sources in `jobs`, each with whether it was created or deleted.
+    /// The source configs that have a queued job, each with whether it was created or deleted.
     sources: BTreeMap<ConfigKey, bool>,
 }
 
@@ -47,8 +47,8 @@ impl LinkNotifier {
         !self.jobs.is_empty()
     }
 
-    /// Queues the changes of exported configs and of the rules. Returns the changes as their own
-    /// namespaces see them: a deleted config still exists if a source has it.
+    /// Queues jobs for changed exported configs and for changed sharing rules. Returns `changes`
+    /// adjusted for links: a deleted config still exists for clients if a source has it.
     pub fn observe(
         &mut self,
         home: &mut HomeState,
@@ -77,7 +77,7 @@ impl LinkNotifier {
             let served = || home.cx.env.config_tables.for_most_clients(key.name());
             if *presence == Some(NameChange::Deleted) && served().is_some_and(|it| it.key != *key) {
                 Arc::make_mut(&mut changes)[at].presence = Some(NameChange::Added);
-                record_presence(home, &changes[at..=at]);
+                record_watched_names(home, &changes[at..=at]);
             }
         }
         changes
@@ -96,11 +96,11 @@ impl LinkNotifier {
                     continue;
                 }
                 Job::Listeners { previous_epoch, next } => {
-                    self.relinked_configs(home, previous_epoch, next)
+                    self.configs_with_changed_sources(home, previous_epoch, next)
                 }
                 Job::Watches(namespace) => self.watched_names(home, &namespace),
             };
-            record_presence(home, &changes);
+            record_watched_names(home, &changes);
             visits += changes.len();
             home.configs_changed(&changes);
             changes.retain(|change| home.listeners.polls.count(&change.key) > 0);
@@ -116,7 +116,7 @@ impl LinkNotifier {
             let presence = presence.and_then(|presence| change_if_current(tables, &key, presence));
             ConfigChange { key, notifies: true, presence }
         };
-        tables.readers_of(&self.rules, source.name()).into_iter().map(change).collect()
+        tables.names_resolving_to(&self.rules, source.name()).into_iter().map(change).collect()
     }
 
     fn watched_names(&self, home: &HomeState, namespace: &str) -> Vec<ConfigChange> {
@@ -140,21 +140,21 @@ impl LinkNotifier {
         self.has_queued_rules = false;
         let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
         for namespace in watched {
-            if self.rules.configs_relinked(namespace, previous.epoch()) {
+            if self.rules.config_sources_changed_since(namespace, previous.epoch()) {
                 self.jobs.push_front(Job::Watches(namespace.to_owned()));
             }
         }
         self.jobs.push_front(Job::Listeners { previous_epoch: previous.epoch(), next: 0 });
     }
 
-    fn relinked_configs(
+    fn configs_with_changed_sources(
         &mut self,
         home: &HomeState,
         previous_epoch: u64,
         from: u32,
     ) -> Vec<ConfigChange> {
         let (topics, polls) = (home.listeners.notifications().topics(), &home.listeners.polls);
-        let end = topics.end().max(polls.config_slots());
+        let end = topics.end().max(polls.config_index_end());
         let next = end.min(from + NAMES_PER_TURN as u32);
         if next < end {
             self.jobs.push_front(Job::Listeners { previous_epoch, next });
@@ -162,15 +162,18 @@ impl LinkNotifier {
         (from..next)
             .flat_map(|at| [topics.get(at).map(|topic| &topic.key), polls.config_at(at)])
             .flatten()
-            .filter(|key| self.rules.configs_relinked(key.name().namespace, previous_epoch))
+            .filter(|key| {
+                self.rules.config_sources_changed_since(key.name().namespace, previous_epoch)
+            })
             .filter(|key| !home.cx.env.config_tables.has_formal(key.name()))
             .map(|key| ConfigChange { key: key.clone(), notifies: true, presence: None })
             .collect()
     }
 }
 
-/// Remembers the linked names that fuzzy watchers are about to receive.
-fn record_presence(home: &mut HomeState, changes: &[ConfigChange]) {
+/// Records the linked names that fuzzy watchers are about to receive, to recheck them when the
+/// sharing rules change.
+fn record_watched_names(home: &mut HomeState, changes: &[ConfigChange]) {
     let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
     for ConfigChange { key, presence, .. } in changes {
         match presence {
@@ -183,7 +186,7 @@ fn record_presence(home: &mut HomeState, changes: &[ConfigChange]) {
     }
 }
 
-/// Returns `change` unless it contradicts the config that clients are served now.
+/// Returns `change`, or `None` if the served config has since been recreated or deleted again.
 fn change_if_current(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
     let exists = tables.for_most_clients(key.name()).is_some();
     (exists == (change == NameChange::Added)).then_some(change)

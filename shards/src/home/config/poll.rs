@@ -37,7 +37,7 @@ struct HeldPoll {
     deadline: u32,
     /// Tick of the poll's current entry in the timer wheel.
     timer: Tick,
-    /// True if the poll must complete as soon as its verification round ends.
+    /// True if the poll must complete as soon as this node's configs are verified as current.
     is_urgent: bool,
 }
 
@@ -47,7 +47,7 @@ impl HeldPoll {
     }
 }
 
-/// Links a held poll to one of its configs.
+/// The entry that connects a held poll with one of its configs.
 #[derive(Debug)]
 struct PollLink {
     md5: Option<Md5>,
@@ -55,7 +55,6 @@ struct PollLink {
     config: u32,
     /// Index in [`PolledConfig::links`].
     position: u32,
-    /// The next link of the same poll.
     next: u32,
     with_tenant: bool,
     /// True if the client's copy may be newer than the tables, so no change is reported.
@@ -75,7 +74,7 @@ struct PolledConfig {
     is_queued: bool,
     /// True if the config changed again while its polls were being checked.
     needs_recheck: bool,
-    /// Links below this index have not been checked in this round.
+    /// The entries of `links` below this index have not been checked since the last change.
     cursor: u32,
 }
 
@@ -84,9 +83,7 @@ pub struct Polls {
     held: Slab<HeldPoll>,
     links: Slab<PollLink>,
     configs: Slab<PolledConfig>,
-    /// Index into `configs`.
     by_key: Index,
-    /// Index into `held`.
     by_ticket: Index,
     /// Configs whose polls are being checked, round-robin. May contain indexes of removed configs.
     check_queue: VecDeque<u32>,
@@ -221,7 +218,7 @@ impl Polls {
     pub(crate) fn config_changed(&mut self, key: &ConfigKey) {
         let Some(config) = self.find_config(key) else { return };
         let polled = &mut self.configs[config];
-        // Links that this round has already checked must be checked again.
+        // The polls that were already checked for the previous change must be checked again.
         if std::mem::replace(&mut polled.is_queued, true) {
             polled.needs_recheck = true;
         } else {
@@ -231,7 +228,7 @@ impl Polls {
     }
 
     /// One beyond the highest index of a polled config.
-    pub(crate) fn config_slots(&self) -> u32 {
+    pub(crate) fn config_index_end(&self) -> u32 {
         self.configs.end()
     }
 
@@ -243,7 +240,7 @@ impl Polls {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }
 
-    /// The poll counts since each recent change of a config.
+    /// For each recent change of a config, how many clients were notified and polled again.
     pub(crate) fn read_receipts(
         &self,
         key: &ConfigKey,
@@ -281,7 +278,7 @@ impl Polls {
         }
     }
 
-    /// The config's next link to check in this round; `None` when the round has ended.
+    /// The config's next poll entry to check; `None` once all have been checked.
     fn next_link(&mut self, config: u32) -> Option<u32> {
         let polled = self.configs.get_mut(config)?;
         if !polled.is_queued {

@@ -15,8 +15,8 @@ use crate::message::waiter::Waiter;
 use nacre_proto::config::ListenContext;
 use std::collections::{BTreeSet, VecDeque};
 
-/// A listener, poll or watch with unverified copies. A stale index is harmless: the record itself
-/// stores which copies are unverified, and a reused record is queued again.
+/// A listener, poll or watch whose client may have newer configs than this node. A stale index is
+/// harmless: the record stores which configs are unverified, and a reused one is queued again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum UnverifiedRecord {
     Listener(u32),
@@ -25,10 +25,9 @@ pub(crate) enum UnverifiedRecord {
     Watches(u32),
 }
 
-/// An entry of a listen request whose MD5 differs from this node's, with its key if unverified.
-pub(crate) type Difference<'r> = (&'r ListenContext<'r>, Option<ConfigKey>);
+/// A listen entry whose MD5 differs from this node's, with its key if it needs verification.
+pub(crate) type Md5Mismatch<'r> = (&'r ListenContext<'r>, Option<ConfigKey>);
 
-/// A response to a listen request that waits for a verification round.
 #[derive(Debug)]
 struct DeferredResponse {
     waiter: Waiter,
@@ -39,11 +38,11 @@ struct DeferredResponse {
 
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
-    /// Records queued after the latest round began.
+    /// Listeners, polls and watches that were queued after the latest verification round began.
     next_round: BTreeSet<UnverifiedRecord>,
-    /// Records that the latest round covers.
+    /// Listeners, polls and watches that the latest verification round covers.
     in_round: BTreeSet<UnverifiedRecord>,
-    /// Records that a confirmed round covered, and that have not been released yet.
+    /// Listeners, polls and watches that a successful round covered, and that are not notified yet.
     verified: BTreeSet<UnverifiedRecord>,
     /// The configs of the records in `next_round` and in `in_round`. A set that exceeds
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.
@@ -57,7 +56,7 @@ pub(crate) struct Verifier {
     is_in_flight: bool,
     /// The latest round began more than [`crate::limits::VERIFY_WAIT_MS`] ago.
     is_overdue: bool,
-    /// A round has failed or was late, and none was confirmed since.
+    /// A verification round has failed or timed out, and none has succeeded since.
     is_stalled: bool,
 }
 

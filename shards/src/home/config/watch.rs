@@ -9,7 +9,7 @@ pub mod scan;
 use crate::config::sharing::record::Kind;
 use crate::config::table::Tables;
 use crate::config::table::linked::config_name;
-use crate::home::fuzzy::visibility::SCOPED_NAMES_MAX;
+use crate::home::fuzzy::visibility::TRACKED_NAMES_MAX;
 use crate::key::{ConfigKey, ConfigName, SLOTS};
 use crate::limits::SCAN_SLOTS_PER_TURN;
 use crate::message::waiter::Waiter;
@@ -20,7 +20,8 @@ use std::collections::{BTreeSet, VecDeque};
 #[derive(Debug, Default)]
 pub(crate) struct Scans {
     queue: VecDeque<Scan>,
-    /// The names that watchers may know only through a link. A change of the rules rechecks them.
+    /// The config names that watchers may know only through a link. They are rechecked when the
+    /// sharing rules change.
     pub(super) linked: BTreeSet<ConfigKey>,
 }
 
@@ -39,8 +40,8 @@ pub struct Scan {
     waiter: Waiter,
     watch: Box<Watch>,
     pattern: Pattern,
-    /// True if the client restarted its synchronisation on the response to an earlier watch
-    /// request. Its list of known names is then ignored.
+    /// True if the response to an earlier watch request made the client restart its
+    /// synchronisation. Its list of known names is then ignored.
     is_resync: bool,
     next_slot: u32,
     /// The epoch of the exports and links that the scan has used so far.
@@ -54,9 +55,10 @@ pub struct Scan {
 impl Scan {
     fn step(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let (rules, namespace) = (tables.sharing().rules(), self.pattern.namespace());
-        if rules
-            .configs_relinked(namespace, std::mem::replace(&mut self.rules_epoch, rules.epoch()))
-        {
+        if rules.config_sources_changed_since(
+            namespace,
+            std::mem::replace(&mut self.rules_epoch, rules.epoch()),
+        ) {
             self.next_slot = 0;
         }
         let sources = rules.source_namespaces(Kind::Config, namespace);
@@ -72,7 +74,7 @@ impl Scan {
             for entry in formal.filter(|it| self.pattern.matches(&it.key)) {
                 if is_visible(&entry.key) {
                     self.matches.insert(entry.key.clone());
-                } else if self.hidden.len() <= SCOPED_NAMES_MAX {
+                } else if self.hidden.len() <= TRACKED_NAMES_MAX {
                     self.hidden.push(entry.key.clone());
                 }
             }

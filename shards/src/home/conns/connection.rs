@@ -1,4 +1,4 @@
-//! The record of one connection. Lives on its home core.
+//! The record of one client connection, on the core that accepted it.
 
 use crate::containers::slab::END;
 use crate::home::conns::published::PublishedServices;
@@ -73,9 +73,9 @@ pub struct Connection {
     pub waiting: ExpectedResponse,
     /// The client's unread output exceeds the limit, so nothing is pushed.
     pub congested: bool,
-    /// True if the `module` label identifies a naming client.
+    /// True if the `module` label of the setup identifies a naming client.
     pub is_naming: bool,
-    /// A registration or subscription was rejected for its token, and a reconnect is scheduled.
+    /// A registration or subscription had an invalid token, and a reconnect is scheduled.
     pub is_rejected: bool,
     pub quirks: Quirks,
 }
@@ -92,7 +92,7 @@ pub struct Links {
     /// The `Vipserver-Tag` of the latest listen request.
     pub listen_tag: Option<Box<str>>,
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,
-    /// Set for lock clients only. Lower fencing tokens were granted before this connection's setup.
+    /// Set only for lock clients. Lower fencing tokens were granted before this connection's setup.
     pub first_lock_token: Option<NonZeroU64>,
 }
 

@@ -50,7 +50,7 @@ impl Connection {
 }
 
 impl Phase {
-    /// The close reason for connections that were redirected.
+    /// The close reason for a connection that was redirected in this phase.
     fn reset_reason(self) -> CloseReason {
         match self {
             Phase::Stopping => CloseReason::Stopping,
@@ -83,7 +83,7 @@ impl ConnectionTable {
 }
 
 impl Connections {
-    pub(crate) fn arm_connection(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
+    pub(crate) fn arm_connection_timer(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
         let Some(deadline) = connection.deadline(&env.settings, now_ms) else { return };
         let deadline = deadline.next_multiple_of(DEADLINE_STEP_MS);
@@ -111,7 +111,7 @@ impl Connections {
         let conn = self.table.key_of(slot, connection);
         match connection.deadline(&env.settings, now_ms) {
             None => {}
-            Some(deadline) if deadline > now_ms => self.arm_connection(env, slot, now_ms),
+            Some(deadline) if deadline > now_ms => self.arm_connection_timer(env, slot, now_ms),
             Some(_) => self.on_deadline(env, conn, turn)?,
         }
         Ok(())
@@ -141,7 +141,7 @@ impl Connections {
             }
             (_, ExpectedResponse::OptionalReset) => {
                 connection.waiting = ExpectedResponse::Nothing;
-                self.arm_connection(env, conn.slot, now_ms);
+                self.arm_connection_timer(env, conn.slot, now_ms);
                 return Ok(());
             }
             _ => {
@@ -166,7 +166,7 @@ impl Connections {
             let body = response::naming::client_detection(id::for_connection(number));
             turn.effects.push(Effect::Push { conn, body });
         }
-        self.arm_connection(env, conn.slot, now_ms);
+        self.arm_connection_timer(env, conn.slot, now_ms);
     }
 
     /// Handles a client's ack of a detection or reset request; false if it acks something else.
@@ -218,7 +218,7 @@ impl Connections {
         connection.congested = congested;
         if congested {
             connection.congested_since = turn.run_time_ms as u32;
-            self.arm_connection(env, conn.slot, turn.run_time_ms);
+            self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
         }
         !congested && env.phase != Phase::Stopping
     }
@@ -247,8 +247,8 @@ impl Connections {
             it.subscriptions.count > 0
                 || it.links.as_ref().is_some_and(|links| links.service_fuzzy.is_some())
         };
-        // Lock clients are not rebalanced. They are only redirected from a node that cannot write
-        // (a reset without a target), because they cannot renew locks there.
+        // Lock clients are not rebalanced. They are only redirected away from a node that cannot
+        // write (a reset without a target), because they cannot renew their locks there.
         let is_eligible = |it: &Connection| {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
                 && (reset.clients != ResetScope::Subscribers || is_subscriber(it))
@@ -287,7 +287,7 @@ impl Connections {
         connection.waiting_number = number as u32;
         connection.waiting_until = (turn.run_time_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
         push_reset(conn, number, to, turn);
-        self.arm_connection(env, conn.slot, turn.run_time_ms);
+        self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
     }
 
     /// Redirects a registered client; closes a connection without a completed setup.
@@ -323,7 +323,7 @@ impl Connections {
         let moves = env.settings.has_peers && connection.loses_state_on_close();
         let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { env.settings.stop_ms };
         connection.waiting_until = (now_ms as u32).wrapping_add(timeout_ms);
-        // A stopping node announces its shutdown instead, which covers all of its clients.
+        // A stopping node notifies its peers of its shutdown instead, which covers all clients.
         let links = connection.links.as_deref().filter(|_| env.phase != Phase::Stopping);
         for service in links.into_iter().flat_map(|links| links.published.iter()) {
             let reason = RetainReason::Redirected;
@@ -333,7 +333,7 @@ impl Connections {
         if !connection.congested {
             push_reset(conn, number, to, turn);
         }
-        self.arm_connection(env, conn.slot, now_ms);
+        self.arm_connection_timer(env, conn.slot, now_ms);
     }
 }
 

@@ -21,12 +21,12 @@ pub struct PublishedServices {
 #[derive(Debug)]
 struct IndexEntry {
     position: u32,
-    /// The [`request_id`] of the latest request. Storing the request's key instead would free a
-    /// cache-cold allocation on each of a gateway's registrations.
+    /// The [`request_id`] of the latest request. Storing that request's key instead would cost a
+    /// cache miss on each registration, to free the previous key.
     latest_request: usize,
 }
 
-/// Each request allocates its own key, whose address identifies it while it is in flight.
+/// Identifies an in-flight request by the address of its key, which each request allocates anew.
 fn request_id(service: &ServiceKey) -> usize {
     service.text().as_ptr().addr()
 }
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_request_is_retracted() {
+    fn rejected_registration_is_undone_only_if_it_is_the_latest() {
         let hasher = RandomState::with_seed(1);
         let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
         for others in [0, LINEAR_SEARCH_MAX, 100] {

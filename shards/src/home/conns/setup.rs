@@ -47,7 +47,7 @@ impl Connections {
         let mut connection = Connection::new(conn, peer, id_ms, turn.run_time_ms);
         connection.sharing_epoch = env.config_tables.sharing().epoch();
         self.table.insert(conn, connection);
-        self.arm_connection(env, conn.slot, turn.run_time_ms);
+        self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
     }
 
     /// Lets the connection stay open without a setup, because it uses a service that needs none.
@@ -100,7 +100,7 @@ impl Connections {
         if env.phase == Phase::Stopping {
             self.send_reset_to(env, conn, None, turn);
         } else {
-            self.arm_connection(env, conn.slot, turn.run_time_ms);
+            self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
         }
         Ok(())
     }
@@ -158,7 +158,7 @@ impl Connections {
         conn: ConnKey,
         turn: &mut Turn<'_>,
     ) {
-        // A client that leaves because of this server keeps its locks, and uses them elsewhere.
+        // A client that disconnects because of this server keeps its locks to use elsewhere.
         let is_undisturbed =
             env.phase == Phase::Serving && turn.run_time_ms >= self.stall_window_until_ms;
         let release_locks = self.table.get(conn).is_some_and(|connection| {

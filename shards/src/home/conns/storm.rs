@@ -9,7 +9,6 @@
 
 use crate::limits::{STORM_AFTER_START_MS, STORM_WINDOW_MS, STORM_WINDOWS};
 
-/// Connection setups on one core, counted in windows of time.
 #[derive(Debug)]
 pub(crate) struct SetupRate {
     /// Minimum setups for a window to count as busy. Tests use 0 for a permanent storm.
@@ -18,7 +17,6 @@ pub(crate) struct SetupRate {
     detect_until_ms: u64,
     window_start_ms: u64,
     setups: u64,
-    /// Number of consecutive busy windows.
     busy_windows: u64,
 }
 
@@ -49,8 +47,8 @@ impl SetupRate {
         is_storm || self.setups_min == 0
     }
 
-    /// Ends the current window if it has expired. Every setup calls this, so a window that stayed
-    /// open for twice its length implies a whole window without setups, which ends the storm.
+    /// Ends the current window if it has expired. Every setup calls this, so if a window stayed
+    /// open for twice its length, a whole window had no setups and the storm is over.
     fn close_window(&mut self, now_ms: u64) {
         let elapsed_ms = now_ms.saturating_sub(self.window_start_ms);
         if elapsed_ms < STORM_WINDOW_MS {
@@ -90,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn storm_needs_sustained_arrivals_and_ends_immediately() {
+    fn storm_needs_a_sustained_setup_rate_and_ends_when_it_drops() {
         let mut storm = started_detector();
         let start = START_MS;
         assert_eq!(run_windows(&mut storm, start, 1_000, THRESHOLD - 1), 0, "too few");

@@ -23,7 +23,7 @@ use ahash::RandomState;
 #[derive(Debug)]
 pub struct ConnectionUsers {
     users: Interner<Subject>,
-    /// Epoch of the permissions when the withheld entries were last checked.
+    /// The permission epoch at which the withheld pushes were last rechecked.
     epoch: u64,
     /// Connections in slots below this one have yet to be checked for a revoked user.
     unchecked_slots: u32,

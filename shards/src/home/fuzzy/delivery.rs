@@ -34,12 +34,12 @@ pub struct FuzzyTiming {
 pub struct ConnWatches<N> {
     pub(super) watches: Vec<PatternWatch>,
     pub(super) deliveries: Vec<Delivery<N>>,
-    /// Names that the client has and this node lacks. Their deletion is withheld until a
-    /// verification round succeeds.
+    /// Names that the client has and this node lacks. Their deletion is withheld until this node
+    /// has verified that its configs are current.
     unverified: Vec<N>,
     /// The matching names that could be private, and whether each was disclosed to the client.
     pub(super) disclosed_by_name: BTreeMap<N, bool>,
-    /// Scopes or users have changed since `disclosed_by_name` was checked.
+    /// Users or AI resource visibility have changed since `disclosed_by_name` was checked.
     pub(super) needs_recheck: bool,
     pub(super) timer: Tick,
     /// True while the connection is queued in [`Patterns`](crate::home::fuzzy::patterns::Patterns).
@@ -69,7 +69,6 @@ pub(super) struct PatternWatch {
     pub active: bool,
 }
 
-/// One unacknowledged message.
 #[derive(Debug)]
 pub(super) struct Delivery<N> {
     pub payload: Payload<N>,
@@ -219,7 +218,7 @@ impl<N: Name + Ord> ConnWatches<N> {
         }
     }
 
-    /// Replaces the unverified deletions of a pattern. False if some exceed the limit.
+    /// Replaces a pattern's deletions that await verification. False if some exceed the limit.
     pub(crate) fn withhold_deletions(&mut self, pattern: &Pattern, names: Vec<N>) -> bool {
         self.unverified.retain(|name| !pattern.matches(name));
         let capacity = UNVERIFIED_NAMES_PER_CONNECTION_MAX - self.unverified.len();
@@ -228,7 +227,7 @@ impl<N: Name + Ord> ConnWatches<N> {
         fits
     }
 
-    /// Queues the unverified deletions of names that are still watched and absent.
+    /// Queues the deletions that awaited verification, if still watched and still missing.
     pub(crate) fn release_deletions(&mut self, exists: impl Fn(&N) -> bool, now: u64) {
         let patterns: Vec<_> = self.patterns().filter_map(Pattern::parse).collect();
         for name in std::mem::take(&mut self.unverified) {

@@ -74,7 +74,7 @@ impl<N: Name> Patterns<N> {
         self.records.iter().flat_map(|(_, record)| &record.watchers).copied().collect()
     }
 
-    pub fn has(&self, text: &str) -> bool {
+    pub fn contains(&self, text: &str) -> bool {
         self.by_text.contains_key(text)
     }
 
@@ -104,7 +104,7 @@ impl<N: Name> Patterns<N> {
         }
     }
 
-    fn matching(&self, name: &N) -> Vec<(u32, u32)> {
+    fn matching_patterns(&self, name: &N) -> Vec<(u32, u32)> {
         let matching = self.records.iter().filter(|(_, record)| record.pattern.matches(name));
         matching.map(|(index, record)| (index, record.watchers.len() as u32)).collect()
     }
@@ -116,7 +116,7 @@ impl<N: Name> Patterns<N> {
             fan.needs_rerun = true;
             return;
         }
-        let left = self.matching(&name);
+        let left = self.matching_patterns(&name);
         if !left.is_empty() {
             self.fan_outs
                 .insert(name.clone(), NameFanOut { change, remaining: left, needs_rerun: false });
@@ -133,7 +133,7 @@ impl<N: Name> Patterns<N> {
             let fan = self.fan_outs.get_mut(&name).expect("one for each name in the list");
             if fan.needs_rerun {
                 fan.needs_rerun = false;
-                let left = self.matching(&name);
+                let left = self.matching_patterns(&name);
                 self.fan_outs.get_mut(&name).expect("looked at above").remaining = left;
                 continue;
             }

@@ -11,7 +11,7 @@ use nacre_proto::request::Request;
 
 const PATTERN: &str = "ns-0>>DEFAULT_GROUP>>order*";
 
-fn name(n: usize) -> ServiceKey {
+fn service_key(n: usize) -> ServiceKey {
     ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", &format!("order-{n}"))
 }
 
@@ -26,7 +26,12 @@ fn namespace() -> &'static str {
     ["a", "b", "c", "d", "e"].into_iter().find(|name| map.directory(name) == other).unwrap()
 }
 
-fn request(bench: &mut Fixture, conn: ConnKey, kind: &str, initializing: bool) -> Vec<Effect> {
+fn send_watch_request(
+    bench: &mut Fixture,
+    conn: ConnKey,
+    kind: &str,
+    initializing: bool,
+) -> Vec<Effect> {
     let request = FuzzyWatchRequest {
         group_key_pattern: Some(pattern().into()),
         watch_type: Some(kind.to_owned().into()),
@@ -52,10 +57,10 @@ fn directory_reply(
     })
 }
 
-fn watcher(bench: &mut Fixture, slot: u32) -> ConnKey {
+fn connect_watcher(bench: &mut Fixture, slot: u32) -> ConnKey {
     let conn = bench.client(slot);
     assert!(matches!(
-        requests(&request(bench, conn, "WATCH", true))[..],
+        requests(&send_watch_request(bench, conn, "WATCH", true))[..],
         [CoreRequest::Watch { .. }]
     ));
     directory_reply(bench, conn, true, Vec::new());
@@ -77,8 +82,8 @@ fn push_bodies(effects: &[Effect]) -> Vec<String> {
 fn initial_sync_sends_batches_and_a_finish_message() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    request(&mut bench, conn, "WATCH", true);
-    let all = (0..23).map(|n| (name(n), NameChange::Added)).collect();
+    send_watch_request(&mut bench, conn, "WATCH", true);
+    let all = (0..23).map(|n| (service_key(n), NameChange::Added)).collect();
     only_reply(&directory_reply(&mut bench, conn, true, all));
     assert_eq!(bench.advance(980), []);
     let batches = bench.advance(40);
@@ -107,7 +112,7 @@ fn empty_sync_is_sent_only_for_initial_watch() {
     for (initializing, expected) in [(true, 1), (false, 0)] {
         let mut bench = Fixture::new(Settings::default());
         let conn = bench.client(1);
-        request(&mut bench, conn, "WATCH", initializing);
+        send_watch_request(&mut bench, conn, "WATCH", initializing);
         directory_reply(&mut bench, conn, initializing, Vec::new());
         assert_eq!(bench.advance(1_100).len(), expected);
     }
@@ -117,8 +122,8 @@ fn empty_sync_is_sent_only_for_initial_watch() {
 fn a_batch_is_repeated_until_it_is_acknowledged() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    request(&mut bench, conn, "WATCH", false);
-    directory_reply(&mut bench, conn, false, vec![(name(0), NameChange::Added)]);
+    send_watch_request(&mut bench, conn, "WATCH", false);
+    directory_reply(&mut bench, conn, false, vec![(service_key(0), NameChange::Added)]);
     let first = bench.advance(1_050);
     assert!(push_bodies(&first)[0].contains("FUZZY_WATCH_DIFF_SYNC_NOTIFY"));
     assert_eq!(bench.advance(4_900), []);
@@ -135,9 +140,9 @@ fn a_batch_is_repeated_until_it_is_acknowledged() {
 #[test]
 fn added_and_deleted_names_are_pushed_once() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = watcher(&mut bench, 1);
+    let conn = connect_watcher(&mut bench, 1);
     let change = NameChange::Added;
-    bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
+    bench.owner_reply(CoreReply::NameChanged { service: service_key(3), change });
     let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
     bench.owner_reply(CoreReply::NameChanged { service: other, change });
     let pushed = bench.drain();
@@ -146,7 +151,7 @@ fn added_and_deleted_names_are_pushed_once() {
     assert!(text.contains("order-3") && text.contains("ADD_SERVICE"), "{text}");
 
     let change = NameChange::Deleted;
-    bench.owner_reply(CoreReply::NameChanged { service: name(3), change });
+    bench.owner_reply(CoreReply::NameChanged { service: service_key(3), change });
     let newer = bench.drain();
     assert!(push_bodies(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
     bench.ack(conn, pushes(&pushed)[0].0, true);
@@ -158,9 +163,12 @@ fn added_and_deleted_names_are_pushed_once() {
 fn pending_batch_reflects_later_changes() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    request(&mut bench, conn, "WATCH", true);
-    directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]);
-    bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Deleted });
+    send_watch_request(&mut bench, conn, "WATCH", true);
+    directory_reply(&mut bench, conn, true, vec![(service_key(0), NameChange::Added)]);
+    bench.owner_reply(CoreReply::NameChanged {
+        service: service_key(0),
+        change: NameChange::Deleted,
+    });
     assert!(push_bodies(&bench.drain())[0].contains("DELETE_SERVICE"));
     let batch = bench.advance(1_050);
     assert!(push_bodies(&batch)[0].contains("DELETE_SERVICE"), "{batch:?}");
@@ -170,9 +178,9 @@ fn pending_batch_reflects_later_changes() {
 #[test]
 fn cancel_and_disconnect_end_the_watch() {
     let mut bench = Fixture::new(Settings::default());
-    let first = watcher(&mut bench, 1);
-    let second = watcher(&mut bench, 2);
-    let effects = request(&mut bench, first, "CANCEL_WATCH", false);
+    let first = connect_watcher(&mut bench, 1);
+    let second = connect_watcher(&mut bench, 2);
+    let effects = send_watch_request(&mut bench, first, "CANCEL_WATCH", false);
     let [CoreRequest::Unwatch { waiter, .. }] = requests(&effects)[..] else {
         panic!("{effects:?}")
     };
@@ -183,7 +191,8 @@ fn cancel_and_disconnect_end_the_watch() {
     };
     assert_eq!(waiter.stream, 0);
     assert!(bench.home.service_watches.patterns().is_empty());
-    bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
+    bench
+        .owner_reply(CoreReply::NameChanged { service: service_key(0), change: NameChange::Added });
     assert_eq!(bench.drain(), []);
 }
 
@@ -191,9 +200,9 @@ fn cancel_and_disconnect_end_the_watch() {
 fn cancel_before_the_reply_takes_effect() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.client(1);
-    request(&mut bench, conn, "WATCH", true);
-    request(&mut bench, conn, "CANCEL_WATCH", true);
-    only_reply(&directory_reply(&mut bench, conn, true, vec![(name(0), NameChange::Added)]));
+    send_watch_request(&mut bench, conn, "WATCH", true);
+    send_watch_request(&mut bench, conn, "CANCEL_WATCH", true);
+    only_reply(&directory_reply(&mut bench, conn, true, vec![(service_key(0), NameChange::Added)]));
     assert_eq!(bench.advance(3_000), []);
     assert!(bench.home.service_watches.patterns().is_empty());
 }
@@ -201,14 +210,20 @@ fn cancel_before_the_reply_takes_effect() {
 #[test]
 fn congested_watcher_is_closed_at_the_backlog_limit() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = watcher(&mut bench, 1);
+    let conn = connect_watcher(&mut bench, 1);
     bench.handle(Message::Congested { conn, congested: true });
     let bound = crate::limits::FUZZY_DELIVERIES_PER_CONNECTION_MAX;
     for n in 0..bound {
-        bench.owner_reply(CoreReply::NameChanged { service: name(n), change: NameChange::Added });
+        bench.owner_reply(CoreReply::NameChanged {
+            service: service_key(n),
+            change: NameChange::Added,
+        });
         assert_eq!(bench.drain(), []);
     }
-    bench.owner_reply(CoreReply::NameChanged { service: name(bound), change: NameChange::Added });
+    bench.owner_reply(CoreReply::NameChanged {
+        service: service_key(bound),
+        change: NameChange::Added,
+    });
     let effects = bench.drain();
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert_eq!(effects[1..], [close], "{effects:?}");
@@ -217,9 +232,10 @@ fn congested_watcher_is_closed_at_the_backlog_limit() {
 #[test]
 fn pending_messages_are_sent_after_congestion() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = watcher(&mut bench, 1);
+    let conn = connect_watcher(&mut bench, 1);
     bench.handle(Message::Congested { conn, congested: true });
-    bench.owner_reply(CoreReply::NameChanged { service: name(0), change: NameChange::Added });
+    bench
+        .owner_reply(CoreReply::NameChanged { service: service_key(0), change: NameChange::Added });
     assert_eq!(bench.drain(), []);
     bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(bench.drain().len(), 1);

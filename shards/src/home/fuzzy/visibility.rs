@@ -1,7 +1,7 @@
 //! Keeps the names of private AI resources out of other users' fuzzy watches.
 //!
 //! A connection remembers each matching name that could be private, and whether its client has it.
-//! A change of scope then reaches the client as a deletion or an addition.
+//! A resource that becomes private or public then reaches the client as a deletion or an addition.
 
 use crate::auth::private::may_be_private;
 use crate::home::conns::Close;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// Maximum names tracked per connection. Further hidden names are not tracked: if one becomes
 /// public, the client receives it with its next watch request.
-pub(crate) const SCOPED_NAMES_MAX: usize = 4_096;
+pub(crate) const TRACKED_NAMES_MAX: usize = 4_096;
 
 /// Checking this many names costs about as much as one push.
 const NAMES_PER_PUSH: usize = 16;
@@ -33,7 +33,7 @@ pub(crate) fn may_disclose<M: FuzzyModule>(
     if change == NameChange::Deleted {
         return fuzzy.disclosed_by_name.remove(name) == Some(true);
     }
-    if is_visible || fuzzy.disclosed_by_name.len() < SCOPED_NAMES_MAX {
+    if is_visible || fuzzy.disclosed_by_name.len() < TRACKED_NAMES_MAX {
         *fuzzy.disclosed_by_name.entry(name.clone()).or_default() |= is_visible;
     } else {
         cx.env.counters.rejections.fuzzy_watches += 1;
@@ -41,8 +41,8 @@ pub(crate) fn may_disclose<M: FuzzyModule>(
     is_visible
 }
 
-/// Filters the directory core's reply to a watch request, which adds every name that could be
-/// private, even if the client has it. A hidden name is reported like a missing one.
+/// Removes hidden services from the reply to a watch request. The reply lists every name that could
+/// be private, even if the client has it. A hidden name is reported like a missing one.
 pub(crate) fn filter_services(
     cx: &mut Context,
     conn: ConnKey,
@@ -71,7 +71,7 @@ fn visibility_change(is_visible: bool) -> NameChange {
 }
 
 impl<M: FuzzyModule> FuzzyWatches<M> {
-    /// Schedules [`Self::update_visibility`], after scopes or users have changed.
+    /// Schedules [`Self::update_visibility`], after users or AI resource visibility have changed.
     pub(crate) fn recheck_visibility(&mut self, cx: &mut Context) {
         for slot in self.patterns.watchers() {
             if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
@@ -127,7 +127,7 @@ mod tests {
         bench.handle(Message::Authenticated { conn, user: &"eve".into() });
         let (cx, watches) = (&mut bench.home.cx, &mut bench.home.service_watches);
         assert!(watches.watch(cx, conn, pattern).is_ok());
-        for number in 0..=SCOPED_NAMES_MAX {
+        for number in 0..=TRACKED_NAMES_MAX {
             let name = ServiceKey::from_valid("public", "mcp-endpoints", &format!("m::{number}"));
             assert!(!may_disclose::<Services>(cx, conn.slot, &name, NameChange::Added));
         }

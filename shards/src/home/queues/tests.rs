@@ -46,7 +46,7 @@ fn mandatory_requests_are_queued_in_order() {
 }
 
 #[test]
-fn optional_requests_wait_behind_mass_disconnect() {
+fn client_calls_queue_behind_the_cleanup_of_a_mass_disconnect() {
     let mut bench = Fixture::new(Settings::default());
     let limits = QueueLimits::for_cores(2);
     let share = limits.requests_max - limits.requests_reserved;

@@ -41,7 +41,7 @@ fn base_instance() -> Instance<'static> {
     Instance { ip: Some("10.0.0.7".into()), port: 8080, ..Instance::default() }
 }
 
-fn register(instance: Instance<'static>) -> InstanceRequest<'static> {
+fn register_request(instance: Instance<'static>) -> InstanceRequest<'static> {
     InstanceRequest {
         namespace: Some("public".into()),
         service_name: Some("orders".into()),
@@ -65,7 +65,8 @@ fn json(body: &Body) -> Value {
 
 #[test]
 fn a_registration_becomes_a_publication() {
-    let op = instance(&register(base_instance()), &checked_rules(), NOW, &mut ids()).unwrap();
+    let op =
+        instance(&register_request(base_instance()), &checked_rules(), NOW, &mut ids()).unwrap();
     let InstanceOp::Register { service, publication } = op else { panic!("{op:?}") };
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     let [host] = publication.hosts() else { panic!("expected one") };
@@ -79,7 +80,7 @@ fn missing_names_have_defaults() {
         let request = InstanceRequest {
             namespace: blank.map(Into::into),
             group_name: blank.map(Into::into),
-            ..register(base_instance())
+            ..register_request(base_instance())
         };
         let op = instance(&request, &checked_rules(), NOW, &mut ids()).unwrap();
         let InstanceOp::Register { service, .. } = op else { panic!("{op:?}") };
@@ -90,8 +91,10 @@ fn missing_names_have_defaults() {
 /// Texts and response type are those in java-nacos-client-3.1.1.jsonl.
 #[test]
 fn parameter_errors_are_typed_and_match_nacos_exactly() {
-    let request =
-        InstanceRequest { service_name: Some("bad name".into()), ..register(base_instance()) };
+    let request = InstanceRequest {
+        service_name: Some("bad name".into()),
+        ..register_request(base_instance())
+    };
     let body = expect_rejection(&request, &checked_rules()).body(Kind::Instance);
     assert_eq!(body.kind, "InstanceResponse");
     let expected = concat!(
@@ -121,7 +124,7 @@ fn parameter_errors_are_typed_and_match_nacos_exactly() {
         ),
     ];
     for (instance, reason) in table {
-        let rejection = expect_rejection(&register(instance.clone()), &checked_rules());
+        let rejection = expect_rejection(&register_request(instance.clone()), &checked_rules());
         assert_eq!(rejection.message, format!("Param check invalid:{reason}"));
         assert!(rejection.typed);
     }
@@ -146,7 +149,7 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
     ];
     for (instance, message) in table {
         for rules in [checked_rules(), unchecked_rules()] {
-            let request = register(instance.clone());
+            let request = register_request(instance.clone());
             let rejection =
                 super::instance::check_ephemeral(&request, &rules, NOW, &mut ids()).err();
             assert_eq!(rejection.as_ref().map(|rejection| &*rejection.message), *message);
@@ -171,8 +174,10 @@ fn unknown_operation_types_are_rejected() {
         (None, "null"),
         (Some("batchRegisterInstance"), "batchRegisterInstance"),
     ] {
-        let request =
-            InstanceRequest { operation: operation.map(Into::into), ..register(base_instance()) };
+        let request = InstanceRequest {
+            operation: operation.map(Into::into),
+            ..register_request(base_instance())
+        };
         let body = expect_rejection(&request, &checked_rules()).body(Kind::Instance);
         assert_eq!(body.kind, "ErrorResponse");
         let json = json(&body);
@@ -191,9 +196,10 @@ fn unknown_operation_types_are_rejected() {
 #[test]
 fn missing_required_fields_are_rejected() {
     let blank = "Param 'serviceName' is illegal, serviceName is blank";
-    let request = InstanceRequest { service_name: Some(" ".into()), ..register(base_instance()) };
+    let request =
+        InstanceRequest { service_name: Some(" ".into()), ..register_request(base_instance()) };
     assert_eq!(expect_rejection(&request, &checked_rules()).message, blank);
-    let request = InstanceRequest { instance: None, ..register(base_instance()) };
+    let request = InstanceRequest { instance: None, ..register_request(base_instance()) };
     assert_eq!(
         expect_rejection(&request, &checked_rules()).message,
         "Param 'instance' is illegal, instance is null"
@@ -326,15 +332,15 @@ fn lengths_are_bounded_without_param_check() {
     for (text, legal) in [(fits, true), (long, false)] {
         let part = || Some(Text::from(text));
         let requests = [
-            InstanceRequest { namespace: part(), ..register(base_instance()) },
-            InstanceRequest { group_name: part(), ..register(base_instance()) },
-            InstanceRequest { service_name: part(), ..register(base_instance()) },
-            register(Instance { ip: part(), ..base_instance() }),
-            register(Instance { cluster_name: part(), ..base_instance() }),
+            InstanceRequest { namespace: part(), ..register_request(base_instance()) },
+            InstanceRequest { group_name: part(), ..register_request(base_instance()) },
+            InstanceRequest { service_name: part(), ..register_request(base_instance()) },
+            register_request(Instance { ip: part(), ..base_instance() }),
+            register_request(Instance { cluster_name: part(), ..base_instance() }),
         ];
         for request in requests {
             let done = instance(&request, &unchecked_rules(), NOW, &mut ids());
-            // The cluster's characters are checked in any case.
+            // The characters of a cluster name are checked even with the parameter check off.
             assert_eq!(done.is_ok(), legal, "{:?}", done.err());
         }
     }
@@ -345,7 +351,7 @@ fn lengths_are_bounded_without_param_check() {
         ..SubscribeServiceRequest::default()
     };
     assert!(subscribe(&request, &checked_rules()).is_err());
-    let request = register(Instance { port: i64::MAX, ..base_instance() });
+    let request = register_request(Instance { port: i64::MAX, ..base_instance() });
     assert!(instance(&request, &unchecked_rules(), NOW, &mut ids()).is_err());
 }
 
@@ -356,7 +362,7 @@ mod properties {
     use proptest::option::of;
     use proptest::prelude::*;
 
-    fn text() -> impl Strategy<Value = Option<String>> {
+    fn arb_text() -> impl Strategy<Value = Option<String>> {
         of(prop_oneof!["[a-z@.,# -]{0,12}", "\\PC{0,20}", "[\\x00-\\x7f]{0,8}"])
     }
 
@@ -365,8 +371,8 @@ mod properties {
     }
 
     prop_compose! {
-        fn some_instance()(
-            id in text(), ip in text(), cluster in text(), service in text(),
+        fn arb_instance()(
+            id in arb_text(), ip in arb_text(), cluster in arb_text(), service in arb_text(),
             port in -70_000i64..70_000, weight in proptest::num::f64::ANY,
             healthy in any::<bool>(), enabled in any::<bool>(),
             pairs in proptest::collection::btree_map("\\PC{0,9}", "\\PC{0,9}", 0..5),
@@ -393,8 +399,8 @@ mod properties {
         /// No request panics. An accepted instance is listed as it was sent, in valid JSON.
         #[test]
         fn instance_is_rejected_or_listed_unchanged(
-            (instance, [id, ip, cluster, _]) in some_instance(),
-            names in (text(), text(), text()),
+            (instance, [id, ip, cluster, _]) in arb_instance(),
+            names in (arb_text(), arb_text(), arb_text()),
             check in any::<bool>(),
         ) {
             let request = BatchInstanceRequest {
@@ -439,7 +445,8 @@ mod properties {
 
         #[test]
         fn read_requests_with_arbitrary_names_do_not_panic(
-            names in (text(), text(), text()), clusters in text(), pattern in text(),
+            names in (arb_text(), arb_text(), arb_text()), clusters in arb_text(),
+            pattern in arb_text(),
         ) {
             for param_check in [true, false] {
                 let rules = NamingSettings { param_check, ..NamingSettings::default() };

@@ -42,7 +42,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let formal = entry.and_then(|entry| entry.formal.as_ref()).filter(|_| op.tag.is_none());
         let (body, md5) = match gray.or(formal) {
             Some(variant) => (response::config::found(variant), Some(variant.md5)),
-            None => (response::config::not_found(op.tag), None),
+            None => (response::config::not_found_response(op.tag), None),
         };
         if listens {
             let key = ServedConfig::key(config.as_ref(), op.name);

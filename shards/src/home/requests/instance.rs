@@ -40,17 +40,18 @@ impl UnaryRequest for InstanceRequest<'_> {
                 publish(home, waiter, service, publication, turn)
             }
             InstanceOp::Deregister { service } => {
-                let owner = home.owner_with_capacity(&service, turn)?;
+                let owner = home.checked_owner(&service, turn)?;
                 let published = home.cx.conns.links(waiter).map(|links| &mut links.published);
-                let request = match (published.filter(|set| set.contains(&service)), address(self))
-                {
-                    (Some(published), _) => {
-                        published.remove(&service);
-                        CoreRequest::Withdraw { waiter, service }
-                    }
-                    (None, Some(address)) => CoreRequest::Release { waiter, service, address },
-                    (None, None) => CoreRequest::Withdraw { waiter, service },
-                };
+                let request =
+                    match (published.filter(|set| set.contains(&service)), requested_address(self))
+                    {
+                        (Some(published), _) => {
+                            published.remove(&service);
+                            CoreRequest::Withdraw { waiter, service }
+                        }
+                        (None, Some(address)) => CoreRequest::Release { waiter, service, address },
+                        (None, None) => CoreRequest::Withdraw { waiter, service },
+                    };
                 home.cx.env.queues.send(owner, request, turn);
                 Ok(None)
             }
@@ -74,7 +75,7 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
     }
 }
 
-fn address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32)>> {
+fn requested_address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32)>> {
     let instance = request.instance.as_ref()?;
     Some(Box::new((instance.ip.as_deref()?.into(), i32::try_from(instance.port).ok()?)))
 }
@@ -90,7 +91,7 @@ fn handle_persistent(
 ) -> Outcome {
     let call = check_persistent(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
     let service = call.service().expect("the call names a service");
-    let owner = home.owner_with_capacity(service, turn)?;
+    let owner = home.checked_owner(service, turn)?;
     home.cx.env.queues.send(owner, CoreRequest::ApiCall { waiter, call: Box::new(call) }, turn);
     Ok(None)
 }
@@ -103,7 +104,7 @@ fn publish(
     turn: &mut Turn<'_>,
 ) -> Outcome {
     home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
-    let owner = home.owner_with_capacity(&service, turn)?;
+    let owner = home.checked_owner(&service, turn)?;
     let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
     let published = &mut connection.links.get_or_insert_default().published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
@@ -112,7 +113,7 @@ fn publish(
     }
     published.insert(&service, &home.hasher);
     let profile = connection.profile;
-    let slow = home.cx.conns.profiles().get(profile).has_slow_redo().then(|| service.clone());
+    let slow = home.cx.conns.profiles().get(profile).reregisters_slowly().then(|| service.clone());
     home.cx.env.queues.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
     if let Some(service) = slow {
         let request =

@@ -1,4 +1,4 @@
-//! `LockOperationRequest`, and the other messages between a home core and the lock service.
+//! `LockOperationRequest`, and the other messages between a connection's core and the lock service.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::resource::{Action, Resource, for_lock};
@@ -130,7 +130,7 @@ impl Connections {
             (LockReply::Pending, _) => {}
             (_, Some(ticket)) => turn.reply(ticket, CallResult::Lock(reply)),
             (LockReply::Outcome(outcome), None) => {
-                self.respond(waiter, response::lock::outcome(*outcome), turn);
+                self.respond(waiter, response::lock::operation_response(*outcome), turn);
             }
             (LockReply::Failed(error), None) => {
                 self.respond(waiter, response::lock::error(*error), turn);
@@ -141,7 +141,7 @@ impl Connections {
                     && !connection.congested
                 {
                     let request_id = id::for_connection(connection.next_request());
-                    let body = response::lock::available(request_id, key, owner);
+                    let body = response::lock::lock_available_push(request_id, key, owner);
                     turn.effects.push(Effect::Push { conn: waiter.conn, body });
                 }
             }

@@ -15,7 +15,7 @@ use crate::response::naming::GrpcRejection;
 use crate::validate::naming::check_params;
 use nacre_proto::naming::FuzzyWatchRequest;
 
-/// The operation, with the namespace whose directory core handles it.
+/// A watch or cancel operation, with the namespace that determines which core handles it.
 #[derive(Debug, PartialEq)]
 pub(super) enum FuzzyOp {
     Watch { namespace: Box<str>, watch: Box<Watch> },
@@ -49,7 +49,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
     }
 }
 
-/// Validates the request. Nacos does not, but these limits bound the stored state.
+/// Validates the request. Nacos has no such limits, but they bound the stored state.
 pub(super) fn check(
     request: &FuzzyWatchRequest<'_>,
     rules: &NamingSettings,

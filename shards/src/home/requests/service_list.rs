@@ -44,7 +44,7 @@ pub fn check(
 ) -> Result<CheckedCall, GrpcRejection> {
     let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
-    name.check_fits()?;
+    name.check_key_length()?;
     Ok(CheckedCall::Names {
         namespace: name.namespace().into(),
         group: name.group().into(),
@@ -59,6 +59,6 @@ pub fn response(result: CallResult) -> Body {
         CallResult::Services { count, services } => {
             response::naming::service_list(count, services.iter().map(ServiceKey::service))
         }
-        other => response::naming::rejected_read(Kind::ServiceList, &other),
+        other => response::naming::read_error_response(Kind::ServiceList, &other),
     }
 }

@@ -26,7 +26,7 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, filter) = check(self, &home.cx.env.settings.naming)?;
-        let owner = home.owner_with_capacity(&service, turn)?;
+        let owner = home.checked_owner(&service, turn)?;
         let (waiter, filter, purpose) = (call.waiter, Box::new(filter), QueryPurpose::Query);
         home.cx.env.queues.send(
             owner,

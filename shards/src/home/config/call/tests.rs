@@ -200,7 +200,7 @@ fn query_updates_listener_md5() {
 }
 
 #[test]
-fn listen_compares_with_the_clients_variant() {
+fn listen_compares_md5_with_the_gray_variant_of_the_client() {
     let mut centre = fixture();
     let listed = centre.client_with(1, "10.9.0.1", &[]);
     let other = centre.client_with(2, "10.9.0.2", &[]);

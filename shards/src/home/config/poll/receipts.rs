@@ -26,14 +26,13 @@ pub(super) enum PollEvent {
     Disconnected,
 }
 
-/// Poll counters of one client address and tag since a config change.
 #[derive(Debug, Clone, Default)]
 struct PollCounts {
     version: u64,
     notified: u32,
     has_outdated_poll: bool,
-    /// `held` counts the held polls with the current content, and `returned` is its maximum so far.
-    /// Consecutive polls of one client therefore count once.
+    /// `held` counts the waiting polls that have the current content, and `returned` is its maximum
+    /// so far. Consecutive polls of one client therefore count once.
     held: u32,
     returned: u32,
 }
@@ -49,7 +48,7 @@ struct RecentChange {
     clients: ClientCounts,
 }
 
-/// The recent changes of one core, oldest first.
+/// Long-poll delivery counts for the recent config changes on one core, oldest first.
 #[derive(Debug)]
 pub struct Receipts {
     changes: VecDeque<RecentChange>,
@@ -154,8 +153,8 @@ impl Receipts {
         self.enforce_limits();
     }
 
-    /// Returns the receipts of a config. `held` lists its held polls, which may have arrived before
-    /// this core learned of the change, or may not have completed yet.
+    /// Returns the delivery counts of a config. `held` lists its waiting polls, which may have
+    /// arrived before this core learned of the change, or may not have completed yet.
     pub(super) fn read<'a>(
         &self,
         tables: &Tables,

@@ -74,7 +74,7 @@ impl ConfigListeners {
         self.polls.arm_timer(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
             self.polls.mark_unverified(poll, is_urgent, &cx.env.config_tables);
-            self.verify_later(cx, UnverifiedRecord::Poll(poll), unverified);
+            self.queue_for_verification(cx, UnverifiedRecord::Poll(poll), unverified);
         }
         Ok(())
     }
@@ -114,7 +114,7 @@ impl Polls {
         self.complete(poll, changed, tables, turn);
     }
 
-    /// The links of a poll, in the order of its request.
+    /// The entries that connect a poll with its configs, in request order.
     fn links(&self, poll: u32) -> Vec<u32> {
         let (mut links, mut next) = (Vec::new(), self.held[poll].first_link);
         while let Some(link) = self.links.get(next) {
@@ -144,7 +144,7 @@ impl Polls {
         }
     }
 
-    /// Marks a poll as verified after a round, and responds if any of its copies still differs.
+    /// Marks a poll as verified once this node is current, and responds if an MD5 still differs.
     pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
         let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
         for link in self.links(poll) {

@@ -30,12 +30,12 @@ fn poll_request(items: Vec<PollItem>) -> Poll {
     Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
 }
 
-fn send(centre: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect> {
+fn send_call(centre: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect> {
     centre.bench.handle(Message::ApiCall { ticket, call: Call::Config(call) })
 }
 
 fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<String>)> {
-    completions(&send(centre, ticket, ConfigCall::Poll(Box::new(poll))))
+    completions(&send_call(centre, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
 fn completions(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
@@ -124,14 +124,14 @@ fn cancelled_long_poll_is_not_notified() {
     let mut centre = fixture();
     poll(&mut centre, 1, poll_request(vec![item("a", "")]));
     poll(&mut centre, 2, poll_request(vec![item("a", "")]));
-    assert_eq!(send(&mut centre, 1, ConfigCall::CancelPoll), []);
-    assert_eq!(send(&mut centre, 1, ConfigCall::CancelPoll), []);
+    assert_eq!(send_call(&mut centre, 1, ConfigCall::CancelPoll), []);
+    assert_eq!(send_call(&mut centre, 1, ConfigCall::CancelPoll), []);
     assert_eq!(completions(&centre.publish("a", "one")), one_completion(2, "a"));
     assert_eq!(completions(&centre.bench.advance(40_000)), [], "its time is nobody's");
 }
 
 #[test]
-fn poll_compares_with_the_clients_variant() {
+fn poll_compares_md5_with_the_gray_variant_of_the_client() {
     let mut centre = fixture();
     centre.publish("a", "one");
     let tagged = Poll { tag: Some("t1".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
@@ -144,7 +144,7 @@ fn poll_compares_with_the_clients_variant() {
     let effects = centre.publish_with("a", "for a tag", r#""tag":"t1""#);
     assert_eq!(completions(&effects), one_completion(2, "a"));
     let odd = Poll { tag: Some("a b".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
-    let refused = send(&mut centre, 4, ConfigCall::Poll(Box::new(odd)));
+    let refused = send_call(&mut centre, 4, ConfigCall::Poll(Box::new(odd)));
     assert!(
         matches!(&refused[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
         if refused.reason == ErrorKind::Invalid)
@@ -163,7 +163,7 @@ fn poll_completions_are_limited_per_turn_and_none_is_missed() {
     // Another change during the round, a new poll and a cancelled one: no poll may be missed.
     centre.bench.home.listeners.polls.config_changed(&key("a"));
     poll(&mut centre, count, poll_request(vec![item("a", MD5_OF_ONE)]));
-    send(&mut centre, 0, ConfigCall::CancelPoll);
+    send_call(&mut centre, 0, ConfigCall::CancelPoll);
     while centre.bench.home.has_work() {
         let more = completions(&centre.bench.drain());
         assert!(more.len() <= POLLS_PER_TURN_MAX);
@@ -186,10 +186,10 @@ fn polls_beyond_the_core_limit_are_rejected() {
         assert_eq!(poll(&mut centre, ticket, poll_request(vec![item("a", "")])), []);
     }
     let call = || ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
-    assert_eq!(status(&send(&mut centre, u32::MAX, call())), ErrorKind::Busy);
+    assert_eq!(status(&send_call(&mut centre, u32::MAX, call())), ErrorKind::Busy);
     assert_eq!(centre.bench.home.cx.env.counters.configs.polls_rejected, 1);
-    send(&mut centre, 7, ConfigCall::CancelPoll);
-    assert_eq!(send(&mut centre, u32::MAX, call()), [], "a place came free");
+    send_call(&mut centre, 7, ConfigCall::CancelPoll);
+    assert_eq!(send_call(&mut centre, u32::MAX, call()), [], "a place came free");
     let full = &centre.bench.home.listeners.polls;
     assert!(!full.has_capacity(0));
     assert!(!Polls::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
@@ -210,7 +210,7 @@ fn shutdown_completes_all_polls() {
 fn poll_is_rejected_until_log_is_replayed() {
     let mut centre = ConfigFixture::starting(Settings::default());
     let call = ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
-    let effects = send(&mut centre, 1, call);
+    let effects = send_call(&mut centre, 1, call);
     assert!(
         matches!(&effects[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
         if refused.reason == ErrorKind::Busy)
@@ -277,7 +277,7 @@ fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
 }
 
 #[test]
-fn repeated_polls_do_not_mask_a_stalled_client() {
+fn receipts_count_repeated_polls_of_one_client_once() {
     let mut centre = fixture();
     for ticket in [1, 2] {
         poll(&mut centre, ticket, poll_request(vec![item("a", "")]));
@@ -286,7 +286,7 @@ fn repeated_polls_do_not_mask_a_stalled_client() {
     assert_eq!(receipts(&centre, 0), [(2, 0)]);
     for ticket in [3, 4] {
         poll(&mut centre, ticket, poll_request(vec![item("a", MD5_OF_ONE)]));
-        send(&mut centre, ticket, ConfigCall::CancelPoll);
+        send_call(&mut centre, ticket, ConfigCall::CancelPoll);
     }
     assert_eq!(receipts(&centre, 0), [(2, 1)]);
     assert_eq!(receipts(&centre, crate::limits::POLL_RECEIPT_MS), []);

@@ -1,6 +1,6 @@
 //! Runs verification rounds, and sends the responses and notifications deferred until then.
 
-use super::{DeferredResponse, Difference, UnverifiedRecord};
+use super::{DeferredResponse, Md5Mismatch, UnverifiedRecord};
 use crate::config::md5::Md5;
 use crate::durable::query::{StateQuery, StateReply};
 use crate::home::config::ConfigListeners;
@@ -24,7 +24,7 @@ impl ConfigListeners {
     }
 
     /// Queues a record for the next verification round. `keys` are its unverified configs.
-    pub(crate) fn verify_later(
+    pub(crate) fn queue_for_verification(
         &mut self,
         cx: &mut Context,
         record: UnverifiedRecord,
@@ -44,7 +44,7 @@ impl ConfigListeners {
         cx: &mut Context,
         waiter: Waiter,
         tag: Option<&str>,
-        differences: &[Difference<'_>],
+        differences: &[Md5Mismatch<'_>],
     ) -> bool {
         let verifier = &mut self.verifier;
         if verifier.is_stalled || cx.env.phase != Phase::Serving {
@@ -156,7 +156,7 @@ impl ConfigListeners {
         verifier.round_keys.clear();
     }
 
-    /// Marks the latest round as overdue when its timer expires; stalls if it is still in flight.
+    /// Marks the latest verification round as overdue, and as stalled if it is still in flight.
     pub(crate) fn on_round_timer(&mut self, cx: &mut Context, round: u32) {
         if round == self.verifier.started_round as u32 {
             self.verifier.is_overdue = true;

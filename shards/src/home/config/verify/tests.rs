@@ -18,7 +18,7 @@ use nacre_proto::request::Kind;
 use serde_json::{Value, json};
 
 const WAIT_MS: u64 = VERIFY_WAIT_MS as u64 + 100;
-const NONE: [&str; 0] = [];
+const NO_IDS: [&str; 0] = [];
 
 fn member_with_client() -> (ConfigFixture, ConnKey) {
     let settings = Settings { configs_may_lag: true, idle_ms: u32::MAX, ..Settings::default() };
@@ -103,7 +103,7 @@ fn new_clients_and_ordinary_changes_need_no_verification() {
     let (mut node, conn) = member_with_client();
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "")])), ["a"]);
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "")])).unwrap(), ["a"]);
-    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v1")])), NONE);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v1")])), NO_IDS);
     let effects = node.publish("a", "v2");
     assert_eq!(notified_ids(&effects), ["a"]);
     node.bench.ack(conn, request_id(&pushes(&effects)[0]), true);
@@ -120,7 +120,7 @@ fn listen_response_waits_for_verification_and_uses_the_latest_state() {
     node.publish("a", "v3");
     let effects = end_round(&mut node, true);
     assert_eq!(changed_ids(&effects), ["deleted"]);
-    assert_eq!(notified_ids(&effects), NONE);
+    assert_eq!(notified_ids(&effects), NO_IDS);
     assert_eq!(notified_ids(&node.publish("a", "v4")), ["a"]);
     assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 0);
 }
@@ -152,7 +152,7 @@ fn verification_round_excludes_requests_that_arrive_during_it() {
     listen(&mut node, conn, &[("a", "v0")]);
     assert_eq!(listen(&mut node, conn, &[("b", "x")]), []);
     assert_eq!(changed_ids(&end_round(&mut node, true)), ["a"]);
-    assert_eq!(changed_ids(&end_round(&mut node, false)), NONE);
+    assert_eq!(changed_ids(&end_round(&mut node, false)), NO_IDS);
 }
 
 #[test]
@@ -161,9 +161,9 @@ fn notifications_are_withheld_until_the_quorum_returns() {
     node.publish("starts", "x");
     listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
     assert_eq!(changed_ids(&advance(&mut node, WAIT_MS)), ["starts"]);
-    // Neither a query nor another listen request verifies a copy.
+    // Neither a query nor another listen request ends the wait for verification.
     node.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
-    assert_eq!(changed_ids(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NONE);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NO_IDS);
     assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 4);
     assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
     assert_eq!(end_round(&mut node, false), [], "an immediate failure is retried later");
@@ -179,13 +179,13 @@ fn unverified_gray_variant_is_not_notified() {
     let (mut node, conn) = member_with_client();
     node.publish_with("a", "gray", r#""betaIps":"192.0.2.2""#);
     listen(&mut node, conn, &[("a", "v1")]);
-    assert_eq!(changed_ids(&end_round(&mut node, false)), NONE);
+    assert_eq!(changed_ids(&end_round(&mut node, false)), NO_IDS);
     advance(&mut node, WAIT_MS);
     assert_eq!(notified_ids(&end_round(&mut node, true)), ["a"]);
 }
 
 #[test]
-fn a_long_poll_is_held_until_its_copies_are_verified() {
+fn long_poll_is_held_until_its_md5s_are_verified() {
     let (mut node, _) = member_with_client();
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "v3"), ("deleted", "x")])), None);
     assert_eq!(poll_result(&end_round(&mut node, false)), None);
@@ -207,7 +207,7 @@ fn immediate_poll_waits_for_at_most_one_verification_round() {
     assert_eq!(poll_result(&end_round(&mut node, true)).unwrap(), ["a"]);
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("new", "x"), ("a", "")])), None);
     assert_eq!(poll_result(&advance(&mut node, WAIT_MS)).unwrap(), ["a"]);
-    assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NONE);
+    assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NO_IDS);
 }
 
 fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effect> {
@@ -241,7 +241,7 @@ fn deferred_responses_and_names_are_limited() {
     for _ in 0..DEFERRED_CONTEXTS_PER_CORE_MAX / 64 {
         assert_eq!(listen(&mut node, conn, &[("a", "v0"); 64]), []);
     }
-    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v0")])), NONE);
+    assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v0")])), NO_IDS);
     assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 2);
 }
 
@@ -249,5 +249,5 @@ fn deferred_responses_and_names_are_limited() {
 fn a_node_that_stops_sends_its_deferred_responses() {
     let (mut node, conn) = member_with_client();
     listen(&mut node, conn, &[("a", "v2")]);
-    assert_eq!(changed_ids(&node.bench.handle(Message::Stopping)), NONE);
+    assert_eq!(changed_ids(&node.bench.handle(Message::Stopping)), NO_IDS);
 }

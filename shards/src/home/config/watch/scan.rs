@@ -126,7 +126,7 @@ impl Scans {
         let scanned =
             self.queue.iter().map(|scan| (&*scan.watch.pattern, scan.pattern.namespace()));
         let new = scanned.chain([(text, namespace)]);
-        let new: BTreeSet<_> = new.filter(|(text, _)| !watches.patterns().has(text)).collect();
+        let new: BTreeSet<_> = new.filter(|(text, _)| !watches.patterns().contains(text)).collect();
         let all = watches.patterns().namespaces().chain(new.iter().map(|(_, other)| *other));
         let max = cx.env.settings.config.fuzzy_patterns_max;
         all.filter(|other| *other == namespace).count() <= max
@@ -190,7 +190,7 @@ impl Scans {
         while found.len() > max {
             found.pop_last();
         }
-        self.record_linked(cx, watches, &found);
+        self.record_linked_names(cx, watches, &found);
         let body = if is_truncated {
             cx.env.counters.configs.match_overflows += 1;
             limit_error(Code::FuzzyWatchMatchOverLimit)
@@ -231,8 +231,8 @@ impl Scans {
         watches.on_watch_reply(cx, waiter.conn, &watch, differences, turn)
     }
 
-    /// Remembers the linked names that a scan has found, and forgets those of unwatched namespaces.
-    fn record_linked(
+    /// Records the linked names that a scan found, and drops those of unwatched namespaces.
+    fn record_linked_names(
         &mut self,
         cx: &Context,
         watches: &FuzzyWatches<Configs>,
@@ -257,7 +257,7 @@ impl Scans {
         let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
         cx.env.counters.configs.verify_overflows += u64::from(!fits);
-        listeners.verify_later(cx, UnverifiedRecord::Watches(slot), names);
+        listeners.queue_for_verification(cx, UnverifiedRecord::Watches(slot), names);
     }
 }
 

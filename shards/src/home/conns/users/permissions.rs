@@ -51,8 +51,8 @@ impl ConnectionUsers {
 }
 
 impl Connections {
-    /// Whether a change of the resource may be pushed. Schedules a reconnect if the resource may
-    /// have a source that external authorization has not checked, since only requests are checked.
+    /// Whether a change of the resource may be pushed. Schedules a reconnect if it may have gained
+    /// a source that needs external authorization, which is applied only to requests.
     pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
         let (connection, tables) = (self.table.at(slot), &env.config_tables);
         if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)
@@ -89,7 +89,7 @@ impl Connections {
         if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {
             return false;
         }
-        self.connection_users.start_sweep(&env.config_tables, self.table.slots());
+        self.connection_users.start_revocation_scan(&env.config_tables, self.table.slots());
         true
     }
 

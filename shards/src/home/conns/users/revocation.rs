@@ -22,7 +22,7 @@ impl ConnectionUsers {
     }
 
     /// Schedules a check of all connections if any of their users is revoked.
-    pub(super) fn start_sweep(&mut self, tables: &Tables, slots: u32) {
+    pub(super) fn start_revocation_scan(&mut self, tables: &Tables, slots: u32) {
         let all = tables.identities().load();
         if self.users.values().any(|user| all.is_revoked(user)) {
             self.unchecked_slots = slots;

@@ -48,7 +48,7 @@ fn authenticate(centre: &mut ConfigFixture, conn: ConnKey, user: &str) {
 }
 
 /// Connects a client as `user` that listens to config `d` and has its current content.
-fn listener(centre: &mut ConfigFixture, slot: u32, user: &str) -> ConnKey {
+fn connect_listener(centre: &mut ConfigFixture, slot: u32, user: &str) -> ConnKey {
     let conn = centre.client(slot);
     authenticate(centre, conn, user);
     let md5 = md5("one");
@@ -66,7 +66,7 @@ fn acknowledge(centre: &mut ConfigFixture, effects: &[Effect]) {
 fn notifications_are_withheld_until_permission_returns() {
     let mut centre = fixture();
     centre.publish("d", "one");
-    let conn = listener(&mut centre, 1, "bob");
+    let conn = connect_listener(&mut centre, 1, "bob");
     let effects = centre.publish("d", "two");
     assert_eq!(pushes(&effects).len(), 1);
     acknowledge(&mut centre, &effects);
@@ -104,7 +104,7 @@ fn connection_without_user_is_not_restricted() {
 fn latest_user_determines_connection_permissions() {
     let mut centre = fixture();
     centre.publish("d", "one");
-    let conn = listener(&mut centre, 1, "bob");
+    let conn = connect_listener(&mut centre, 1, "bob");
     authenticate(&mut centre, conn, "eve");
     assert_eq!(pushes(&centre.publish("d", "two")), []);
     // A request by an allowed user creates the subscription again.
@@ -196,7 +196,7 @@ fn forbidden_fuzzy_watches_end_in_both_modules() {
 }
 
 #[test]
-fn withheld_list_is_bounded() {
+fn number_of_withheld_pushes_is_bounded() {
     let mut listed = Vec::new();
     for round in 0..10_000 {
         add_withheld(&mut listed, round % 3, 3, |index| *index != 2);
