@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Body {
-    /// `Metadata.type`.
+    /// The message's type name, sent as `Metadata.type`.
     pub kind: &'static str,
     pub json: Json,
     /// The JSON's `errorCode`, for the metrics. 0 is success.

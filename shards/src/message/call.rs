@@ -22,7 +22,6 @@ pub struct Name {
     pub service: String,
 }
 
-/// The address of an instance, as given by the caller.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Address {
     pub ip: String,
@@ -32,8 +31,8 @@ pub struct Address {
     pub cluster: String,
 }
 
-/// A client that polls a list and gets changes by datagram in between (`owner/poller.rs`). `user`
-/// is `None` while authentication is off.
+/// A client that polls a service's instances, and receives changes by UDP between polls
+/// (`owner/poller.rs`). `user` is `None` while authentication is off.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Poller {
     pub to: SocketAddr,
@@ -42,11 +41,11 @@ pub struct Poller {
     pub agent: Box<str>,
 }
 
-/// The resource that must exist for an instance listing to succeed. Only a client's read follows
-/// links.
+/// What must exist for an instance listing to succeed. Only `Nothing` follows links to other
+/// namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MustExist {
-    /// A client's read: it includes active sources, and an unknown service is listed as empty.
+    /// A client's read: includes the linked sources in use, and lists an unknown service as empty.
     Nothing,
     /// Lists only the service's own instances; an unknown service is listed as empty.
     OwnOrEmpty,
@@ -115,14 +114,14 @@ pub enum Call {
         edit: Edit,
         mode: EditMode,
     },
-    /// Like `Edit`, for the many instances that `CallResult::InstanceRefs` returned.
+    /// Like `Edit`, for all instances that `CallResult::InstanceRefs` returned.
     EditMany {
         name: Name,
         instances: Vec<InstanceAddr>,
         edit: Edit,
         mode: EditMode,
     },
-    /// Find instances, all or only those of one kind and at these addresses.
+    /// Finds a service's instances, optionally filtered by kind (ephemeral or not) and address.
     InstanceRefs {
         name: Name,
         addresses: Vec<InstanceAddr>,
@@ -134,7 +133,6 @@ pub enum Call {
         address: Address,
         healthy: bool,
     },
-    /// Set a cluster's health check and metadata.
     SetCluster {
         name: Name,
         cluster: Cluster,
@@ -157,11 +155,11 @@ pub enum Call {
         needs: MustExist,
         poller: Option<Poller>,
     },
-    /// A service's own instances and its sources.
+    /// Reads a service's own instances and the linked sources in other namespaces.
     Sources {
         name: Name,
     },
-    /// Wait for the clients' view of the service with a revision higher than `after`.
+    /// Waits until the service's instance list has a revision higher than `after`.
     Watch {
         name: Name,
         after: u64,
@@ -205,7 +203,6 @@ pub enum Call {
         with_instances: bool,
     },
     Config(message::config::Call),
-    /// A query of state that only the Raft core has.
     ReadState(Box<StateQuery>),
     Lock(Box<message::lock::LockCall>),
     /// A command for the Raft log, encoded by [`crate::durable::command::Command::encode`].

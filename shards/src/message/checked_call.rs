@@ -10,7 +10,7 @@ use crate::naming::services::ServiceSettings;
 use crate::naming::view::Filter;
 use bytes::Bytes;
 
-/// A checked call, as sent to the owner core or the directory core.
+/// A validated call, as sent to the core that owns the service or the namespace's directory.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckedCall {
     Register {
@@ -148,8 +148,8 @@ pub struct Approved {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precondition {
     Nothing,
-    /// No client may publish ephemeral instances of the service until the command is decided.
+    /// No client may publish ephemeral instances of the service until the command completes.
     Persistent,
-    /// The service exists, through clients or the Raft log.
+    /// The service exists: it has ephemeral instances or replicated state.
     Exists,
 }

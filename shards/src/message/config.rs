@@ -43,7 +43,6 @@ pub enum Call {
     },
     /// A long poll: waits until a config differs from the client's MD5.
     Poll(Box<Poll>),
-    /// Creates or updates a namespace.
     Namespace {
         id: Box<str>,
         name: Box<str>,
@@ -51,7 +50,6 @@ pub enum Call {
         /// True: updates an existing namespace. False: creates a new one.
         exists: bool,
     },
-    /// Sets a quota.
     Capacity {
         scope: Scope,
         id: Box<str>,
@@ -77,7 +75,7 @@ pub enum Call {
 pub struct BatchRequest {
     /// The namespace of all items; never blank.
     pub namespace: String,
-    /// The source whose baselines are recorded. Empty: none.
+    /// The source, such as a Git directory, whose baselines the batch records; empty for none.
     pub source: String,
     /// The entry to append to the source's log of `config apply` runs.
     pub apply: Option<Apply<String>>,
@@ -99,7 +97,7 @@ pub struct BatchItem {
 pub enum BatchAction {
     Publish,
     Delete,
-    /// Changes only the source's baseline.
+    /// Leaves the config unchanged, and only records its MD5 as the source's baseline.
     Keep,
     /// Like `Keep`, and makes the source the config's owner.
     Claim,

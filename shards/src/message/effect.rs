@@ -29,7 +29,7 @@ pub enum CloseReason {
     Stopping,
 }
 
-/// One action for the driver of the shard.
+/// An output of a shard, which the event loop or the simulation executes.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
     /// Sends a core request. `to` is never the local core. There is always capacity: at most
@@ -38,14 +38,14 @@ pub enum Effect {
     /// Sends a response or a change to a home core. `to` is never the local core. There is always
     /// capacity (see `Shard::drain`).
     CoreReply { to: Home, core_reply: CoreReply },
-    /// On the Raft core: logs and applies a command. Leads to one
-    /// [`crate::message::Message::Proposed`], whose `to` is this `from`.
+    /// On the Raft core: proposes a command. Results in one [`crate::message::Message::Proposed`],
+    /// addressed to the core `from`.
     Propose { from: Core, waiter: Waiter, purpose: Purpose, command: Bytes },
-    /// On the Raft core: reads the replicated state. Leads to one
-    /// [`crate::message::Message::StateRead`], whose `to` is this `from`.
+    /// On the Raft core: queries the replicated state. Results in one
+    /// [`crate::message::Message::StateRead`], addressed to the core `from`.
     ReadState { from: Core, waiter: Waiter, query: Box<StateQuery> },
-    /// On the Raft core: calls the lock service. Leads to one
-    /// [`crate::message::Message::StateRead`] for the waiter's home core.
+    /// On the Raft core: calls the lock service. Results in one
+    /// [`crate::message::Message::StateRead`] for the core that holds the waiter's connection.
     Lock { waiter: Waiter, call: Box<LockCall> },
     /// The response to a unary call, on its stream.
     Reply { conn: ConnKey, stream: u32, body: Body, delay_ms: u32 },

@@ -100,11 +100,9 @@ impl EventFilter {
     }
 }
 
-/// A position in the journal of one core.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     pub journal: u64,
-    /// Number of the next event.
     pub number: u64,
 }
 
@@ -115,13 +113,13 @@ pub struct EventRead {
     pub filter: EventFilter,
 }
 
-/// Events that are new to a reader.
+/// A page of the events that a reader has not seen yet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EventPage {
     pub events: Vec<Arc<Event>>,
     /// The position at which the next read continues.
     pub next: Position,
-    /// Events after the requested position were overwritten. The reader continues at `next`, and
-    /// catches up by reading the state after this reply.
+    /// Events after the requested position were overwritten. The reader must reread the current
+    /// state, and continue at `next`.
     pub is_lost: bool,
 }

@@ -142,7 +142,6 @@ impl RowFilter {
     }
 }
 
-/// A filter for instances. `None` matches all.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TargetFilter {
     pub namespace: Option<String>,
@@ -178,7 +177,6 @@ pub enum InspectionReply {
     /// Counts for `Subscribers` or `Listeners`, in the order of the query.
     Numbers(Vec<u32>),
     Events(EventPage),
-    /// Number of the latest change.
     ListChange(u64),
     SubscriberTrace(Box<TopicTrace>),
     PollReceipts(Vec<PollReceipt>),
@@ -233,9 +231,9 @@ pub struct ServiceRow {
     pub publishers: u32,
     pub revision: u64,
     pub persistent: bool,
-    /// Whether name lists show the service: it has or had a publisher, or was created explicitly.
+    /// Whether service lists include it: it has or had a publisher, or was created explicitly.
     pub listed: bool,
-    /// True if any home core of this node is interested in the service.
+    /// True if any core of this node has subscribers of the service.
     pub watched: bool,
     /// The number of connectionless clients that poll the service on this node.
     pub pollers: u32,
@@ -268,8 +266,8 @@ pub struct TopicTrace {
     /// The number of a config's long polls, which are not in the trace.
     pub polls: usize,
     pub next: Option<u32>,
-    /// Pushes to clients that have disconnected, each with the millisecond part of the client's id.
-    /// Only in the first response.
+    /// Pushes to clients that have disconnected, each with the timestamp part of its connection ID.
+    /// Set only in the first response.
     pub disconnected: Vec<(u64, PushTrace)>,
     /// Number of events overwritten in the ring buffer that this topic shares with others.
     pub overwritten: u64,
@@ -300,7 +298,7 @@ pub struct SubscriberTrace {
 pub struct PollReceipt {
     pub ip: Box<str>,
     pub tag: Box<str>,
-    /// Identifies the variant that these clients are served, on all nodes.
+    /// Identifies the config variant that these clients are served; equal on all nodes.
     pub version: u64,
     /// The time at which the core learned of the change, in Unix ms.
     pub changed_ms: u64,
@@ -308,7 +306,7 @@ pub struct PollReceipt {
     pub notified: u32,
     /// Number of clients that have polled again with the new content.
     pub returned: u32,
-    /// Polls that are held with the current content. Zero, except for the latest change.
+    /// Number of waiting polls that have the current content. Zero, except for the latest change.
     pub held: u32,
     pub has_outdated_poll: bool,
 }

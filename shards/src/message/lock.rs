@@ -58,7 +58,7 @@ pub struct LockConnection {
 pub enum LockReply {
     Outcome(LockOutcome),
     Failed(LockError),
-    /// Nothing is sent to the client. A waiting call gets its response later, as a notice.
+    /// No response is sent yet. A waiting call receives it later, as a lock notice.
     Pending,
     /// Notifies a waiting Nacos client that the lock is reserved for it.
     Offer {

@@ -67,7 +67,7 @@ impl Module {
 
 impl Profile {
     /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
-    pub fn has_slow_redo(&self) -> bool {
+    pub fn reregisters_slowly(&self) -> bool {
         self.client_version.starts_with("Nacos-Python-Client")
     }
 

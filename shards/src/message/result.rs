@@ -25,7 +25,6 @@ pub enum CallResult {
         view: Arc<View>,
         filter: Box<Filter>,
     },
-    /// The instance that `Call::GetInstance` requested.
     Instance {
         service: ServiceKey,
         host: Box<Host>,
@@ -46,7 +45,7 @@ pub enum CallResult {
     UnknownInstance,
     /// The instances found, each with whether it is ephemeral.
     InstanceRefs(Vec<(InstanceAddr, bool)>),
-    /// From an owner core to a home core only: the command is to be proposed to the Raft log.
+    /// Internal reply of an owner core: the command has passed its checks and must be proposed.
     Approved(Approved),
     /// An encoded gRPC response, for calls that gRPC and HTTP share.
     Body(crate::message::body::Body),
@@ -82,7 +81,6 @@ pub enum ErrorKind {
     /// The resource exists already, or has changed meanwhile.
     Conflict = 409,
     TooLarge = 413,
-    /// An error of this server.
     Failed = 500,
     NotImplemented = 501,
     /// A limit is reached, or the node cannot serve yet. A later attempt may succeed.

@@ -6,15 +6,15 @@ use std::num::NonZeroU32;
 /// The origin of a proposal, which determines the type of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// `ConfigPublishResponse`.
+    /// A config publish; the response is `ConfigPublishResponse`.
     Publish,
-    /// `ConfigRemoveResponse`.
+    /// A config removal; the response is `ConfigRemoveResponse`.
     Remove,
     /// `InstanceResponse` of a persistent registration.
     Register,
     /// `InstanceResponse` of a persistent deregistration.
     Deregister,
-    /// Internal: from an owner core's cleaner or health checks. There is no response to send.
+    /// A proposal of the cleanup of unused services or of a health check. No response is sent.
     Maintenance,
     /// An HTTP API call, whose handler writes the response.
     Http,
@@ -58,11 +58,10 @@ impl Waiter {
     }
 }
 
-/// The response type of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryPurpose {
-    /// `QueryServiceResponse`.
+    /// A service query; the response is `QueryServiceResponse`.
     Query,
-    /// `SubscribeServiceResponse` of an unsubscribe.
+    /// An unsubscribe; the response is `SubscribeServiceResponse`.
     Unsubscribe,
 }

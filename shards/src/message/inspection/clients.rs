@@ -59,7 +59,6 @@ impl ServiceFilter {
     }
 }
 
-/// Describes one connection that has completed its setup.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConnectionRow {
     pub conn: ConnKey,

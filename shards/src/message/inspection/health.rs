@@ -14,8 +14,7 @@ pub enum HealthSource {
     Checked {
         unchecked: Option<SkipReason>,
         last: Option<(ProbeOutcome, u64)>,
-        /// When the instance became unhealthy; `None` if it is healthy, or was unhealthy at
-        /// startup.
+        /// When the instance became unhealthy; `None` if it is healthy or started unhealthy.
         unhealthy_ms: Option<u64>,
     },
     /// A persistent instance without a health check.
