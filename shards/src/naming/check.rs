@@ -50,15 +50,15 @@ pub enum ParamError {
 
 /// Validates a set of parameters. The error text lacks Nacos' prefix `Param check invalid:`.
 pub fn validate_params(params: &Params<'_>, metadata_units_max: usize) -> Result<(), ParamError> {
-    check_field(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_namespace)?;
-    check_field(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_group)?;
-    check_field(params.service, "serviceName", SERVICE_UNITS_MAX, is_service)?;
-    check_field(params.group, "group", GROUP_UNITS_MAX, is_group)?;
+    check_field(params.namespace, "namespaceId/tenant", NAMESPACE_UNITS_MAX, is_valid_namespace)?;
+    check_field(params.data_id, "dataId", DATA_ID_UNITS_MAX, is_valid_group)?;
+    check_field(params.service, "serviceName", SERVICE_UNITS_MAX, is_valid_service)?;
+    check_field(params.group, "group", GROUP_UNITS_MAX, is_valid_group)?;
     for cluster in params.clusters.into_iter().flat_map(|clusters| clusters.split(',')) {
-        check_field(Some(cluster), "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
+        check_field(Some(cluster), "cluster", CLUSTER_UNITS_MAX, is_valid_cluster)?;
     }
-    check_field(params.cluster, "cluster", CLUSTER_UNITS_MAX, is_cluster)?;
-    check_field(params.ip, "ip", IP_UNITS_MAX, is_ip)?;
+    check_field(params.cluster, "cluster", CLUSTER_UNITS_MAX, is_valid_cluster)?;
+    check_field(params.ip, "ip", IP_UNITS_MAX, is_valid_ip)?;
     if params.port.is_some_and(|port| !(0..=PORT_MAX).contains(&port)) {
         return Err(ParamError::Port);
     }
@@ -113,35 +113,36 @@ pub fn is_longer(text: &str, units_max: usize) -> bool {
 }
 
 /// Whether the text matches `[\w-]+`, the syntax of a namespace ID.
-fn is_namespace(text: &str) -> bool {
+fn is_valid_namespace(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'))
 }
 
 /// Matches `[a-zA-Z0-9-_:\.]*`. Also used for dataIds.
-fn is_group(text: &str) -> bool {
+fn is_valid_group(text: &str) -> bool {
     let extra = |byte| matches!(byte, b'_' | b'-' | b':' | b'.');
     text.bytes().all(|byte: u8| byte.is_ascii_alphanumeric() || extra(byte))
 }
 
 /// Whether the text matches `[0-9a-zA-Z-_]+`, the syntax of a cluster name.
-fn is_cluster(text: &str) -> bool {
-    is_namespace(text)
+fn is_valid_cluster(text: &str) -> bool {
+    is_valid_namespace(text)
 }
 
 /// Accepts any text without common Chinese characters or white space.
-fn is_ip(text: &str) -> bool {
-    is_plain(text) || !text.chars().any(|char| is_chinese(char) || is_java_space(char))
+fn is_valid_ip(text: &str) -> bool {
+    is_printable_ascii_without_at(text)
+        || !text.chars().any(|char| is_chinese(char) || is_java_space(char))
 }
 
 /// Printable ASCII without `@`, as in nearly all names. Has no early exit, so it is vectorized.
-fn is_plain(text: &str) -> bool {
+fn is_printable_ascii_without_at(text: &str) -> bool {
     text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'@'))
 }
 
 /// The first character is neither `@` nor a line end; no further one is Chinese, white space or a
 /// line end; and no `@@` starts after the first. So `group@@service` is rejected.
-fn is_service(text: &str) -> bool {
-    if !text.is_empty() && is_plain(text) {
+fn is_valid_service(text: &str) -> bool {
+    if !text.is_empty() && is_printable_ascii_without_at(text) {
         return true;
     }
     let mut chars = text.chars();

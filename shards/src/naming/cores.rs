@@ -15,14 +15,14 @@ const _: () = assert!(size_of::<CoreSet>() <= 24);
 impl CoreSet {
     /// Adds a core. Returns true if it was not in the set.
     pub fn insert(&mut self, core: Core) -> bool {
-        let (word, bit) = self.locate(core, true).expect("room was made");
+        let (word, bit) = self.word_and_bit(core, true).expect("room was made");
         let new = *word & bit == 0;
         *word |= bit;
         new
     }
 
     pub fn remove(&mut self, core: Core) -> bool {
-        let Some((word, bit)) = self.locate(core, false) else { return false };
+        let Some((word, bit)) = self.word_and_bit(core, false) else { return false };
         let was_present = *word & bit != 0;
         *word &= !bit;
         was_present
@@ -53,7 +53,7 @@ impl CoreSet {
         })
     }
 
-    fn locate(&mut self, core: Core, grow: bool) -> Option<(&mut u64, u64)> {
+    fn word_and_bit(&mut self, core: Core, grow: bool) -> Option<(&mut u64, u64)> {
         let bit = 1 << (core.0 % 64);
         let at = usize::from(core.0 / 64);
         if at == 0 {

@@ -1,6 +1,5 @@
 //! Formats a number without a heap allocation, for callers that need its length before writing it.
 
-/// The decimal digits of a number, on the stack.
 #[derive(Debug, Clone, Copy)]
 pub struct Digits {
     bytes: [u8; 20],

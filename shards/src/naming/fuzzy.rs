@@ -34,15 +34,13 @@ pub struct Pattern {
 /// One part of a pattern. A star is a wildcard only at the ends; inner stars are then ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
-    /// The pattern `*`, which matches any name.
     All,
-    /// A pattern without wildcards.
     Exact(Box<str>),
-    /// `x*`
+    /// A pattern of the form `text*`.
     Prefix(Box<str>),
-    /// `*x`
+    /// A pattern of the form `*text`.
     Suffix(Box<str>),
-    /// `*x*`
+    /// A pattern of the form `*text*`.
     Contains(Box<str>),
     /// A star in the middle only: matches nothing, as in Nacos.
     Never,
@@ -110,9 +108,9 @@ pub fn parse_key(text: &str) -> Option<ServiceKey> {
 /// `changedType` of fuzzy watch messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameChange {
-    /// `ADD_SERVICE`.
+    /// Sent as `ADD_SERVICE` or `ADD_CONFIG`.
     Added,
-    /// `DELETE_SERVICE`.
+    /// Sent as `DELETE_SERVICE` or `DELETE_CONFIG`.
     Deleted,
 }
 

@@ -22,7 +22,7 @@ use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use std::hash::{Hash, Hasher};
 
-/// The instances that one client publishes for one service; replaces its previous publication.
+/// The instances that one client has registered for one service. Replaces its previous publication.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Publication {
     /// From `InstanceRequest`.
@@ -49,7 +49,7 @@ impl Publication {
 
     /// The publication's charge against the memory budget and the instance quota.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// The publication's record plus, in the worst case, that of a service it alone publishes.
+        /// Bytes of the publication's record, plus the service's in case it is the only one.
         const RECORD_BYTES: usize = 256;
         let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
         let hosts = self.hosts().iter().map(|host| host.footprint(service));
@@ -83,7 +83,7 @@ pub struct Host {
     enabled: bool,
     /// False if the client sent no ip, which is then omitted from the JSON.
     has_ip: bool,
-    /// No character in ip, cluster and id needs escaping.
+    /// True if no character of the ip, cluster and id needs JSON escaping.
     is_json_safe: bool,
     /// True if [`COMMON_JSON`] describes the host: weight 1, healthy, enabled, ephemeral, in the
     /// default cluster, and with an ip.
@@ -99,7 +99,7 @@ pub struct Host {
 const _: () = assert!(size_of::<Host>() <= 48);
 const _: () = assert!(size_of::<Publication>() <= 48);
 
-/// Hashes all fields but those with few values, so that clients cannot craft colliding instances.
+/// Hashes every field that can take many values, so that clients cannot craft colliding instances.
 impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let lengths = u64::from(self.ip_bytes) << 48
@@ -148,7 +148,7 @@ const COMMON_JSON: &str = concat!(
     r#","weight":1.0,"healthy":true,"enabled":true,"ephemeral":true,"#,
     r#""clusterName":"DEFAULT","serviceName":""#
 );
-/// Position of the value of `healthy` in [`COMMON_JSON`].
+/// Offset of the value of `healthy` in [`COMMON_JSON`].
 const HEALTHY_OFFSET: usize = r#","weight":1.0,"healthy":"#.len();
 /// The JSON of most hosts after their metadata.
 const TIMES_JSON: &str = concat!(
@@ -157,7 +157,7 @@ const TIMES_JSON: &str = concat!(
 );
 /// The default id generator, which follows [`TIMES_JSON`] in hosts without metadata.
 const GENERATOR_JSON: &str = r#","instanceIdGenerator":"simple""#;
-/// Bytes of keys and punctuation around a host's own values, without the `#` of a derived id.
+/// Bytes of JSON keys and punctuation in one host, not counting the `#` separators of a derived id.
 const FIXED_BYTES: usize = r#"{"instanceId":"","ip":"","port":","metadata":}"#.len();
 
 /// `group@@service`, escaped for a JSON string; built once per view.
@@ -227,7 +227,7 @@ impl Host {
         let before_metadata = text.len();
         write_metadata_json(&mut text, &instance.metadata);
         let metadata_bytes = text.len() - before_metadata;
-        write_custom_tail(&mut text, &instance.metadata);
+        write_custom_json_fields(&mut text, &instance.metadata);
         let text = String::from_utf8(text).expect("joined from text");
         let to_u16 = |len: usize| u16::try_from(len).expect("checked: FIELD_BYTES_MAX");
         // A message is at most 10 MiB, so its parts fit 32 bits.
@@ -272,8 +272,8 @@ impl Host {
     /// entries, because the previous list is still being sent while the next is built.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
         /// Size of the field names and default values of one instance in a list's JSON.
-        const LISTED_BYTES: usize = 320;
-        let listed = LISTED_BYTES + self.text.len() + 2 * service.grouped().len();
+        const LIST_ENTRY_JSON_BYTES: usize = 320;
+        let listed = LIST_ENTRY_JSON_BYTES + self.text.len() + 2 * service.grouped().len();
         let instance_bytes = (size_of::<Self>() + self.text.len() + 2 * listed) as i64;
         Amount { instances: 1, instance_bytes, ..Amount::default() }
     }
@@ -320,7 +320,7 @@ impl Host {
         &self.text[start..start + self.metadata_bytes as usize]
     }
 
-    fn custom_tail(&self) -> &str {
+    fn custom_json_fields(&self) -> &str {
         &self.text[self.id_end() + self.metadata_bytes as usize..]
     }
 
@@ -342,7 +342,7 @@ impl Host {
         let port = if self.id == IdForm::Text { port } else { 2 * port + 3 };
         // A double takes at most 24 characters, an absent ip shows as null, a port may have a sign.
         let unusual = if self.is_common { 0 } else { 40 };
-        let tail = match (self.metadata_bytes, self.custom_tail()) {
+        let tail = match (self.metadata_bytes, self.custom_json_fields()) {
             (0, _) => "{}".len() + TIMES_JSON.len() + GENERATOR_JSON.len(),
             (_, "") => TIMES_JSON.len(),
             (_, tail) => tail.len(),
@@ -370,7 +370,7 @@ impl Host {
             out.extend_from_slice(COMMON_JSON.as_bytes());
             out.len() - start - COMMON_JSON.len() + HEALTHY_OFFSET
         } else {
-            self.write_uncommon(out) - start
+            self.write_non_default_fields(out) - start
         };
         out.extend_from_slice(&grouped.0);
         out.extend_from_slice(b"\",\"metadata\":");
@@ -379,8 +379,8 @@ impl Host {
         healthy_at
     }
 
-    /// Writes the fields of [`COMMON_JSON`] with own values. Returns where `healthy`'s value is.
-    fn write_uncommon(&self, out: &mut Vec<u8>) -> usize {
+    /// Writes this host's values of the [`COMMON_JSON`] fields. Returns the offset of `healthy`'s.
+    fn write_non_default_fields(&self, out: &mut Vec<u8>) -> usize {
         out.extend_from_slice(b",\"weight\":");
         json::write_f64(out, self.weight());
         out.extend_from_slice(b",\"healthy\":");
@@ -430,7 +430,7 @@ impl Host {
             return;
         }
         out.extend_from_slice(self.metadata().as_bytes());
-        match self.custom_tail() {
+        match self.custom_json_fields() {
             "" => out.extend_from_slice(TIMES_JSON.as_bytes()),
             tail => out.extend_from_slice(tail.as_bytes()),
         }
@@ -483,7 +483,7 @@ fn write_metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
 }
 
 /// Appends the JSON fields after `metadata`, if reserved keys make them differ from the defaults.
-fn write_custom_tail(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
+fn write_custom_json_fields(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     let times = HeartbeatTimes::from_metadata(metadata);
     let generator = metadata.get(ID_GENERATOR);
     if times == HeartbeatTimes::DEFAULT && generator.is_none() {
@@ -522,7 +522,7 @@ impl IdGenerator {
         Self { core: u64::from(core.0) % (1 << Self::CORE_BITS), last_ms: 0, sequence: 0 }
     }
 
-    /// The next id, unique within a process. Beyond 4,096 per millisecond, it borrows later ones.
+    /// The next id, unique within a process. Beyond 4,096 per ms, it uses future timestamps.
     pub fn next(&mut self, now: Now) -> u64 {
         let now_ms = now.unix_ms.saturating_sub(Self::EPOCH_MS);
         if now_ms > self.last_ms {

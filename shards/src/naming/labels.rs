@@ -101,7 +101,7 @@ impl LabelIndex {
 mod tests {
     use super::*;
 
-    fn index_of(names: &[&str]) -> LabelIndex {
+    fn build_index(names: &[&str]) -> LabelIndex {
         let mut labels = LabelIndex::new(RandomState::with_seeds(1, 2, 3, 4));
         names
             .iter()
@@ -120,7 +120,7 @@ mod tests {
     fn names_are_found_by_their_labels() {
         let long = "x".repeat(80);
         let names = ["orders", "OrderService", "com.example.Api:1.0", "é", long.as_str()];
-        let mut labels = index_of(&names);
+        let mut labels = build_index(&names);
         for (label, name) in [
             ("orders", "orders"),
             ("ORDERS", "orders"),
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn lookup_returns_colliding_names_up_to_a_limit() {
-        let mut labels = index_of(&["a.b", "A.B", "a-b"]);
+        let mut labels = build_index(&["a.b", "A.B", "a-b"]);
         assert_eq!(lookup_sorted(&labels, "a-b").len(), MATCHES_MAX);
         labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "a.b"));
         assert_eq!(lookup_sorted(&labels, "a-b"), ["A.B", "a-b"]);

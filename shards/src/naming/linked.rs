@@ -30,13 +30,13 @@ impl LinkedSource {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Selection {
     pub sources: Vec<LinkedSource>,
-    /// `None` merges all sources.
+    /// `None` means that all sources are always included.
     pub fallback: Option<Fallback>,
     included: usize,
-    /// The number of sources that clients have received. Only their removal is delayed, so the
-    /// order in which a starting node loads its instances causes no fallback.
+    /// The number of sources that were included in a list sent to clients. Only their removal is
+    /// delayed, so the order in which a starting node loads its instances causes no fallback.
     served: usize,
-    /// A pending recovery: the lower number of sources that suffices, and the time since when.
+    /// A pending failback: the smaller number of sources that suffices, and since when it has.
     recovery: Option<(usize, u64)>,
 }
 
@@ -68,7 +68,7 @@ impl Selection {
         self.served = last.map_or(0, |at| at + 1);
     }
 
-    /// The number of sources that must be added to `own` to have enough available addresses.
+    /// How many sources the service needs besides `own` to have enough available addresses.
     pub fn needed<'a>(&self, own: impl Iterator<Item = Cow<'a, Host>>) -> usize {
         let Some(Fallback { min_available, .. }) = self.fallback else { return self.sources.len() };
         let mut addresses = BTreeSet::new();
@@ -85,8 +85,8 @@ impl Selection {
         last.map_or(self.sources.len(), |at| at + 1)
     }
 
-    /// Adds needed sources immediately, and removes served ones once `needed` is stable. Returns
-    /// whether the included sources have changed.
+    /// Includes more sources immediately. Removes those that clients have seen only after `needed`
+    /// has been stable. Returns whether the included sources have changed.
     pub fn update(&mut self, now_ms: u64, needed: usize) -> bool {
         let unchanged = self.recovery.take().filter(|(count, _)| *count == needed);
         let since_ms = unchanged.map_or(now_ms, |(_, since_ms)| since_ms);

@@ -50,7 +50,8 @@ struct BlockText {
     names: Box<[NameEnd]>,
 }
 
-/// The position of one name in the text, and what it has in common with the previous name.
+/// The end of one name in the joined text, and the lengths of the prefix and suffix it shares with
+/// the previous name.
 #[derive(Debug, Clone, Copy)]
 struct NameEnd {
     end: u32,
@@ -58,7 +59,7 @@ struct NameEnd {
     suffix_len: u16,
 }
 
-// Joined names cost the bytes of the names and 8 more for each.
+// The search text costs the bytes of the names, plus 8 for each name.
 const _: () = assert!(size_of::<NameEnd>() == 8);
 
 impl BlockText {
@@ -98,8 +99,8 @@ impl BlockText {
                 (at, start) = (at + 1, end);
                 continue;
             }
-            // Following names that share the prefix up to the match contain the text too, and so do
-            // those that share the suffix from the match on.
+            // The following names also match if they share the prefix up to the match's end, or the
+            // suffix from its start.
             let (first, last) = (offset + len - start, end - offset);
             let (mut begins, mut ends) = (true, true);
             while begins || ends {

@@ -28,7 +28,7 @@ struct Index(HashMap<ClientKey, u32, RandomState>);
 #[derive(Debug)]
 struct Entry {
     client: ClientKey,
-    /// Changes with the publication. On a standalone node it has only flags.
+    /// Changes with each update of the publication. On a standalone node it holds only flags.
     version: u32,
     /// `None` once withdrawn, until the entries are compacted.
     publication: Option<Box<Publication>>,

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     pub key: ServiceKey,
-    /// Set if an operator created or configured the service. Only then can protection apply.
+    /// Set if an operator created or configured the service; required for the protect threshold.
     pub explicit: Option<Arc<ExplicitSettings>>,
     /// Sorted by (ip, port).
     pub instances: Box<[Arc<PersistentInstance>]>,
@@ -37,7 +37,6 @@ pub struct ExplicitSettings {
     pub clusters: Box<[Arc<Cluster>]>,
 }
 
-/// Explicit settings of a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
     pub name: Box<str>,
@@ -55,12 +54,12 @@ pub struct PersistentInstance {
     /// Revision of the whole replicated state at registration; health changes do not update it.
     pub revision: u64,
     pub host: Host,
-    pub renewal: Renewal,
+    pub renewal: LastRegistrationIndex,
 }
 
 impl PersistentInstance {
     pub fn new(revision: u64, host: Host) -> Self {
-        Self { revision, host, renewal: Renewal::default() }
+        Self { revision, host, renewal: LastRegistrationIndex::default() }
     }
 }
 
@@ -70,9 +69,9 @@ impl PersistentInstance {
 /// The index is neither stored nor compared, so such a registration still costs no record, no table
 /// copy and no push.
 #[derive(Default)]
-pub struct Renewal(AtomicU64);
+pub struct LastRegistrationIndex(AtomicU64);
 
-impl Renewal {
+impl LastRegistrationIndex {
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -82,19 +81,19 @@ impl Renewal {
     }
 }
 
-impl Clone for Renewal {
+impl Clone for LastRegistrationIndex {
     fn clone(&self) -> Self {
         Self(AtomicU64::new(self.get()))
     }
 }
 
-impl PartialEq for Renewal {
+impl PartialEq for LastRegistrationIndex {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl fmt::Debug for Renewal {
+impl fmt::Debug for LastRegistrationIndex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Renewal").finish_non_exhaustive()
     }
@@ -182,7 +181,6 @@ impl Checker {
 #[derive(Debug, Clone, PartialEq)]
 pub struct CheckTarget {
     pub ip: Box<str>,
-    /// The instance's own port.
     pub port: i32,
     pub cluster: Box<str>,
     pub check_port: i32,

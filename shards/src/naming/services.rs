@@ -48,14 +48,14 @@ pub struct PollerIndexes(pub Vec<u32>);
 pub struct ReplicatedPart {
     pub entry: Option<Arc<Entry>>,
     /// While a persistent registration awaits its commit, ephemeral registrations are rejected
-    /// until this tick time. 0 if none is pending.
+    /// until this monotonic time. 0 if none is pending.
     pub claimed_until_ms: u64,
-    /// Overrides whose instance is not registered, each with the tick time when it went missing.
+    /// Overrides of unregistered instances, each with the monotonic time when it went missing.
     pub expired_overrides: Vec<(Arc<Override>, u64)>,
     pub sweep_queued: bool,
     /// True while the service is queued for the removal of its explicit settings.
     pub expiry_queued: bool,
-    /// The state last reported to health checks, and whether a report of changes is queued.
+    /// The state that the health checker last saw; `check_queued` is set while an update is queued.
     pub reported: Option<Arc<Entry>>,
     pub check_queued: bool,
 }
@@ -73,9 +73,9 @@ pub struct LinkedPart {
     pub selection: Selection,
     /// The monotonic time until which this state is kept without subscribers.
     pub used_until_ms: u64,
-    /// True while the metrics count it as an active fallback.
+    /// True while the metrics count the service as falling back to a source.
     pub is_counted: bool,
-    /// The cached view without sources.
+    /// The cached view of the service's own instances, without linked sources.
     own_view: Option<Arc<View>>,
 }
 
@@ -85,13 +85,13 @@ pub struct Service {
     pub key: ServiceKey,
     pub publishers: Publishers,
     pub subscribed_cores: CoreSet,
-    /// Home cores that have not been sent the latest state. The service is in each one's queue.
+    /// The subscribing cores that lack the latest state. The service is in each one's queue.
     pub dirty: CoreSet,
     /// Revision of the latest change; `lastRefTime`.
     pub revision: u64,
-    /// Tick time of the last change of the publishers.
+    /// Monotonic time of the last change of the publishers.
     pub changed_ms: u64,
-    /// No list is built just for a push before this time; see [`CHANGE_PACE_INSTANCES`].
+    /// No instance list is built for a push before this time; see [`CHANGE_PACE_INSTANCES`].
     paced_until_ms: u64,
     /// The cached view; built on demand, and dropped on each change.
     view: Option<Arc<View>>,
@@ -110,11 +110,11 @@ pub struct Service {
     pub replicated: Option<Box<ReplicatedPart>>,
     /// The subscriptions of polling clients; `None` for nearly all services, and never empty.
     pub pollers: Option<Box<PollerIndexes>>,
-    /// `None` for nearly all services.
+    /// The sources in other namespaces; `None` for nearly all services.
     pub linked: Option<Box<LinkedPart>>,
     /// The epoch of the exports and links that `linked` reflects.
     pub rules_epoch: u32,
-    /// True while the sharing table has a copy of the instances.
+    /// True while the sharing table has a copy of this exported service's instances.
     pub has_copy: bool,
 }
 
@@ -218,7 +218,8 @@ impl Service {
         self.linked.as_ref().is_some_and(|part| part.selection.is_active())
     }
 
-    /// Selects the sources that the instances require. Returns whether they have changed.
+    /// Selects as many linked sources as the service's available instances require. Returns whether
+    /// the selection has changed.
     pub fn select_sources(&mut self, now_ms: u64) -> bool {
         let Some(part) = &self.linked else { return false };
         let needed = part.selection.needed(self.hosts());
@@ -303,14 +304,16 @@ impl Service {
     pub fn mark_changed(&mut self, unix_ms: u64) {
         let own_view = self.linked.as_mut().and_then(|part| part.own_view.take());
         let has_view = self.view.is_some() || own_view.is_some();
-        // Reuse a revision that no view has, so that a burst of changes does not outrun the clock.
+        // Keep the current revision if no view was built from it, so that a burst of changes does
+        // not push revisions ahead of the clock.
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
         self.view = None;
         self.bodies = None;
         self.counts.set(None);
     }
 
-    /// Whether the service can be removed: no publishers, subscribers, state or pending report.
+    /// Whether the service can be removed: it has no publishers, subscribers, replicated state or
+    /// pending notification.
     pub fn is_idle(&self) -> bool {
         let has_replicated =
             self.replicated.as_ref().is_some_and(|has_replicated| !has_replicated.is_idle());
@@ -324,7 +327,7 @@ pub struct Services {
     by_key: Index,
     slots: Vec<Slot>,
     free: Vec<u32>,
-    /// The highest revision that was served for a service that is not, or no longer, in the table.
+    /// The highest revision that was served for a missing or since removed service.
     revision_floor: u64,
     /// The highest revision with which a service was created.
     created_revision: u64,
@@ -342,7 +345,7 @@ impl Services {
         Self { by_key, slots: Vec::new(), free: Vec::new(), revision_floor: 0, created_revision: 0 }
     }
 
-    /// Raises the revision floor: new services start above it; missing ones are served at it.
+    /// Raises the revision floor. New services start above it, and missing ones are served with it.
     pub fn raise_floor(&mut self, revision: u64) {
         self.revision_floor = self.revision_floor.max(revision);
     }

@@ -1,6 +1,6 @@
 //! Immutable copies of the exported services, from which any core builds linked services.
 //!
-//! A copy has only its service's own instances, so data crosses at most one link.
+//! A copy contains only its service's own instances, so links are not transitive.
 
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
@@ -16,7 +16,7 @@ pub struct SourceCopy {
     pub key: ServiceKey,
     pub hosts: Box<[Host]>,
     pub metadata: Option<ServiceMetadata>,
-    /// The tick time before which the copy of a large service is not replaced.
+    /// The monotonic time before which the copy of a large service is not replaced.
     pub paced_until_ms: u64,
 }
 
@@ -63,7 +63,7 @@ impl SourceCopies {
         keys
     }
 
-    /// The services whose copies differ, each with whether it is on only one side.
+    /// The services whose copies differ between two tables, each with whether only one has it.
     pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<(&'a ServiceKey, bool)> {
         let mut found = Vec::new();
         for (left, right) in self.0.iter().zip(&other.0).filter(|(a, b)| !Arc::ptr_eq(a, b)) {

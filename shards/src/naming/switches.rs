@@ -61,7 +61,7 @@ pub struct Switches {
     pub disable_add_ip: bool,
     pub send_beat_only: bool,
     pub enable_standalone: bool,
-    /// Prefixes of paths with their queries, and the status code that they return.
+    /// URL prefixes (path and query) that are blocked, each with the status code to return.
     pub limited_urls: LimitedUrls,
     pub http: CheckInterval,
     pub tcp: CheckInterval,
@@ -246,7 +246,7 @@ impl Switches {
         if !(0.0..=1.0).contains(&factor) {
             return Err(invalid_value("malformed factor"));
         }
-        // Both fit: the parser accepts only values of Java's int.
+        // The casts cannot overflow: the parser accepts only values of Java's `int`.
         let interval = CheckInterval { max_ms: max.max(min) as u32, min_ms: min as u32, factor };
         match entry {
             "httpHealthParams" => self.http = interval,
@@ -338,7 +338,7 @@ impl SwitchValues {
         self.0.push((entry.into(), value.into()));
     }
 
-    fn has(&self, entry: &str, value: &str) -> bool {
+    fn contains(&self, entry: &str, value: &str) -> bool {
         self.iter().any(|pair| pair == (entry, value))
     }
 }
@@ -348,7 +348,6 @@ fn is_same_switch(old_entry: &str, old_value: &str, entry: &str, value: &str) ->
     old_entry == entry && (entry != "pushVersion" || client(old_value) == client(value))
 }
 
-/// The current switches, as all cores read them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SwitchSnapshot {
     replicated: SwitchValues,
@@ -383,7 +382,6 @@ impl SwitchSnapshot {
     }
 }
 
-/// The switches of a node, shared by its cores.
 #[derive(Debug, Default)]
 pub struct SharedSwitches(ArcSwap<SwitchSnapshot>);
 
@@ -409,7 +407,7 @@ impl SharedSwitches {
         self.0.rcu(|current| {
             let mut local = current.local.clone();
             for (entry, value) in replicated.iter() {
-                if !current.replicated.has(entry, value) {
+                if !current.replicated.contains(entry, value) {
                     local.0.retain(|(old_entry, old_value)| {
                         !is_same_switch(old_entry, old_value, entry, value)
                     });

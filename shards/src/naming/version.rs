@@ -14,11 +14,10 @@ const COUNTER_MASK: u32 = 0x00ff_ffff;
 pub struct Flags(u32);
 
 impl Flags {
-    /// The client was redirected; its publication stays until it re-registers or a grace period
-    /// ends.
+    /// The client was redirected. The publication stays until it re-registers or times out.
     pub const RETAINED: Self = Self(1 << 24);
 
-    /// The client's SDK registers again only long after it has reconnected.
+    /// The client's SDK may take long to register again after a reconnect.
     pub const SLOW_REDO: Self = Self(1 << 25);
 
     /// An HTTP client sent all its requests directly to the node that checks its heartbeats.

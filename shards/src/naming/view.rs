@@ -50,7 +50,7 @@ pub struct ServiceMetadata {
     pub protect_threshold: f32,
 }
 
-/// All published instances of a service at one revision.
+/// A snapshot of all instances of a service at one revision, encoded as JSON.
 #[derive(Debug, PartialEq)]
 pub struct View {
     /// Strictly increasing per service; also its `lastRefTime` (Go clients ignore an equal one).
@@ -58,7 +58,7 @@ pub struct View {
     cache_ms: u64,
     service: ServiceKey,
     metadata: Option<ServiceMetadata>,
-    /// The default body before protection is applied, then the disabled instances.
+    /// The unfiltered list's JSON, ignoring the protect threshold, then the disabled instances.
     text: Bytes,
     /// The body for [`Filter::all`].
     body: Bytes,
@@ -97,7 +97,7 @@ impl HostSpan {
     }
 }
 
-/// The parts of a view other than its instances.
+/// The inputs for building a view, other than its instances.
 #[derive(Debug, Clone)]
 pub struct Frame<'a> {
     pub service: &'a ServiceKey,
@@ -115,7 +115,7 @@ const LINEAR_SEARCH_MAX: usize = 8;
 impl View {
     /// Builds the view, listing equal instances once (`naming.md` 5.1). About 0.1 µs per instance.
     pub fn build<'h>(frame: &Frame<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
-        let hosts = distinct(hosts.collect(), frame.hasher);
+        let hosts = distinct_hosts(hosts.collect(), frame.hasher);
         let mut writer = Writer::new(frame, &hosts);
         for host in hosts.iter().filter(|host| host.enabled()) {
             writer.push(host);
@@ -174,7 +174,7 @@ impl View {
         self.shared_body(filter).unwrap_or_else(|| self.build_body(filter, true))
     }
 
-    /// The default body, if this filter would produce the same one.
+    /// The prebuilt body of [`Filter::all`], if this filter would produce the same one.
     fn shared_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
         let unhealthy = |span: &HostSpan| span.enabled() && !span.healthy();
@@ -188,7 +188,7 @@ impl View {
         let protected = self.is_protected(&selected, filter.healthy_only);
         let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
         let clusters = filter.clusters.as_deref();
-        let frame = frame_bytes(&self.service, clusters, self.cache_ms, self.revision);
+        let frame = head_and_tail_bytes(&self.service, clusters, self.cache_ms, self.revision);
         let mut out = Vec::with_capacity(bytes.saturating_sub(1) + frame);
         write_head(&mut out, &self.service, clusters, self.cache_ms);
         for (at, span) in selected.iter().enumerate() {
@@ -253,7 +253,7 @@ impl<'a> Writer<'a> {
         // n instances need n - 1 commas.
         let bytes = hosts.iter().map(|host| host.json_bytes(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
-            + frame_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
+            + head_and_tail_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
         let mut text = Vec::with_capacity(bytes);
         write_head(&mut text, frame.service, Some(""), frame.cache_ms);
         Self {
@@ -304,9 +304,9 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Returns the offset of the JSON key `allIps`, and the rest of the body with it spelled `allIPs`.
-/// No user data follows that key, so the last match is the right one.
-pub(crate) fn legacy_tail(body: &[u8]) -> Option<(usize, Vec<u8>)> {
+/// Returns the offset of the JSON key `allIps`, and the rest of the body with that key spelled
+/// `allIPs`. No user data follows the key, so its last occurrence is the right one.
+pub(crate) fn tail_with_legacy_all_ips(body: &[u8]) -> Option<(usize, Vec<u8>)> {
     const NAME: &[u8] = b"\"allIps\"";
     let at = body.windows(NAME.len()).rposition(|window| window == NAME)?;
     Some((at, [b"\"allIPs\"".as_slice(), &body[at + NAME.len()..]].concat()))
@@ -335,8 +335,9 @@ fn write_tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
     out.extend_from_slice(b",\"valid\":true}");
 }
 
-/// Bytes of head and tail. Exact, unless a name is escaped or protection is on.
-fn frame_bytes(
+/// Bytes of the JSON before and after the instances. Exact, unless a name needs escaping or the
+/// protect threshold is reached.
+fn head_and_tail_bytes(
     service: &ServiceKey,
     clusters: Option<&str>,
     cache_ms: u64,
@@ -358,7 +359,7 @@ fn frame_bytes(
 }
 
 /// The hosts without duplicates; the first of equal ones is kept.
-fn distinct<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
+fn distinct_hosts<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
     if hosts.len() <= LINEAR_SEARCH_MAX {
         let repeated = (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
         if !repeated {

@@ -13,7 +13,8 @@ const TLS_KEY: &str = "preserved.health.grpc.tls";
 /// Metadata keys of instances imported from Kubernetes, by settings and by a `ServiceDiscovery`.
 pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// An instance's opt-in to gRPC checks. Not read from the metadata: every registration needs it.
+/// Whether an instance has opted in to gRPC checks. Cached outside the metadata, because every
+/// registration reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,

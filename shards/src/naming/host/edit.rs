@@ -1,12 +1,12 @@
 //! Edits of a published instance: health changes, and changes by administrators.
 
 use super::{
-    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_custom_tail,
+    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_custom_json_fields,
     write_metadata_json,
 };
 use crate::naming::digits::Digits;
 use nacre_proto::json;
-use nacre_proto::open_api::json_object;
+use nacre_proto::open_api::parse_json_object;
 use nacre_proto::text::Pairs;
 
 /// An administrator's changes of an instance; `None` leaves a value as it is.
@@ -54,11 +54,11 @@ impl Host {
 
     /// Parses the metadata. This module wrote the stored JSON, so it always parses.
     pub fn metadata_pairs(&self) -> Pairs<'_> {
-        json_object(self.metadata()).unwrap_or_default()
+        parse_json_object(self.metadata()).unwrap_or_default()
     }
 
     pub fn heartbeat_times(&self) -> HeartbeatTimes {
-        if self.custom_tail().is_empty() {
+        if self.custom_json_fields().is_empty() {
             HeartbeatTimes::DEFAULT
         } else {
             HeartbeatTimes::from_metadata(&self.metadata_pairs())
@@ -76,7 +76,7 @@ impl Host {
             let mut text = self.text.as_bytes()[..self.id_end()].to_vec();
             write_metadata_json(&mut text, metadata);
             host.metadata_bytes = (text.len() - self.id_end()) as u32;
-            write_custom_tail(&mut text, metadata);
+            write_custom_json_fields(&mut text, metadata);
             let text = String::from_utf8(text).expect("joined from text");
             host.text = text.into_boxed_str();
         }

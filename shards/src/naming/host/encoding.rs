@@ -1,9 +1,11 @@
 //! The binary encoding of an instance in commands and records. Decoding never panics, and gives
 //! the same host as registering the instance.
 
-use super::{CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, write_custom_tail, write_metadata_json};
+use super::{
+    CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, write_custom_json_fields, write_metadata_json,
+};
 use crate::codec::{DecodeError, Reader, Writer};
-use nacre_proto::open_api::json_object;
+use nacre_proto::open_api::parse_json_object;
 use nacre_proto::text::Pairs;
 
 const HAS_IP: u8 = 1;
@@ -72,7 +74,7 @@ impl Host {
         let weight_bits = u64::from_le_bytes(reader.array()?);
         let metadata = match reader.text()? {
             "" => Pairs::default(),
-            json => json_object(json).ok_or("metadata is not a JSON object of strings")?,
+            json => parse_json_object(json).ok_or("metadata is not a JSON object of strings")?,
         };
         let mut text = Vec::with_capacity(ip.len() + cluster.len() + id_text.len() + 64);
         for part in [ip, cluster, id_text] {
@@ -82,7 +84,7 @@ impl Host {
         let before_metadata = text.len();
         write_metadata_json(&mut text, &metadata);
         let metadata_bytes = text.len() - before_metadata;
-        write_custom_tail(&mut text, &metadata);
+        write_custom_json_fields(&mut text, &metadata);
         let text = String::from_utf8(text).map_err(|_| "invalid UTF-8")?;
         let to_u32 = |bytes: usize| u32::try_from(bytes).map_err(|_| "a string exceeds 4 GiB");
         Ok(Self {

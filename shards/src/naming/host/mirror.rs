@@ -10,7 +10,8 @@ pub const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
 pub const TIMEOUT_KEY: &str = "preserved.heart.beat.timeout";
 pub const DELETE_TIMEOUT_KEY: &str = "preserved.ip.delete.timeout";
 
-/// The heartbeat settings that a mirror replaces, each with the key that keeps the client's value.
+/// The heartbeat metadata keys that a mirror overwrites, each with the key under which the client's
+/// value is saved.
 pub const SAVED_KEYS: [(&str, &str); 3] = [
     (INTERVAL_KEY, "nacre.bridge.interval"),
     (TIMEOUT_KEY, "nacre.bridge.timeout"),

@@ -1,6 +1,6 @@
 //! Renders a view for the HTTP API: with the grouped service name (`naming.md` 4.4), or hosts only.
 
-use super::{Filter, HostSpan, View, legacy_tail};
+use super::{Filter, HostSpan, View, tail_with_legacy_all_ips};
 use bytes::Bytes;
 use nacre_proto::json;
 use nacre_proto::quirks::Quirks;
@@ -26,7 +26,7 @@ impl View {
         json::write_string(&mut out, self.service.grouped());
         out.extend_from_slice(rest);
         if quirks.requires_legacy_all_ips
-            && let Some((at, tail)) = legacy_tail(&out)
+            && let Some((at, tail)) = tail_with_legacy_all_ips(&out)
         {
             out[at..].copy_from_slice(&tail);
         }

@@ -13,12 +13,12 @@ use std::collections::{HashMap, HashSet};
 pub struct Diff {
     /// All current instances at the addresses where something has changed.
     pub updated: Bytes,
-    /// One former instance for each address that has none any more.
+    /// For each address that no longer has an instance, one of the instances that it had.
     pub removed: Bytes,
 }
 
-/// The text of an instance around the value of `healthy`, and the value that clients see.
-type Content<'a> = (&'a [u8], bool, &'a [u8]);
+/// An instance's JSON before the `healthy` value, that value as clients see it, and the rest.
+type HostContent<'a> = (&'a [u8], bool, &'a [u8]);
 
 /// An instance's JSON-escaped IP, port and cluster.
 type Address<'a> = (&'a [u8], &'a [u8], &'a str);
@@ -72,7 +72,7 @@ impl View {
         })
     }
 
-    fn content(&self, host: HostSpan, is_protected: bool) -> Content<'_> {
+    fn content(&self, host: HostSpan, is_protected: bool) -> HostContent<'_> {
         let text = &self.text[host.start as usize..][..host.bytes as usize];
         let (before, rest) = text.split_at(host.healthy_at as usize);
         let stored = if host.healthy() { "true" } else { "false" };

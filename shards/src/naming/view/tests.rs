@@ -75,7 +75,7 @@ fn empty_service_json_matches_reference() {
 }
 
 #[test]
-fn default_body_is_shared() {
+fn default_filter_reuses_the_prebuilt_body() {
     let view = build_view(&[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)], None);
     let one = view.body(&Filter::all());
     assert_eq!(one.as_ptr(), view.body(&filter(Some(""), true)).as_ptr());
@@ -102,7 +102,7 @@ fn reserved_capacity_is_exact() {
         let grouped = GroupedName::new(&service());
         let hosts = specs[..count].iter().copied().map(host);
         let hosts: usize = hosts.map(|host| host.json_bytes(&grouped) + 1).sum();
-        let frame = frame_bytes(&service(), Some(""), 10_000, 1_795_264_929_711);
+        let frame = head_and_tail_bytes(&service(), Some(""), 10_000, 1_795_264_929_711);
         assert_eq!(hosts.saturating_sub(1) + frame, view.text.len());
     }
 }
