@@ -88,7 +88,8 @@ impl World {
         self.clock.at(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
     }
 
-    /// Interval of a client's health checks. Short enough for the largest delays and stalls.
+    /// Interval of a client's health checks: short enough to prevent an idle timeout despite the
+    /// largest delays and stalls.
     pub(super) fn health_interval_ms(&self) -> u64 {
         u64::from(self.faults.settings.idle_ms) / 4
     }

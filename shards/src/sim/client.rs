@@ -147,11 +147,9 @@ fn subscribe_request(service: &ServiceKey, clusters: &'static str, on: bool) -> 
 pub enum ServerMessage {
     Reply(u32, DecodedMessage),
     Push(DecodedMessage),
-    /// The connection was closed.
     Lost,
 }
 
-/// A client with a connection.
 #[derive(Debug)]
 pub struct Session {
     pub conn: ConnKey,
@@ -169,9 +167,7 @@ pub struct Session {
     pub stream: u32,
     pub calls: BTreeMap<u32, Op>,
     pub expected: ExpectedState,
-    /// The latest list of each subscribed service.
     pub lists: BTreeMap<ServiceKey, ReceivedList>,
-    /// Known names of each fuzzy watch.
     pub known_names: BTreeMap<&'static str, BTreeSet<String>>,
     pub configs: ClientConfigs,
     last_id: u64,

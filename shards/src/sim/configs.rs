@@ -27,7 +27,7 @@ use std::sync::Arc;
 pub const PATTERNS: [&str; 3] = ["public>>*>>*", "public>>g>>c1*", ">>g>>c2"];
 
 /// A simulated log that replaces Raft and the disk.
-pub struct Log {
+pub struct SimulatedLog {
     pub tables: Arc<Tables>,
     state: ReplicatedState,
     records: BTreeMap<(Table, Bytes), Bytes>,
@@ -52,7 +52,7 @@ pub struct Proposal {
     pub command: Bytes,
 }
 
-impl Default for Log {
+impl Default for SimulatedLog {
     fn default() -> Self {
         let tables = Arc::new(Tables::default());
         Self {
@@ -68,7 +68,7 @@ impl Default for Log {
     }
 }
 
-impl Log {
+impl SimulatedLog {
     pub fn propose(&mut self, proposal: Proposal) {
         self.waiting.push_back(proposal);
     }
@@ -182,7 +182,6 @@ impl Log {
         Ok(())
     }
 
-    /// The dataIds of existing configs.
     pub fn names(&self) -> BTreeSet<String> {
         let existing =
             self.versions.iter().filter(|(_, contents)| matches!(contents.last(), Some(Some(_))));
@@ -200,7 +199,6 @@ fn content(read: &DecodedMessage) -> Option<Option<String>> {
 pub struct ClientConfigs {
     /// The client's copy of each config that it listens to.
     pub configs: BTreeMap<String, Option<String>>,
-    /// Known names of each fuzzy watch.
     pub names: BTreeMap<&'static str, BTreeSet<String>>,
 }
 
@@ -382,7 +380,7 @@ pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
 }
 
 /// Compares what a client knows with the expected state.
-pub fn verify_client(online: &Session, log: &Log) -> Result<(), String> {
+pub fn verify_client(online: &Session, log: &SimulatedLog) -> Result<(), String> {
     for (data_id, content) in &online.configs.configs {
         let expected = log.current_content(data_id);
         if content.as_deref() != expected {

@@ -32,7 +32,7 @@ impl World {
         self.set_up(probe);
     }
 
-    /// Makes a last change while clients come and go, so that no later push hides a missed one.
+    /// Makes a last change during client churn, so that no later push hides a missed one.
     pub(super) fn make_last_change(&mut self) {
         let service = self.random.pick(&self.services);
         let start_ms = self.clock.now_ms + self.random.below(1_000);
@@ -79,10 +79,10 @@ impl World {
         let queries = self.services.iter().map(|service| Op::Query(service.clone(), ""));
         let lists = workload::SERVICE_GROUPS.map(|(namespace, group)| Op::List(namespace, group));
         self.probes = queries.chain(lists).collect();
-        self.probe_next();
+        self.send_next_probe();
     }
 
-    pub(super) fn probe_next(&mut self) {
+    pub(super) fn send_next_probe(&mut self) {
         if let (Some(op), Some(probe)) = (self.probes.front().cloned(), self.probe) {
             self.call(probe, op);
             self.probe_stream = self.clients[probe].as_ref().map(|online| online.stream);
@@ -97,7 +97,7 @@ impl World {
             {
                 self.probe_results.push((op, read.clone()));
             }
-            self.probe_next();
+            self.send_next_probe();
         }
     }
 }

@@ -86,7 +86,7 @@ impl Faults {
         faults.settings.config.fuzzy_batch_size = random.pick(&[1, 20]);
         if random.percent(30) {
             faults.settings.push_window = PushWindowLimits {
-                // An empty list has about 200 bytes, so services cross 300 bytes during a run.
+                // An empty list has about 200 bytes, so lists grow past 300 during a run.
                 large_bytes: random.pick(&[0, 300]),
                 in_flight_bytes: random.pick(&[1, 2_000]),
                 drain_bytes: random.pick(&[1, 100_000]),

@@ -37,7 +37,6 @@ impl CoreMessage {
 #[derive(Debug)]
 pub struct Net {
     limits: QueueLimits,
-    /// Cores of one node.
     cores: usize,
     /// The queues, grouped by destination and then by source; two for each source.
     queues: Vec<Queue>,

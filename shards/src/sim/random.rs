@@ -24,7 +24,6 @@ impl Random {
         low + self.below(high - low + 1)
     }
 
-    /// True with this probability.
     pub fn percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }

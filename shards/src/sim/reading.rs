@@ -59,7 +59,6 @@ impl DecodedMessage {
         })
     }
 
-    /// The names in a `ServiceListResponse`.
     pub fn names(&self) -> BTreeSet<String> {
         let names = self.json["serviceNames"].as_array();
         let name = |name: &Value| name.as_str().unwrap_or_default().to_owned();

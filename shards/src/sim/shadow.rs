@@ -33,7 +33,7 @@ impl ExpectedState {
             Op::Unsubscribe(service) => _ = self.subscriptions.remove(service),
             Op::Watch(pattern, _) => _ = self.watches.insert(pattern),
             Op::Cancel(pattern) => _ = self.watches.remove(pattern),
-            // The expected contents of configs are in [`crate::sim::configs::Log`].
+            // The expected contents of configs are in [`crate::sim::configs::SimulatedLog`].
             _ => {}
         }
     }

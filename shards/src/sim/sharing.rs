@@ -53,7 +53,7 @@ struct World {
     model: Model,
     conns: Vec<ConnKey>,
     clients: BTreeMap<ConnKey, Client>,
-    /// The pairs of a name and the origin of its data that were allowed during this round.
+    /// The pairs of requested name and source name that the sharing rules allowed in this round.
     allowed: BTreeSet<(&'static str, usize, usize)>,
 }
 
@@ -64,26 +64,27 @@ pub fn run(seed: u64) -> [usize; 2] {
     for _ in 0..12 {
         let polls = world.start_polls();
         for _ in 0..world.node.random.between(1, 24) {
-            world.act();
+            world.random_action();
             let pause_ms = world.node.random.pick(&[0, 0, 1, 3, 600]);
             world.advance(pause_ms);
         }
         world.advance(900);
         world.allowed.clear();
-        world.record_consent();
-        world.check_promptly(&polls);
+        world.record_allowed_sources();
+        world.check_after_one_second(&polls);
         world.advance(u64::from(STABLE_SECONDS + 2) * 1_000);
-        world.check_settled();
+        world.check_final_state();
         for client in world.clients.values() {
             crossed[0] += usize::from(client.ports.iter().any(|port| port / 10 != client.name));
-            crossed[1] += usize::from(client.content.iter().any(|it| origin(it) != client.name));
+            crossed[1] +=
+                usize::from(client.content.iter().any(|it| source_name(it) != client.name));
         }
     }
     world.check_cleanup();
     crossed
 }
 
-/// Checks that falling back is one immediate step, and that returning waits for stability.
+/// Checks that fallback to a source is immediate, and that failback waits for a stable service.
 pub fn run_failover(seed: u64) {
     let mut world = World::new(seed);
     let header = |namespace| examples::header(Kind::Service, [namespace, "r", "*", "*"]);
@@ -114,8 +115,8 @@ pub fn run_failover(seed: u64) {
     }
 }
 
-/// The name to which a content was published.
-fn origin(content: &str) -> usize {
+/// The name under which this config content was published.
+fn source_name(content: &str) -> usize {
     content.split(':').next().and_then(|name| name.parse().ok()).expect("a published content")
 }
 
@@ -125,7 +126,7 @@ fn ports(list: &Value) -> BTreeSet<usize> {
 }
 
 /// The fields that name a service or config in any request.
-fn fields(name: usize) -> Value {
+fn name_fields(name: usize) -> Value {
     let [namespace, group, item] = parts(name);
     json!({
         "namespace": namespace, "groupName": group, "serviceName": item, "clusters": "",
@@ -144,7 +145,7 @@ impl World {
         let (model, conns, clients, allowed) = Default::default();
         let mut world = Self { node, model, conns, clients, allowed };
         world.conns = (0..2 * NAMES).map(|at| world.connect(at % NAMES)).collect();
-        world.record_consent();
+        world.record_allowed_sources();
         world.advance(1_000);
         world
     }
@@ -152,24 +153,24 @@ impl World {
     fn connect(&mut self, name: usize) -> ConnKey {
         let conn = self.node.connect();
         self.clients.insert(conn, Client { name, ..Client::default() });
-        let listen = json!({ "listen": true, "configListenContexts": [fields(name)] });
+        let listen = json!({ "listen": true, "configListenContexts": [name_fields(name)] });
         self.node.request(conn, Request::ConfigBatchListen, &listen);
         for kind in
             [Request::SubscribeService, Request::NamingFuzzyWatch, Request::ConfigFuzzyWatch]
         {
-            self.node.request(conn, kind, &fields(name));
+            self.node.request(conn, kind, &name_fields(name));
         }
         conn
     }
 
-    fn record_consent(&mut self) {
+    fn record_allowed_sources(&mut self) {
         for (kind, name) in Kind::ALL.iter().flat_map(|it| (0..NAMES).map(move |name| (it, name))) {
-            let layers = self.model.layers(*kind, name).into_iter();
+            let layers = self.model.name_and_sources(*kind, name).into_iter();
             self.allowed.extend(layers.map(|layer| (kind.name(), name, layer)));
         }
     }
 
-    fn act(&mut self) {
+    fn random_action(&mut self) {
         let at = self.node.random.below(self.conns.len() as u64) as usize;
         match self.node.random.below(10) {
             0..=3 => {
@@ -228,12 +229,12 @@ impl World {
     fn edit(&mut self, edit: Edit) {
         if let CommandReply::Done { .. } = self.node.commit(&sharing::command(None, edit.clone())) {
             self.model.apply(edit);
-            self.record_consent();
+            self.record_allowed_sources();
         }
     }
 
     fn set_instance(&mut self, at: usize, health: Option<bool>) {
-        let (mut body, port) = (fields(at % NAMES), at % NAMES * 10 + 1 + at / NAMES);
+        let (mut body, port) = (name_fields(at % NAMES), at % NAMES * 10 + 1 + at / NAMES);
         body["type"] = health.map_or("deregisterInstance", |_| "registerInstance").into();
         body["instance"] =
             json!({ "ip": "192.0.2.1", "port": port, "healthy": health == Some(true) });
@@ -243,7 +244,8 @@ impl World {
     }
 
     fn write_config(&mut self, name: usize) {
-        let (mut body, content) = (fields(name), format!("{name}:{}", self.node.random.next_u64()));
+        let (mut body, content) =
+            (name_fields(name), format!("{name}:{}", self.node.random.next_u64()));
         body["content"] = content.clone().into();
         let mut kind = Request::ConfigPublish;
         match self.node.random.below(8) {
@@ -295,7 +297,10 @@ impl World {
         }
         if body.kind == "ConfigQueryResponse" {
             client.content = json["content"].as_str().map(str::to_owned);
-            assert!(client.content.iter().all(|it| allows("config", origin(it))), "S1, S3: {json}");
+            assert!(
+                client.content.iter().all(|it| allows("config", source_name(it))),
+                "S1, S3: {json}"
+            );
         } else {
             assert_eq!(body.error_code, 0, "{json}");
         }
@@ -309,7 +314,7 @@ impl World {
                 [namespace, group, item],
                 "S4"
             );
-            self.node.request(conn, Request::ConfigQuery, &fields(name));
+            self.node.request(conn, Request::ConfigQuery, &name_fields(name));
         }
     }
 
@@ -330,8 +335,8 @@ impl World {
         (0..NAMES).map(start).collect()
     }
 
-    /// Checks what must hold a second after the last change.
-    fn check_promptly(&self, polls: &[(u32, Option<String>)]) {
+    /// Checks the invariants that must hold one second after the last change.
+    fn check_after_one_second(&self, polls: &[(u32, Option<String>)]) {
         for client @ Client { name, ports, content, .. } in self.clients.values() {
             let is_allowed = |port: &usize| self.allowed.contains(&("service", *name, port / 10));
             assert!(ports.iter().all(is_allowed), "S1: {client:?}");
@@ -356,7 +361,7 @@ impl World {
         ports(&serde_json::from_slice(&view.body(filter)).expect("JSON"))
     }
 
-    fn check_settled(&mut self) {
+    fn check_final_state(&mut self) {
         for name in 0..NAMES {
             assert_eq!(self.list(name, MustExist::OwnOrEmpty), self.model.own_ports(name), "S2");
             assert_eq!(self.list(name, MustExist::Nothing), self.model.ports(name), "query {name}");
@@ -366,12 +371,13 @@ impl World {
         }
         for client @ Client { name, ports, .. } in self.clients.values() {
             assert_eq!(*ports, self.model.ports(*name), "S6: {client:?}");
-            let layers = self.model.layers(Kind::Config, *name);
+            let layers = self.model.name_and_sources(Kind::Config, *name);
             let has_config = layers.iter().any(|it| self.model.formal.contains_key(it));
             assert_eq!(client.exists, [!ports.is_empty(), has_config], "S6: watch {client:?}");
             assert_eq!(client.list.as_ptr(), self.clients[&self.conns[*name]].list.as_ptr(), "S7");
         }
-        let linked = (0..NAMES).filter(|name| self.model.layers(Kind::Service, *name).len() > 1);
+        let linked =
+            (0..NAMES).filter(|name| self.model.name_and_sources(Kind::Service, *name).len() > 1);
         let counts = self.node.shards.iter().map(|shard| shard.counts().owner.linked);
         assert_eq!(counts.sum::<usize>(), linked.count(), "S7");
     }

@@ -7,7 +7,7 @@ use crate::settings::PlantedBug;
 use crate::shard::{DrainLimits, Shard};
 use crate::sim::client::{Op, ServerMessage, Session};
 use crate::sim::clock::Clock;
-use crate::sim::configs::{Log, Proposal};
+use crate::sim::configs::{Proposal, SimulatedLog};
 use crate::sim::faults::Faults;
 use crate::sim::net::{CoreMessage, Net, ShardAddr};
 use crate::sim::random::Random;
@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 /// Unix time of tick 0.
 pub(super) const EPOCH_MS: u64 = 1_800_000_000_000;
 
-/// By this time the cleaner has run (its first scan is at 30 s), and retries have ended.
+/// By this time the first scan for unused services (at 30 s) has run, and retries have ended.
 const QUIESCE_MS_MIN: u64 = 36_000;
 
 /// By this time a run without faults must have finished.
@@ -38,7 +38,6 @@ pub enum Event {
     /// A frozen or non-reading client continues.
     ResumeClient(usize, ConnKey),
     Deliver(usize, ConnKey, ServerMessage),
-    /// The log applies a batch.
     Commit,
     /// The log was replayed, or the store was reopened.
     Load,
@@ -50,7 +49,7 @@ pub struct World {
     pub faults: Faults,
     pub clock: Clock<Event>,
     pub net: Net,
-    pub log: Log,
+    pub log: SimulatedLog,
     pub servers: Vec<Server>,
     pub clients: Vec<Option<Session>>,
     pub services: Vec<ServiceKey>,
@@ -79,7 +78,7 @@ impl World {
         let mut faults = Faults::generate(&mut random);
         faults.plant_bug(bug);
         let map = CoreMap { cores: faults.cores };
-        let log = Log::default();
+        let log = SimulatedLog::default();
         let server = |core| {
             let core = Core(core);
             let shard = Shard::new(core, map, faults.settings.clone(), seed);
@@ -140,7 +139,8 @@ impl World {
         }
         self.send_probes();
         self.run_until(until + 5_000)?;
-        // Stop health checks, so every request gets its response; too briefly for an idle probe.
+        // Stop the clients' health checks, so that every request gets its response. The pause is
+        // too short to trigger idle detection.
         self.health_checks_off = true;
         self.run_until(until + 5_500)?;
         oracle::verify(self)?;

@@ -11,7 +11,7 @@ const SEEDS: u64 = 300;
 const BUG_SEEDS: u64 = 300;
 
 /// Runs half of the seeds; two tests share the machine's cores.
-fn run_half(offset: u64) {
+fn run_half_of_seeds(offset: u64) {
     let seeds = env_number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
     for seed in (offset..seeds).step_by(2) {
@@ -46,12 +46,12 @@ fn run_half(offset: u64) {
 
 #[test]
 fn cluster_invariants_hold_for_even_seeds() {
-    run_half(0);
+    run_half_of_seeds(0);
 }
 
 #[test]
 fn cluster_invariants_hold_for_odd_seeds() {
-    run_half(1);
+    run_half_of_seeds(1);
 }
 
 #[test]

@@ -11,7 +11,7 @@ const SEEDS: u64 = 1_000;
 const BUG_SEEDS: u64 = 1_000;
 
 /// Runs a quarter of the seeds; four tests share the machine's cores.
-fn run_quarter(offset: u64) {
+fn run_quarter_of_seeds(offset: u64) {
     let seeds = env_number("NACRE_SIM_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
     for seed in (offset..seeds).step_by(4) {
@@ -45,22 +45,22 @@ fn run_quarter(offset: u64) {
 
 #[test]
 fn node_invariants_hold_for_seeds_0_mod_4() {
-    run_quarter(0);
+    run_quarter_of_seeds(0);
 }
 
 #[test]
 fn node_invariants_hold_for_seeds_1_mod_4() {
-    run_quarter(1);
+    run_quarter_of_seeds(1);
 }
 
 #[test]
 fn node_invariants_hold_for_seeds_2_mod_4() {
-    run_quarter(2);
+    run_quarter_of_seeds(2);
 }
 
 #[test]
 fn node_invariants_hold_for_seeds_3_mod_4() {
-    run_quarter(3);
+    run_quarter_of_seeds(3);
 }
 
 #[test]

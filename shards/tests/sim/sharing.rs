@@ -17,6 +17,6 @@ fn sharing_invariants_hold() {
 }
 
 #[test]
-fn fallback_is_immediate_and_returning_waits_for_stability() {
+fn fallback_is_immediate_and_failback_waits_until_stable() {
     (0..10).for_each(sharing::run_failover);
 }

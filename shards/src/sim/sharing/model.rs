@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const NAMESPACES: [&str; 3] = ["a", "b", "c"];
 pub const GROUPS: [&str; 2] = ["G", "H"];
 
-/// Names are numbered. The port of an instance, divided by 10, is the name that it belongs to.
+/// The number of names. An instance belongs to the name whose index is its port divided by 10.
 pub const NAMES: usize = 12;
 
 pub fn parts(name: usize) -> Parts<'static> {
@@ -20,7 +20,7 @@ pub struct Model {
     /// The health of each registered port.
     pub instances: BTreeMap<usize, bool>,
     pub formal: BTreeMap<usize, String>,
-    /// The beta releases that select the clients.
+    /// The content of each name's beta release, which matches the simulated clients.
     pub beta: BTreeMap<usize, String>,
 }
 
@@ -45,7 +45,7 @@ impl Model {
     }
 
     /// The name itself, then its sources.
-    pub fn layers(&self, kind: Kind, name: usize) -> Vec<usize> {
+    pub fn name_and_sources(&self, kind: Kind, name: usize) -> Vec<usize> {
         let ([consumer, group, item], mut layers) = (parts(name), vec![name]);
         for source in self.link(kind, name).iter().flat_map(|link| &link.sources) {
             let group = if source.group.is_empty() { group } else { &source.group };
@@ -68,7 +68,7 @@ impl Model {
     pub fn ports(&self, name: usize) -> BTreeSet<usize> {
         let fallback = self.link(Kind::Service, name).filter(|link| link.mode == Mode::Fallback);
         let mut ports = BTreeSet::new();
-        for layer in self.layers(Kind::Service, name) {
+        for layer in self.name_and_sources(Kind::Service, name) {
             let healthy = ports.iter().filter(|port| self.instances[*port]).count();
             if fallback.is_none_or(|link| healthy < link.min_available as usize) {
                 ports.extend(self.own_ports(layer));
@@ -78,7 +78,7 @@ impl Model {
     }
 
     pub fn content(&self, name: usize) -> Option<&String> {
-        let layers = self.layers(Kind::Config, name);
+        let layers = self.name_and_sources(Kind::Config, name);
         layers.iter().find_map(|layer| self.beta.get(layer).or(self.formal.get(layer)))
     }
 }

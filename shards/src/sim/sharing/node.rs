@@ -30,7 +30,7 @@ pub struct Node {
     pub received: VecDeque<(ConnKey, Body)>,
     pub results: BTreeMap<u32, CallResult>,
     net: Net,
-    /// The messages of the Raft group to its core.
+    /// The messages from the Raft group to the Raft core.
     applied: VecDeque<Message<'static>>,
     last_id: u32,
 }
@@ -70,13 +70,13 @@ impl Node {
         Now { tick_ms: self.now_ms, unix_ms: 1_700_000_000_000 + self.now_ms }
     }
 
-    fn any_core(&mut self) -> Core {
+    fn random_core(&mut self) -> Core {
         Core(self.random.below(self.shards.len() as u64) as u16)
     }
 
     pub fn connect(&mut self) -> ConnKey {
         self.last_id += 1;
-        let conn = ConnKey { home: Home(self.any_core()), slot: self.last_id, generation: 1 };
+        let conn = ConnKey { home: Home(self.random_core()), slot: self.last_id, generation: 1 };
         let setup =
             Input::Setup { conn, abilities: false, client_version: "Nacos-Java-Client:v3.1.1" };
         self.handle(conn.home.0, Input::Connected { conn, id_ms: conn.slot.into() }.message());
@@ -94,7 +94,7 @@ impl Node {
     /// Starts a call of the HTTP API, and returns its key in `results`.
     pub fn call(&mut self, call: Call) -> u32 {
         self.last_id += 1;
-        let (core, ticket) = (self.any_core(), self.last_id);
+        let (core, ticket) = (self.random_core(), self.last_id);
         self.handle(core, Message::ApiCall { ticket, call });
         ticket
     }
@@ -112,7 +112,7 @@ impl Node {
         self.execute(core, effects);
     }
 
-    /// Gives some cores a turn. As in the server, a core without input or work sleeps.
+    /// Runs one loop iteration on some cores. As in the server, a core without work sleeps.
     pub fn step(&mut self) {
         let is_busy = self.net.in_flight() > 0
             || !self.applied.is_empty()
