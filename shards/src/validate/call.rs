@@ -29,7 +29,7 @@ use nacre_proto::naming::Instance;
 pub struct CallContext<'a> {
     pub rules: &'a NamingSettings,
     pub now: Now,
-    /// The home core's source of snowflake ids.
+    /// This core's generator of snowflake instance ids.
     pub ids: &'a mut IdGenerator,
 }
 

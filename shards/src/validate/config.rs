@@ -38,7 +38,7 @@ const ONE_TAG_UNITS_MAX: usize = 64;
 
 /// Maximum lengths of `additionMap` values, in UTF-16 units. The last three are the column sizes
 /// in Nacos, where longer values fail in the database. Nacos has no `comment`.
-const MEMBER_UNITS_MAX: [(&str, usize); 9] = [
+const ATTRIBUTE_UNITS_MAX: [(&str, usize); 9] = [
     ("comment", 512),
     ("desc", 128),
     ("use", 32),
@@ -59,7 +59,7 @@ pub struct Caller<'a> {
     pub now: Now,
 }
 
-/// The source of a write, which decides the classes of configs that it may change.
+/// The origin of a write, which determines the classes of configs that it may change.
 #[derive(Debug, Clone, Copy)]
 enum Writer {
     Client,
@@ -78,7 +78,7 @@ impl Writer {
                 Ok(Limits { history_entries_max: Limits::NO_HISTORY, ..rules.limits() })
             }
             Self::Client if is_internal_group(name.group) => {
-                Err(invalid(format!("group {} is reserved for the AI registry", name.group)))
+                Err(invalid_error(format!("group {} is reserved for the AI registry", name.group)))
             }
             Self::Client => Ok(rules.limits()),
         }
@@ -124,7 +124,6 @@ impl From<ValidationError> for CallError {
     }
 }
 
-/// A validated `ConfigQueryRequest`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueryOp<'a> {
     pub name: ConfigName<'a>,
@@ -132,7 +131,6 @@ pub struct QueryOp<'a> {
     pub tag: Option<&'a str>,
 }
 
-/// A validated `ConfigFuzzyWatchRequest`.
 #[derive(Debug, PartialEq)]
 pub enum FuzzyOp {
     Watch(Box<Watch>),
@@ -178,7 +176,7 @@ fn publish_as(
     let content = checked_content(request.content.as_deref(), rules)?;
     let member = |key| request.addition.get(key).filter(|value| !is_blank(value));
     check_tag(member("tag"))?;
-    check_members(member)?;
+    check_attributes(member)?;
     let tag_name;
     let gray = match (member("betaIps"), member("tag")) {
         (Some(ips), _) => Some((BETA, RuleKind::Beta, ips)),
@@ -189,7 +187,7 @@ fn publish_as(
         (None, None) => None,
     };
     if gray.is_some_and(|(_, _, expression)| expression.len() > GRAY_EXPRESSION_BYTES_MAX) {
-        return Err(exception(format!("too long betaIps, over {GRAY_EXPRESSION_BYTES_MAX}")));
+        return Err(exception_error(format!("too long betaIps, over {GRAY_EXPRESSION_BYTES_MAX}")));
     }
     let gray = gray.map(|(name, kind, expression)| {
         let rule = Rule { kind, expression, priority: kind.default_priority() };
@@ -202,7 +200,7 @@ fn publish_as(
     let current = formal.map(Variant::details).unwrap_or_default();
     let is_inherited = |key| gray.is_none() && request.addition.get(key).is_none();
     let text = |key| member(key).unwrap_or("");
-    let is_author_verified = tables.changes().covering(name).next().is_some();
+    let is_author_verified = tables.changes().policies_covering(name).next().is_some();
     let claimed_author = member("src_user").filter(|_| !is_author_verified);
     let publish = Publish {
         at_ms: caller.now.unix_ms,
@@ -235,10 +233,10 @@ fn checked_content<'a>(
     rules: &ConfigSettings,
 ) -> Result<&'a str, ValidationError> {
     let Some(content) = content.filter(|content| !is_blank(content)) else {
-        return Err(invalid(format!("content is blank : {}", content.unwrap_or("null"))));
+        return Err(invalid_error(format!("content is blank : {}", content.unwrap_or("null"))));
     };
     if is_longer(content, rules.content_units_max) {
-        return Err(invalid(format!("invalid content, over {}", rules.content_units_max)));
+        return Err(invalid_error(format!("invalid content, over {}", rules.content_units_max)));
     }
     Ok(content)
 }
@@ -250,7 +248,7 @@ fn normalize_beta<'a>(
 ) -> Result<GrayDraft<'a>, ValidationError> {
     if gray.rule.kind == RuleKind::Beta {
         *buffer = addresses::normalize(gray.rule.expression)
-            .map_err(|error| invalid(format!("invalid beta addresses: {error}")))?;
+            .map_err(|error| invalid_error(format!("invalid beta addresses: {error}")))?;
         gray.rule.expression = buffer;
     }
     Ok(gray)
@@ -304,7 +302,7 @@ pub fn check_user_config(
     {
         return Ok(());
     }
-    Err(invalid(format!("config {data_id} in group {group} belongs to the AI registry")))
+    Err(invalid_error(format!("config {data_id} in group {group} belongs to the AI registry")))
 }
 
 /// Builds the command that removes a named gray release; the request's `tag` is its name.
@@ -384,7 +382,7 @@ pub fn fuzzy_watch(
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     let pattern = (text.len() <= FUZZY_PATTERN_BYTES_MAX).then(|| Pattern::parse(text)).flatten();
     let Some(pattern) = pattern else {
-        return Err(invalid(format!(
+        return Err(invalid_error(format!(
             "Param 'groupKeyPattern' is illegal: {}",
             truncate_text(text)
         )));
@@ -404,7 +402,7 @@ pub fn fuzzy_watch(
         Some("CANCEL_WATCH") => Ok(FuzzyOp::Cancel(text.into())),
         other => {
             let text = format!("unknown watch type: {}", truncate_text(other.unwrap_or("null")));
-            Err(exception(text))
+            Err(exception_error(text))
         }
     }
 }
@@ -427,7 +425,7 @@ fn checked_name<'a>(
     let name = ConfigName { data_id: data_id.unwrap_or(""), group: group.unwrap_or(""), namespace };
     // Invalid names only get here while the parameter check is off.
     let text = "a part of the name is over 65535 bytes, or has a NUL";
-    if name.is_valid() { Ok(name) } else { Err(invalid(text)) }
+    if name.is_valid() { Ok(name) } else { Err(invalid_error(text)) }
 }
 
 fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
@@ -438,58 +436,59 @@ fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
 }
 
 fn check_handler_name([data_id, group, _]: [NamePart<'_>; 3]) -> Result<(), ValidationError> {
-    let legal =
-        |text: &NamePart<'_>| text.is_some_and(|text| !is_blank(text) && is_legal(text.trim()));
+    let legal = |text: &NamePart<'_>| {
+        text.is_some_and(|text| !is_blank(text) && has_only_legal_chars(text.trim()))
+    };
     if !legal(&data_id) {
-        return Err(invalid(format!("invalid dataId : {}", data_id.unwrap_or("null"))));
+        return Err(invalid_error(format!("invalid dataId : {}", data_id.unwrap_or("null"))));
     }
     if !legal(&group) {
-        return Err(invalid(format!("invalid group : {}", group.unwrap_or("null"))));
+        return Err(invalid_error(format!("invalid group : {}", group.unwrap_or("null"))));
     }
     Ok(())
 }
 
 /// Whether `text` has only `_`, `-`, `.`, `:` and letters or digits of the BMP.
-pub(super) fn is_legal(text: &str) -> bool {
+pub(super) fn has_only_legal_chars(text: &str) -> bool {
     let letter = |char: char| char.is_alphanumeric() && u32::from(char) <= 0xffff;
     text.chars().all(|char| letter(char) || matches!(char, '_' | '-' | '.' | ':'))
 }
 
 fn check_tag(tag: Option<&str>) -> Result<(), ValidationError> {
     let Some(tag) = tag else { return Ok(()) };
-    if !is_legal(tag.trim()) {
-        return Err(exception(format!("invalid tag : {tag}")));
+    if !has_only_legal_chars(tag.trim()) {
+        return Err(exception_error(format!("invalid tag : {tag}")));
     }
     if is_longer(tag, TAG_UNITS_MAX) {
-        return Err(exception(format!("too long tag, over {TAG_UNITS_MAX}")));
+        return Err(exception_error(format!("too long tag, over {TAG_UNITS_MAX}")));
     }
     Ok(())
 }
 
-fn check_members<'a>(
+fn check_attributes<'a>(
     member: impl Fn(&'static str) -> Option<&'a str>,
 ) -> Result<(), ValidationError> {
     if let Some(tags) = member("config_tags") {
         if tags.split(',').nth(TAGS_MAX).is_some() {
-            return Err(exception(format!("too much config_tags, over {TAGS_MAX}")));
+            return Err(exception_error(format!("too much config_tags, over {TAGS_MAX}")));
         }
         if tags.split(',').any(|tag| is_longer(tag, ONE_TAG_UNITS_MAX)) {
-            return Err(exception(format!("too long tag, over {ONE_TAG_UNITS_MAX}")));
+            return Err(exception_error(format!("too long tag, over {ONE_TAG_UNITS_MAX}")));
         }
     }
-    for (key, units_max) in MEMBER_UNITS_MAX {
+    for (key, units_max) in ATTRIBUTE_UNITS_MAX {
         if member(key).is_some_and(|value| is_longer(value, units_max)) {
-            return Err(exception(format!("too long {key}, over {units_max}")));
+            return Err(exception_error(format!("too long {key}, over {units_max}")));
         }
     }
     Ok(())
 }
 
-fn invalid(text: impl Into<Cow<'static, str>>) -> ValidationError {
+fn invalid_error(text: impl Into<Cow<'static, str>>) -> ValidationError {
     ValidationError { class: ErrorClass::Invalid, text: text.into() }
 }
 
-fn exception(text: String) -> ValidationError {
+fn exception_error(text: String) -> ValidationError {
     ValidationError { class: ErrorClass::Exception, text: text.into() }
 }
 

@@ -66,7 +66,7 @@ impl<'a> Name<'a> {
     }
 
     /// Rejects a part that is too long for a key. Possible only with the parameter check off.
-    pub(crate) fn check_fits(self) -> Result<(), GrpcRejection> {
+    pub(crate) fn check_key_length(self) -> Result<(), GrpcRejection> {
         let parts = [
             ("namespaceId/tenant", self.namespace()),
             ("group", self.group()),
@@ -79,7 +79,7 @@ impl<'a> Name<'a> {
     }
 
     pub(crate) fn key(self) -> Result<ServiceKey, GrpcRejection> {
-        self.check_fits()?;
+        self.check_key_length()?;
         Ok(ServiceKey::from_valid(self.namespace(), self.group(), self.service()))
     }
 

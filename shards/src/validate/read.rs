@@ -101,7 +101,7 @@ pub fn to_call_error(rejection: crate::durable::answer::CommandRejection) -> Cal
         }
         Code::NamespaceNotExist => ErrorKind::NotFound,
         Code::ApprovalRequired | Code::AccessDenied => ErrorKind::Forbidden,
-        // A conflict, and all other exceptions of Nacos' storage.
+        // A conflict or any other storage exception, as in Nacos.
         _ => ErrorKind::Failed,
     };
     CallError::new(reason, rejection.code, rejection.text)

@@ -18,7 +18,7 @@ fn try_publish(json: &str, rules: &ConfigSettings) -> Result<Bytes, (i32, String
     })
 }
 
-fn must_publish(json: &str) -> Bytes {
+fn valid_publish_command(json: &str) -> Bytes {
     try_publish(json, &ConfigSettings::default())
         .unwrap_or_else(|rejection| panic!("{rejection:?}"))
 }
@@ -33,7 +33,7 @@ fn publish_request_is_converted_to_a_command() {
         "content":"a: v2\n","casMd5":"c32ab5951a0460cb3dd1724bdc4f00f2",
         "additionMap":{"encryptedDataKey":"","type":"yaml","appName":"shop","src_user":null,
         "config_tags":"x,y","desc":"about","use":"u","effect":"e","schema":"s"},"module":"config"}"#;
-    let bytes = must_publish(json);
+    let bytes = valid_publish_command(json);
     let Ok(Command::Publish(publish)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
     let name = ConfigName { data_id: "j31.yaml", group: "DEFAULT_GROUP", namespace: "public" };
     assert_eq!((publish.name, publish.gray), (name, None));
@@ -67,7 +67,7 @@ fn beta_ips_and_tag_select_gray_release() {
         (r#""tag":"t1","betaIps":"10.0.0.1""#, Some(("beta", "10.0.0.1", i32::MAX))),
     ];
     for (members, expected) in table {
-        let bytes = must_publish(&body(members));
+        let bytes = valid_publish_command(&body(members));
         let Ok(Command::Publish(publish)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
         let gray = publish.gray.map(|gray| (gray.name, gray.rule.expression, gray.rule.priority));
         assert_eq!(gray, expected, "{members}");
@@ -80,7 +80,7 @@ fn blank_tenant_means_public() {
         [("null", "public"), (r#""""#, "public"), (r#"" ""#, "public"), (r#""dev""#, "dev")]
     {
         let json = format!(r#"{{"dataId":"d","group":"g","tenant":{tenant},"content":"c"}}"#);
-        let bytes = must_publish(&json);
+        let bytes = valid_publish_command(&json);
         let Ok(Command::Publish(publish)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
         assert_eq!(publish.name.namespace, expected);
     }
@@ -128,7 +128,7 @@ fn rejections_have_nacos_texts() {
         assert_eq!((rejection.0, rejection.1.as_str()), (code, text), "{json:.80}");
     }
     let at_limit = body(&format!(r#""desc":"{}","use":"{}""#, long(128), long(32)));
-    must_publish(&at_limit);
+    valid_publish_command(&at_limit);
 }
 
 #[test]
