@@ -29,12 +29,11 @@ struct EpochState {
     revision: AtomicU64,
 }
 
-/// Upper bounds of what earlier runs served to clients.
+/// Upper bounds of the times and revisions that earlier runs of this node served to clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct EarlierRuns {
     /// The latest time, Unix ms.
     pub unix_ms: u64,
-    /// The highest revision.
     pub revision: u64,
 }
 
@@ -44,7 +43,7 @@ impl Epoch {
         Self::after(EarlierRuns::default())
     }
 
-    /// Like [`Epoch::now`], for a node that ran before.
+    /// Like [`Epoch::now`], but never reuses the revisions of this node's earlier runs.
     #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
     pub fn after(before: EarlierRuns) -> Self {
         let (start, wall_ms) = read_both_clocks();
@@ -107,14 +106,15 @@ impl ClockSync {
         Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
     }
 
-    /// Resynchronizes with the system clock. First calls `before` with the new time.
+    /// Resynchronizes with the system clock. First calls `before` with the later of the two times.
     pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = read_both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
         let step = self.follower.follow(elapsed_ms, wall_ms);
         if let ClockStep::Back(step_ms) = step {
-            // Existing revisions may derive from the time before the step, so make that the floor.
+            // Existing revisions may be based on the time before the clock step, so that time
+            // becomes the revision floor.
             self.epoch.record_revision(self.epoch.unix_ms() + step_ms);
         }
         step
@@ -146,12 +146,11 @@ pub struct Clock {
     last_ms: u64,
 }
 
-/// The clock reading of one event loop iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tick {
     pub now: Now,
-    /// Milliseconds since the previous turn if they exceed [`STALL_MS`], else 0. Of a sleep, only
-    /// the time beyond its planned end counts ([`Clock::after_sleep`]).
+    /// The time since the previous iteration in ms if it exceeds [`STALL_MS`], else 0. A sleep
+    /// counts only beyond its planned end ([`Clock::after_sleep`]).
     pub stall_ms: u64,
 }
 
@@ -184,7 +183,7 @@ impl Clock {
     }
 
     fn advance(&mut self, elapsed_ms: u64) -> Tick {
-        // Instant is monotonic already; `max` states that the code relies on it.
+        // `Instant` is already monotonic; `max` makes that assumption explicit.
         let tick_ms = elapsed_ms.max(self.last_ms);
         let gap_ms = tick_ms - self.last_ms;
         self.last_ms = tick_ms;

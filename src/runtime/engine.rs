@@ -70,7 +70,6 @@ pub struct Config {
     pub ring_slots: Option<u32>,
     /// Receive buffers of a ring; a power of two.
     pub receive_buffers: u16,
-    /// Size of each receive buffer.
     pub receive_buffer_bytes: u32,
     /// A client with more unsent bytes than this is disconnected.
     pub backlog_bytes_max: usize,
@@ -103,7 +102,6 @@ pub trait Handler {
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// Events handled.
     pub events: usize,
     /// More events are pending, so a client that seems idle may have sent something.
     pub has_more: bool,
@@ -131,9 +129,7 @@ macro_rules! either {
 
 impl Engine {
     /// `core_waker` is an eventfd that other threads write to wake the core; it need not be read.
-    ///
-    /// # Errors
-    /// The host lacks a required feature or resource; the error names the remedy.
+    /// Fails if the host lacks a required feature or resource; the error names the remedy.
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
         Ok(Self(match config.kind {
             Kind::IoUring => Inner::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
@@ -149,10 +145,8 @@ impl Engine {
     }
 
     /// Binds ports, sharing them with the other cores. Clients are refused until
-    /// [`Self::open_ports`]. Returns the bound addresses (port 0 lets the kernel choose).
-    ///
-    /// # Errors
-    /// [`EngineError::Listen`]; ports bound before the error stay bound.
+    /// [`Self::open_ports`]. Returns the bound addresses (port 0 lets the kernel choose). After an
+    /// [`EngineError::Listen`], the ports bound so far stay bound.
     pub fn bind(&mut self, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>, EngineError> {
         let listeners = either!(self, engine => &mut engine.listeners);
         let mut bound = Vec::with_capacity(addresses.len());
@@ -174,19 +168,20 @@ impl Engine {
         either!(self, engine => engine.stop_accepting());
     }
 
-    /// Restore [`AcceptRate::Full`] before [`Self::wait`], which does not wake up for a batch.
+    /// Sets the accept rate. Restore [`AcceptRate::Full`] before [`Self::wait`], which does not
+    /// wake up for postponed accepts.
     pub fn set_accept_rate(&mut self, rate: AcceptRate) {
         self.sends().pacer.rate = rate;
     }
 
-    /// One turn: sends what was queued, fetches events, calls the handler. Never blocks. `now_ms`
-    /// comes from any monotonic clock. Handles at most [`limits::EVENTS_PER_TURN_MAX`] events and
-    /// one batch.
+    /// Runs one event loop iteration: sends queued data, fetches events and calls the handler.
+    /// Never blocks. `now_ms` comes from any monotonic clock. Handles at most
+    /// [`limits::EVENTS_PER_TURN_MAX`] events and one batch.
     pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
         either!(self, engine => engine.turn(now_ms, handler))
     }
 
-    /// Submits queued sends in the middle of a turn. New events wait for [`Self::turn`].
+    /// Submits queued sends during an event loop iteration. New events wait for [`Self::turn`].
     pub fn send_now(&mut self) {
         either!(self, engine => engine.send_now());
     }
@@ -202,10 +197,7 @@ impl Engine {
     }
 
     /// Makes [`Self::wait`] return when `descriptor` is readable; see
-    /// [`Progress::has_task_events`].
-    ///
-    /// # Errors
-    /// The per-user limit of epoll watches is reached.
+    /// [`Progress::has_task_events`]. Fails at the per-user limit of epoll watches.
     pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
         either!(self, engine => engine.watch_tasks(descriptor))
     }

@@ -47,7 +47,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
-use tasks::{Remote, Root, Tasks};
+use tasks::{RemoteWakeups, RootWaker, Tasks};
 use timers::Timers;
 
 /// While tasks are always ready, [`run`] polls the descriptors once in this many rounds. The event
@@ -56,7 +56,7 @@ const ROUNDS_PER_POLL: u32 = 128;
 
 struct LocalExecutor {
     tasks: Tasks,
-    root: Arc<Root>,
+    root: Arc<RootWaker>,
     timers: Timers,
     descriptors: Descriptors,
     blocking: blocking::Worker,
@@ -64,7 +64,7 @@ struct LocalExecutor {
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds_since_poll: Cell<u32>,
-    /// The deadline of this round's time slice; `None` until sliced work has run in this round.
+    /// The end of the current round's time slice; `None` until sliced work has run in the round.
     slice_end: Cell<Option<Instant>>,
     round: Cell<u64>,
 }
@@ -95,23 +95,18 @@ impl Drop for Guard {
     }
 }
 
-/// Runs a future and the tasks it spawns on this thread. Drops remaining tasks when it ends.
-///
-/// # Errors
-/// The open-files limit is reached.
-///
-/// # Panics
-/// If the thread runs an executor already.
+/// Runs a future and the tasks it spawns on this thread. Drops remaining tasks when it ends. Fails
+/// at the open-files limit. Panics if the thread already runs an executor.
 pub fn run<T>(work: impl Future<Output = T>) -> io::Result<T> {
     run_with(None, work)
 }
 
 fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Result<T> {
-    let remote = Arc::new(Remote::new()?);
+    let remote = Arc::new(RemoteWakeups::new()?);
     let local = Rc::new(LocalExecutor {
         descriptors: Descriptors::new(&remote)?,
         tasks: Tasks::new(Arc::clone(&remote)),
-        root: Arc::new(Root::new(remote)),
+        root: Arc::new(RootWaker::new(remote)),
         timers: Timers::default(),
         blocking: blocking::Worker::new("beside"),
         tenant_jobs: blocking::Worker::new("jobs"),
@@ -143,7 +138,7 @@ impl LocalExecutor {
     /// Blocks if no task is ready; otherwise polls the descriptors every `ROUNDS_PER_POLL` rounds.
     fn park(&self) {
         #[cfg(any(test, feature = "simulation"))]
-        if simulated::is_on() {
+        if simulated::is_active() {
             return self.park_simulated();
         }
         let rounds = self.rounds_since_poll.get() + 1;
@@ -179,7 +174,7 @@ impl LocalExecutor {
     fn poll_events(&self, timeout: Option<Duration>) {
         self.rounds_since_poll.set(0);
         self.descriptors.poll_events(timeout);
-        self.tasks.take_remote();
+        self.tasks.drain_remote_wakeups();
     }
 }
 

@@ -11,10 +11,8 @@ pub const FILE_MODE: u32 = 0o600;
 /// The mode of every directory with state.
 pub const DIRECTORY_MODE: u32 = 0o700;
 
-/// Replaces a file atomically and durably. The new file is created with [`FILE_MODE`].
-///
-/// # Errors
-/// Disk errors. The file then has its old or its new content.
+/// Replaces a file atomically and durably. The new file is created with [`FILE_MODE`]. After a disk
+/// error the file has either its old or its new content.
 pub fn write_atomic(path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
     // Remove any temporary file that a crash has left.

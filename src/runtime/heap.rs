@@ -68,31 +68,31 @@ fn add_allocated(bytes: isize) {
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add_allocated(layout.size() as isize);
-        // SAFETY: the caller's guarantees.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { Allocator.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         add_allocated(layout.size() as isize);
-        // SAFETY: the caller's guarantees.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { Allocator.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         add_allocated(-(layout.size() as isize));
-        // SAFETY: the caller's guarantees.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { Allocator.dealloc(block, layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         add_allocated(size as isize - layout.size() as isize);
-        // SAFETY: the caller's guarantees.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { Allocator.realloc(block, layout, size) }
     }
 }
 
 /// Makes this thread update the shared count in batches. Only for threads that never exit.
-pub fn report_in_steps() {
+pub fn enable_batched_counting() {
     UNREPORTED.set((0, CORE_STEP_BYTES));
 }
 
@@ -148,7 +148,6 @@ pub fn reserve_copies(bytes: usize, copies: usize) -> Option<Reservation> {
     reserve(if bytes > UNCHECKED_BYTES { bytes.saturating_mul(copies) } else { 0 })
 }
 
-/// Reserves memory for the parsed form of a request.
 pub fn reserve_parsed(bytes: usize) -> Result<Reservation, RequestError> {
     let error = || if bytes as u64 > limit() { RequestError::TooLarge } else { RequestError::Busy };
     reserve(bytes).ok_or_else(error)
@@ -165,9 +164,9 @@ pub fn admit_request(buffered: usize, request: usize) -> bool {
     buffered <= UNCHECKED_BYTES || admit(request * REQUEST_COPIES)
 }
 
-/// Returns true if a connection may keep a send backlog of `bytes`. A rejection closes the
-/// connection, so the threshold is 1/16 above the limit, and reservations do not count: one that is
-/// being used is also part of the live bytes.
+/// Whether a connection may keep a send backlog of `bytes`. A rejection closes the connection, so
+/// the threshold is 1/16 above the limit. Reservations are not counted, because one in use is
+/// already part of the live bytes.
 pub fn admit_backlog(bytes: usize) -> bool {
     let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
     bytes <= UNCHECKED_BYTES || record_admission(live_bytes() <= limit())

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::Poll;
 
-/// Names a component whose next operation panics, once. For testing release builds.
+/// Environment variable naming a component whose next operation panics. For testing releases.
 const FAILPOINT_VARIABLE: &str = "NACRE_FAILPOINT_PANIC";
 
 static RECOVERED: AtomicU64 = AtomicU64::new(0);
@@ -61,7 +61,7 @@ pub fn isolate<T>(component: &'static str, operation: impl FnOnce() -> T) -> Res
     result.map_err(|_| Panicked { component })
 }
 
-/// [`isolate`] for a future.
+/// Like [`isolate`], for a future.
 pub async fn isolate_future<T>(
     component: &'static str,
     operation: impl Future<Output = T>,

@@ -41,9 +41,7 @@ struct ReceivedCounts {
 struct Peer {
     requests: SendWindow,
     replies: SendWindow,
-    /// Whether the peer is in [`Port::to_wake`].
     needs_wake: bool,
-    /// Whether the peer is in [`Port::to_report`].
     needs_report: bool,
 }
 
@@ -51,13 +49,12 @@ struct Peer {
 pub struct Port<A, T> {
     core: Core,
     sizes: ChannelSizes,
-    /// The inboxes of all cores, indexed by core.
     inboxes: Arc<[Inbox<A, T>]>,
     /// Indexed by core. This core's entry is unused, because a core calls its own shard directly.
     peers: Vec<Peer>,
     /// Cores that were sent messages since they were last woken.
     to_wake: Vec<Core>,
-    /// Cores whose reply channel was not reported as empty since its last message.
+    /// Cores that were sent replies, until their reply channel has been reported as empty again.
     to_report: Vec<Core>,
 }
 

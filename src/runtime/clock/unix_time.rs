@@ -65,7 +65,7 @@ pub enum ClockStep {
 #[derive(Debug)]
 pub struct ClockFollower {
     unix_time: &'static UnixTime,
-    /// The time before the last backward step; the first check treats a restart as such a step.
+    /// The time before the last backward clock step. Initially the previous run's latest time.
     latest_ms: u64,
     /// When the last backward step was detected, in ms since the start.
     stepped_ms: Option<u64>,

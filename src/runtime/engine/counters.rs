@@ -10,7 +10,7 @@ pub struct Counters {
     pub accept_errors: u64,
     /// Times that accepting was postponed because the core was overloaded.
     pub accepts_postponed: u64,
-    /// Connections ended, each once; the sum over [`CloseCause`](crate::engine::CloseCause).
+    /// Closed connections, summed over all values of [`CloseCause`](crate::engine::CloseCause).
     pub closed: u64,
     /// Connections closed because their send backlog exceeded the limit. Included in `closed`.
     pub closed_backlog_full: u64,

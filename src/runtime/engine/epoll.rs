@@ -44,7 +44,6 @@ mod source {
 pub(super) struct Engine {
     epoll: OwnedFd,
     pub sends: Sends,
-    /// The descriptor of each slot in use.
     descriptors: Vec<Option<OwnedFd>>,
     /// Free slots below the highest one ever used.
     free: Vec<u32>,
@@ -62,7 +61,7 @@ pub(super) struct Engine {
     is_notify_urgent: bool,
     /// No connection is accepted before this time.
     accept_retry_ms: u64,
-    /// Closed to accept and reject a connection when no other descriptor is left.
+    /// A spare descriptor, closed to accept and reject a connection when no other is left.
     reserve_fd: Option<OwnedFd>,
     receive_buffer: Box<[u8]>,
 }
@@ -234,7 +233,7 @@ impl Engine {
     }
 
     /// Slots in use, including connections that are being closed.
-    pub fn occupied(&self) -> usize {
+    pub fn occupied_slots(&self) -> usize {
         self.descriptors.len() - self.free.len()
     }
 

@@ -31,7 +31,6 @@ pub enum EngineError {
         what: &'static str,
         source: io::Error,
     },
-    /// Any other error of the kernel.
     Kernel {
         what: &'static str,
         source: io::Error,

@@ -40,8 +40,8 @@ pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 /// If none is left, the receive fails with ENOBUFS and is queued to be re-armed.
 pub const RECEIVE_BUFFERS: u16 = 256;
 
-/// Capacity that a ring's queue of sockets without a buffer keeps after a burst (8 bytes each).
-pub const UNBUFFERED_CAPACITY_KEPT: usize = 512;
+/// Capacity kept after a burst by a ring's queue of sockets that await a buffer (8 bytes each).
+pub const UNBUFFERED_QUEUE_CAPACITY: usize = 512;
 
 /// Size of one receive buffer. Small requests touch only its first cache lines; a 16 KiB HTTP/2
 /// frame takes four buffers. A ring has 1 MiB in total, resident only once used.

@@ -111,7 +111,7 @@ fn bound_address(fd: &OwnedFd) -> io::Result<SocketAddr> {
     if result != 0 {
         return Err(io::Error::last_os_error());
     }
-    Ok(decode(&storage))
+    Ok(decode_address(&storage))
 }
 
 /// A zeroed address for the kernel to fill.
@@ -121,7 +121,7 @@ pub(super) fn empty_address() -> libc::sockaddr_storage {
 }
 
 /// Converts a kernel socket address. An unknown family, impossible with TCP, becomes `[::]:0`.
-pub(super) fn decode(storage: &libc::sockaddr_storage) -> SocketAddr {
+pub(super) fn decode_address(storage: &libc::sockaddr_storage) -> SocketAddr {
     match i32::from(storage.ss_family) {
         libc::AF_INET => {
             // SAFETY: the family is sockaddr_in, whose size and alignment the storage covers.

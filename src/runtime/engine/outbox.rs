@@ -23,7 +23,6 @@ impl Outbox {
     }
 }
 
-/// All send buffers of one core.
 pub(super) struct Outboxes {
     boxes: Vec<Outbox>,
     free: Vec<u32>,

@@ -13,14 +13,15 @@ pub enum AcceptRate {
     Full,
     /// One batch per [`OVERLOADED_ACCEPT_INTERVAL_MS`], for an overload that may last.
     Paced,
-    /// None, for an overload that ends by itself without new connections.
+    /// No accepts, for an overload that ends by itself without new connections.
     Paused,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct AcceptPacer {
     pub rate: AcceptRate,
-    /// For each source of connections, so that a storm on one port does not starve another.
+    /// The earliest time of the next batch for each listener, so that a storm on one port does not
+    /// starve another.
     next_batch_ms: Vec<u64>,
 }
 

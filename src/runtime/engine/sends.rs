@@ -26,7 +26,7 @@ pub struct Sends {
     pub(super) outboxes: Outboxes,
     /// Sockets with new bytes to send, each once.
     pub(super) dirty: Vec<Socket>,
-    /// Closing sockets that can advance.
+    /// Closing sockets that are ready for the next step of their close.
     pub(super) closing: Vec<Socket>,
     /// Sockets whose received bytes should be acknowledged immediately.
     pub(super) quick_acks: Vec<Socket>,
@@ -127,12 +127,13 @@ impl Sends {
         &self.counters
     }
 
-    /// `source` is the index of a listener, or 0 if a batch covers all listeners.
+    /// Whether a batch of accepts may start. `source` is the index of a listener, or 0 if the batch
+    /// covers all listeners.
     pub(super) fn admit_accepts(&mut self, source: usize) -> bool {
         self.pacer.admit(source, self.now_ms, &mut self.counters)
     }
 
-    /// Ends a connection for the handler. The engine closes the socket by itself.
+    /// Marks a connection as ended for the handler. The engine closes the socket later.
     pub(super) fn end(&mut self, socket: Socket, cause: CloseCause, mode: CloseMode) {
         let Some(entry) = self.table.open_entry(socket) else { return };
         entry.reset = mode == CloseMode::Reset || (mode == CloseMode::Now && entry.sending);
@@ -215,7 +216,7 @@ pub(super) enum CloseMode {
     Graceful,
     /// Send queued bytes and FIN: the peer's FIN has arrived already.
     AfterPeerFin,
-    /// FIN, or a reset if the peer was not reading.
+    /// Send FIN immediately, or a reset if the peer was not reading.
     Now,
     Reset,
 }

@@ -28,7 +28,7 @@ pub(super) fn owned_fd(fd: RawFd) -> io::Result<OwnedFd> {
 }
 
 /// Sends FIN on a connection, through a descriptor that is closed afterwards.
-pub(super) fn finish_sending(fd: OwnedFd) {
+pub(super) fn send_fin(fd: OwnedFd) {
     use std::os::fd::AsRawFd;
     // SAFETY: `fd` is open; shutdown takes no pointer. A failure means the peer is gone already,
     // which the armed receive reports.
@@ -37,7 +37,7 @@ pub(super) fn finish_sending(fd: OwnedFd) {
 
 /// Restarts the kernel's search for free slots in a ring's table of sockets at the lowest one. By
 /// default it continues from the last slot that was allocated or freed.
-pub(super) fn search_from_lowest(ring: RawFd, slots: u32) {
+pub(super) fn reset_slot_search(ring: RawFd, slots: u32) {
     /// Defined in `io_uring.h`; the io_uring crate does not wrap it.
     #[repr(C)]
     struct FileIndexRange {

@@ -8,7 +8,7 @@ use std::mem::size_of;
 /// A `Socket` may outlive its connection: calls with an old generation have no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Socket {
-    /// Ring × slots per ring + index in the ring. Dense enough to index a table.
+    /// `ring * slots per ring + index in the ring`. Dense enough to index a table.
     pub slot: u32,
     /// Distinguishes the connections that reuse a slot. Never 0.
     pub generation: u32,
@@ -31,19 +31,19 @@ pub enum CloseCause {
     SendFailed(u16),
 }
 
-/// The state of a slot. It only advances, and from `Closing` returns to `Free`.
+/// The state of a slot. States advance in this order, and `Closing` returns to `Free`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 #[repr(u8)]
 pub(super) enum State {
     #[default]
     Free,
-    /// In use by the handler.
+    /// The connection is open, and in use by the handler.
     Open,
     /// Released by the handler. The queued bytes and FIN are sent, then the peer's FIN is awaited.
     Draining,
-    /// Draining after the peer's FIN: closed as soon as the queued bytes are sent.
+    /// Like `Draining`, after the peer's FIN: closed as soon as the queued bytes are sent.
     DrainingLast,
-    /// A descriptor for sending FIN is being created.
+    /// A temporary file descriptor is being created, to send FIN through it.
     Finishing,
     /// FIN is sent, the peer's is awaited.
     Finished,
@@ -62,13 +62,11 @@ pub(super) struct Entry {
     /// Index of the send buffers, or [`NO_OUTBOX`]: an idle connection has none.
     pub outbox: u32,
     pub state: State,
-    /// A receive is active.
     pub receiving: bool,
     /// The receive ended for lack of a buffer and will be started again.
     pub unbuffered: bool,
-    /// A send is pending.
     pub sending: bool,
-    /// In the list of sockets with new bytes to send.
+    /// True while the socket is in the list of those with new bytes to send.
     pub is_dirty: bool,
     /// Sending has failed; the active receive will report the reason.
     pub write_failed: bool,

@@ -104,12 +104,12 @@ impl Harness {
     }
 
     /// One ring with `usable` slots, plus those reserved for rejecting connections.
-    pub fn small(kind: Kind, usable: u32) -> Self {
+    pub fn with_slots(kind: Kind, usable: u32) -> Self {
         let ring_slots = Some(usable + limits::REJECT_SLOTS);
         Self::new(&Config { connections_max: usable, ring_slots, ..config_for(kind) })
     }
 
-    pub fn echo(kind: Kind) -> Self {
+    pub fn echo_server(kind: Kind) -> Self {
         let mut harness = Self::new(&config_for(kind));
         harness.record.responder = Some(Box::new(|sends, socket, bytes| {
             sends.send(socket, bytes);
@@ -149,7 +149,6 @@ impl Harness {
         stream
     }
 
-    /// Connects a client, and returns its stream and its socket in the engine.
     pub fn connect_pair(&mut self) -> (TcpStream, Socket) {
         let stream = self.connect();
         let local = stream.local_addr().unwrap();
@@ -172,10 +171,10 @@ pub(super) fn config_for(kind: Kind) -> Config {
 
 impl Engine {
     /// Slots in use, including connections that are being closed.
-    fn occupied(&self) -> usize {
+    fn occupied_slots(&self) -> usize {
         match &self.0 {
-            Inner::IoUring(engine) => engine.occupied(),
-            Inner::Epoll(engine) => engine.occupied(),
+            Inner::IoUring(engine) => engine.occupied_slots(),
+            Inner::Epoll(engine) => engine.occupied_slots(),
         }
     }
 

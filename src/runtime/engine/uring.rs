@@ -3,8 +3,8 @@
 //!
 //! An idle connection has no file descriptor in the process and no buffer. Memory that the kernel
 //! may read or write is not freed or moved before the completion. A slot is closed only when its
-//! receive and its send have returned, so a completion of an old connection cannot reach a new one.
-//! Tags carry the generation as a second safeguard.
+//! receive and its send have completed, so a completion of an old connection cannot reach a new
+//! one. Tags carry the generation as a second safeguard.
 
 mod accept;
 mod buffers;
@@ -39,7 +39,7 @@ pub(super) struct Engine {
     rings_max: usize,
     /// The ring that the next event loop iteration polls first.
     first_ring: usize,
-    /// Accepts may have to be started or moved to another ring.
+    /// True if accept requests may have to be submitted, or moved to another ring.
     accepts_due: bool,
     /// No accept is started before this time.
     accept_retry_ms: u64,
@@ -113,7 +113,7 @@ impl Engine {
             progress.has_more |= has_more;
         }
         self.first_ring = (self.first_ring + 1) % self.rings.len();
-        progress.has_more |= self.has_unbuffered();
+        progress.has_more |= self.has_sockets_awaiting_buffers();
         progress
     }
 
@@ -168,7 +168,7 @@ impl Engine {
                     Op::Send => self.on_send(ring, tag, result, handler),
                     Op::Accept => self.on_accept(ring, tag, result, handler),
                     Op::Close => self.on_close(ring, tag),
-                    Op::Install => self.on_install(ring, tag, result),
+                    Op::Install => self.on_descriptor_installed(ring, tag, result),
                     Op::Cancel => self.on_cancel_failed(ring, tag),
                     Op::Watch => {
                         progress.has_task_events |= self.on_watch(tag, flags) == wait::TASKS
@@ -182,12 +182,10 @@ impl Engine {
         }
     }
 
-    /// The socket of a slot in a ring.
     fn socket(&self, ring: usize, tag: Tag) -> Socket {
         Socket { slot: ring as u32 * self.ring_slots + tag.index, generation: tag.generation }
     }
 
-    /// The ring of a socket, and its slot there.
     fn locate(&self, socket: Socket) -> (usize, u32) {
         ((socket.slot / self.ring_slots) as usize, socket.slot % self.ring_slots)
     }
@@ -199,7 +197,7 @@ impl Engine {
         self.rings.len()
     }
 
-    pub fn occupied(&self) -> usize {
+    pub fn occupied_slots(&self) -> usize {
         self.rings.iter().map(|ring| ring.occupied as usize).sum()
     }
 

@@ -26,7 +26,7 @@ impl Worker {
         Self { name, jobs: OnceCell::new() }
     }
 
-    fn jobs(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
+    fn job_sender(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
         let start = || {
             let (jobs, receiver) = sync_channel(JOBS_MAX);
             let body = move || run_jobs(cpus, &receiver);
@@ -51,26 +51,26 @@ fn run_jobs(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
 
 /// Runs the server's own blocking work, one job at a time. A panic aborts the process.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    run_on(|local| &local.blocking, Box::new(work)).await
+    run_on_worker(|local| &local.blocking, Box::new(work)).await
 }
 
-/// Runs work on the thread for tenants' jobs. Only the scheduler in `jobs` calls this.
+/// Runs work on the thread for tenants' jobs. Only the scheduler in `job_sender` calls this.
 pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    run_on(|local| &local.tenant_jobs, Box::new(work)).await
+    run_on_worker(|local| &local.tenant_jobs, Box::new(work)).await
 }
 
-async fn run_on<T: Send + 'static>(
+async fn run_on_worker<T: Send + 'static>(
     worker: fn(&LocalExecutor) -> &Worker,
     work: Box<dyn FnOnce() -> T + Send>,
 ) -> T {
     #[cfg(any(test, feature = "simulation"))]
-    if super::simulated::is_on() {
+    if super::simulated::is_active() {
         return work();
     }
     let local = current();
-    let jobs = worker(&local).jobs(local.cpus);
+    let jobs = worker(&local).job_sender(local.cpus);
     drop(local);
-    // The job never waits, so it is scheduled only once, below.
+    // The job never yields, so it is scheduled only once, below.
     let (mut job, task) = async_task::spawn(async move { work() }, |_| {});
     loop {
         match jobs.try_send(job) {

@@ -16,10 +16,8 @@ const LOOKUPS_MAX: usize = 128;
 
 static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
 
-/// Resolves a name on a thread of its own, so that a slow name server delays nothing else.
-///
-/// # Errors
-/// The name is unknown, the lookup timed out, or too many lookups are in progress.
+/// Resolves a name on a thread of its own, so that a slow name server delays nothing else. Fails if
+/// the name is unknown, the lookup times out, or too many lookups are in progress.
 pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Vec<SocketAddr>> {
     // The lookup never yields, so it is scheduled only once, below.
     let (lookup, task) = async_task::spawn(async move { addresses(&name) }, |_| {});
@@ -27,7 +25,7 @@ pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Ve
     with_timeout(RESOLVE_TIMEOUT, task).await.unwrap_or_else(|| Err(lookup_timed_out()))
 }
 
-/// [`resolve`] for threads without an executor.
+/// Like [`resolve`], for threads without an executor.
 pub fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse() {
         return Ok(vec![SocketAddr::new(ip, port)]);

@@ -1,6 +1,6 @@
 //! The descriptors that tasks of one thread wait for, in one epoll instance.
 
-use super::tasks::Remote;
+use super::tasks::RemoteWakeups;
 use super::{LocalExecutor, current};
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
@@ -22,7 +22,6 @@ const EVENTS_PER_POLL: usize = 256;
 /// The id of the eventfd that other threads write.
 const CORE_WAKER: u64 = 0;
 
-/// Receives the events of a descriptor.
 pub trait Listener {
     /// Called on the thread that watches the descriptor.
     fn on_event(&self, flags: EventFlags);
@@ -36,7 +35,7 @@ pub(super) struct Descriptors {
 }
 
 impl Descriptors {
-    pub fn new(remote: &Arc<Remote>) -> io::Result<Self> {
+    pub fn new(remote: &Arc<RemoteWakeups>) -> io::Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, &remote.core_waker, epoll::EventData::new_u64(CORE_WAKER), flags)?;
@@ -80,7 +79,6 @@ impl Descriptors {
     }
 }
 
-/// Stops watching a descriptor when dropped.
 pub struct WatchGuard {
     local: Rc<LocalExecutor>,
     id: u64,
@@ -95,10 +93,7 @@ impl Drop for WatchGuard {
 
 /// Reports the events in `flags` of a descriptor to `listener` until the returned guard is dropped.
 /// Then the descriptor must be closed or watched again: the kernel stops watching it when its last
-/// copy is closed.
-///
-/// # Errors
-/// The per-user limit of epoll watches is reached.
+/// copy is closed. Fails at the per-user limit of epoll watches.
 pub fn watch(
     fd: impl AsFd,
     flags: EventFlags,
@@ -114,17 +109,17 @@ pub fn watch(
 
 /// A descriptor that tasks of this thread can wait for, one reader and one writer at a time.
 pub struct Pollable<T: AsFd> {
-    watched: Registered<T>,
-    sides: Rc<Directions>,
+    watched: EpollRegistration<T>,
+    sides: Rc<ReadWriteReadiness>,
 }
 
 /// Removes a descriptor from epoll before closing it, because copies of it may stay open.
-struct Registered<T: AsFd> {
+struct EpollRegistration<T: AsFd> {
     watched: WatchGuard,
     inner: T,
 }
 
-impl<T: AsFd> Drop for Registered<T> {
+impl<T: AsFd> Drop for EpollRegistration<T> {
     fn drop(&mut self) {
         let _ = epoll::delete(&self.watched.local.descriptors.epoll, &self.inner);
     }
@@ -135,17 +130,17 @@ struct Readiness {
     waker: RefCell<Option<Waker>>,
     /// The number of events so far, which a task compares with the count when it began to wait.
     events: Cell<u64>,
-    /// The kernel will report an event. Any event resets this for both directions.
+    /// True while the kernel will report the next event. Any event resets both directions.
     armed: Cell<bool>,
 }
 
 #[derive(Default)]
-struct Directions {
+struct ReadWriteReadiness {
     read: Readiness,
     write: Readiness,
 }
 
-impl Listener for Directions {
+impl Listener for ReadWriteReadiness {
     fn on_event(&self, flags: EventFlags) {
         let is_closed = flags.intersects(EventFlags::ERR | EventFlags::HUP);
         for (side, interest) in
@@ -166,10 +161,10 @@ impl Listener for Directions {
 impl<T: AsFd> Pollable<T> {
     /// Wraps a non-blocking descriptor. Call it on the thread that will wait for it.
     pub fn new(inner: T) -> io::Result<Self> {
-        let sides = Rc::new(Directions::default());
+        let sides = Rc::new(ReadWriteReadiness::default());
         // No events are requested until a task waits.
         let watched = watch(&inner, EventFlags::ONESHOT, sides.clone())?;
-        Ok(Self { watched: Registered { watched, inner }, sides })
+        Ok(Self { watched: EpollRegistration { watched, inner }, sides })
     }
 
     pub fn get_ref(&self) -> &T {

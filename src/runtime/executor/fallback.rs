@@ -15,8 +15,7 @@ pub const FALLBACK_DELAY: Duration = Duration::from_millis(250);
 /// Returns the first connection that succeeds. The next attempt starts when one fails or `delay`
 /// has passed, and earlier attempts continue. Works on any executor.
 ///
-/// # Errors
-/// There is no address, or all attempts have failed. The error is "connection refused" only if
+/// Fails if there is no address or all attempts fail. The error is "connection refused" only if
 /// every address that this host can use has refused, because that proves that nothing listens.
 pub async fn connect_any<T, C: Future<Output = io::Result<T>>, D: Future>(
     addresses: Vec<SocketAddr>,
@@ -92,14 +91,14 @@ mod tests {
     /// The milliseconds that an attempt takes, and its result.
     type Attempt = (u64, Result<(), Errno>);
 
-    const OPEN: Attempt = (0, Ok(()));
-    const SLOW: Attempt = (1_000, Ok(()));
-    const DROPS: Attempt = (3_000, Err(Errno::TIMEDOUT));
+    const CONNECTS_IMMEDIATELY: Attempt = (0, Ok(()));
+    const CONNECTS_SLOWLY: Attempt = (1_000, Ok(()));
+    const TIMES_OUT: Attempt = (3_000, Err(Errno::TIMEDOUT));
     const REFUSES: Attempt = (0, Err(Errno::CONNREFUSED));
     const NO_ROUTE: Attempt = (0, Err(Errno::NETUNREACH));
 
     /// Returns the index of the chosen address, and the number of delays that it took.
-    fn race(attempts: &'static [Attempt]) -> (Result<u16, ErrorKind>, u128) {
+    fn run_attempts(attempts: &'static [Attempt]) -> (Result<u16, ErrorKind>, u128) {
         let addresses = (0..attempts.len() as u16).map(|port| ([127, 0, 0, 1], port).into());
         let connect = async |address: SocketAddr| {
             let (ms, result) = attempts[usize::from(address.port())];
@@ -117,17 +116,20 @@ mod tests {
 
     #[test]
     fn unresponsive_address_delays_fallback_once() {
-        assert_eq!(race(&[OPEN, OPEN]), (Ok(0), 0));
-        assert_eq!(race(&[REFUSES, NO_ROUTE, OPEN]), (Ok(2), 0));
-        assert_eq!(race(&[DROPS, DROPS, OPEN]), (Ok(2), 2));
-        assert_eq!(race(&[SLOW, REFUSES, DROPS]), (Ok(0), 4));
+        assert_eq!(run_attempts(&[CONNECTS_IMMEDIATELY, CONNECTS_IMMEDIATELY]), (Ok(0), 0));
+        assert_eq!(run_attempts(&[REFUSES, NO_ROUTE, CONNECTS_IMMEDIATELY]), (Ok(2), 0));
+        assert_eq!(run_attempts(&[TIMES_OUT, TIMES_OUT, CONNECTS_IMMEDIATELY]), (Ok(2), 2));
+        assert_eq!(run_attempts(&[CONNECTS_SLOWLY, REFUSES, TIMES_OUT]), (Ok(0), 4));
     }
 
     #[test]
     fn connection_refused_only_if_all_usable_addresses_refuse() {
-        assert_eq!(race(&[]).0, Err(ErrorKind::NotFound));
-        assert_eq!(race(&[NO_ROUTE, REFUSES, REFUSES]).0, Err(ErrorKind::ConnectionRefused));
-        assert_eq!(race(&[REFUSES, DROPS, REFUSES]).0, Err(ErrorKind::TimedOut));
+        assert_eq!(run_attempts(&[]).0, Err(ErrorKind::NotFound));
+        assert_eq!(
+            run_attempts(&[NO_ROUTE, REFUSES, REFUSES]).0,
+            Err(ErrorKind::ConnectionRefused)
+        );
+        assert_eq!(run_attempts(&[REFUSES, TIMES_OUT, REFUSES]).0, Err(ErrorKind::TimedOut));
     }
 
     #[test]

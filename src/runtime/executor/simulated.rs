@@ -9,7 +9,7 @@ use std::future::Future;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// The time that a round of tasks takes, so that code that polls the clock also terminates.
+/// The simulated duration of one round of tasks, so that code that polls the clock terminates.
 const ROUND_DURATION: Duration = Duration::from_micros(1);
 
 /// Maximum duration of a simulated disk operation, ms.
@@ -24,7 +24,6 @@ thread_local! {
     static CURRENT: RefCell<Option<Simulation>> = const { RefCell::new(None) };
 }
 
-/// Ends the simulation of this thread when dropped.
 struct Guard;
 
 impl Drop for Guard {
@@ -47,7 +46,7 @@ pub fn now() -> Option<Instant> {
     CURRENT.try_with(|it| it.borrow().as_ref().map(|it| it.now)).ok().flatten()
 }
 
-pub fn is_on() -> bool {
+pub fn is_active() -> bool {
     now().is_some()
 }
 
@@ -68,6 +67,6 @@ pub fn random() -> StdRng {
 }
 
 /// Sleeps for the duration of a simulated disk operation.
-pub async fn use_disk() {
+pub async fn simulate_disk_latency() {
     sleep(Duration::from_micros(random().random_range(0..=DISK_MS_MAX * 1_000))).await;
 }

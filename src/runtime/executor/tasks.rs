@@ -16,18 +16,18 @@ use std::task::Wake;
 /// The ready tasks of one thread. Each is queued at most once, which bounds the queue.
 pub(super) struct Tasks {
     ready: RefCell<VecDeque<Runnable>>,
-    remote: Arc<Remote>,
+    remote: Arc<RemoteWakeups>,
 }
 
 /// The part of an executor that other threads use: the tasks they woke, and an eventfd.
-pub(super) struct Remote {
+pub(super) struct RemoteWakeups {
     woken: SegQueue<Runnable>,
     is_signalled: AtomicBool,
     /// An eventfd that wakes the executor. It is never read, because it is polled edge-triggered.
     pub core_waker: OwnedFd,
 }
 
-impl Remote {
+impl RemoteWakeups {
     pub fn new() -> io::Result<Self> {
         let core_waker = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         Ok(Self { woken: SegQueue::new(), is_signalled: AtomicBool::new(false), core_waker })
@@ -36,21 +36,21 @@ impl Remote {
     /// Writes the eventfd once per [`poll_events`](super::poll_events), not once per wake-up.
     fn signal(&self) {
         if !self.is_signalled.swap(true, Ordering::SeqCst) {
-            // The counter cannot be full after fewer than 2^64 wake-ups.
+            // The write cannot fail: the eventfd counter overflows only after 2^64 wake-ups.
             let _ = rustix::io::write(&self.core_waker, &1_u64.to_ne_bytes());
         }
     }
 }
 
 /// True if this thread runs the executor that `remote` belongs to.
-fn is_current(remote: &Arc<Remote>) -> bool {
+fn is_current(remote: &Arc<RemoteWakeups>) -> bool {
     let is_own = |local: &super::LocalExecutor| Arc::ptr_eq(&local.tasks.remote, remote);
     // `try_with` fails during thread teardown, when no executor runs any more.
     CURRENT.try_with(|it| it.borrow().as_deref().is_some_and(is_own)).unwrap_or(false)
 }
 
 impl Tasks {
-    pub fn new(remote: Arc<Remote>) -> Self {
+    pub fn new(remote: Arc<RemoteWakeups>) -> Self {
         Self { ready: RefCell::default(), remote }
     }
 
@@ -87,7 +87,7 @@ impl Tasks {
     }
 
     /// Moves the tasks that other threads woke to the ready queue.
-    pub fn take_remote(&self) {
+    pub fn drain_remote_wakeups(&self) {
         // Reset the flag before reading the queue, so that a later push writes the eventfd again.
         self.remote.is_signalled.store(false, Ordering::SeqCst);
         while let Some(task) = self.remote.woken.pop() {
@@ -97,20 +97,20 @@ impl Tasks {
 
     /// Drops the ready tasks. Returns their number.
     pub fn clear(&self) -> usize {
-        self.take_remote();
+        self.drain_remote_wakeups();
         let dropped = self.ready.take();
         dropped.len()
     }
 }
 
-/// The future given to [`run`](super::run). It is not a task, because it may borrow.
-pub(super) struct Root {
+/// Wakes the future given to [`run`](super::run), which is not a task because it may borrow.
+pub(super) struct RootWaker {
     woken: AtomicBool,
-    remote: Arc<Remote>,
+    remote: Arc<RemoteWakeups>,
 }
 
-impl Root {
-    pub fn new(remote: Arc<Remote>) -> Self {
+impl RootWaker {
+    pub fn new(remote: Arc<RemoteWakeups>) -> Self {
         Self { woken: AtomicBool::new(true), remote }
     }
 
@@ -123,7 +123,7 @@ impl Root {
     }
 }
 
-impl Wake for Root {
+impl Wake for RootWaker {
     fn wake(self: Arc<Self>) {
         self.woken.store(true, Ordering::SeqCst);
         if !is_current(&self.remote) {

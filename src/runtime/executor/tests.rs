@@ -133,7 +133,7 @@ fn blocking_work_does_not_block_the_executor() {
     let (begun, ended) = run(async {
         let (go, wait) = sync_channel::<()>(1);
         let work = spawn(run_blocking(move || wait.recv().is_ok()));
-        // The job waits for this task, so it cannot have finished.
+        // The blocking job waits for this task, so it cannot have finished yet.
         sleep(SHORT_SLEEP).await;
         let begun = !work.is_finished();
         go.send(()).unwrap();

@@ -10,8 +10,7 @@ use std::thread::{Builder, JoinHandle};
 pub struct Thread<T>(JoinHandle<io::Result<T>>);
 
 impl<T> Thread<T> {
-    /// # Errors
-    /// The executor could not be created, or the thread panicked.
+    /// Waits for the thread. Fails if its executor could not be created, or it panicked.
     pub fn join(self) -> io::Result<T> {
         self.0.join().unwrap_or_else(|_| Err(io::Error::other("the thread panicked")))
     }

@@ -18,7 +18,6 @@ const ARENA_RESERVE: mi_option_t = 23;
 /// Allocations of at least this size get their own memory mapping.
 const LARGE_BYTES: usize = 128 << 10;
 
-/// The alignment that every mapping has.
 const PAGE_BYTES: usize = 4_096;
 
 /// True if `RLIMIT_DATA` or `RLIMIT_AS` is set. Written once, before the first allocation.
@@ -67,7 +66,7 @@ unsafe impl GlobalAlloc for Allocator {
         if is_mapped(layout.size(), layout.align()) {
             return map(layout.size());
         }
-        // SAFETY: the caller's guarantees.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { MiMalloc.alloc(layout) }
     }
 
@@ -76,7 +75,7 @@ unsafe impl GlobalAlloc for Allocator {
         if is_mapped(layout.size(), layout.align()) {
             return map(layout.size());
         }
-        // SAFETY: the caller's guarantees.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
@@ -86,7 +85,7 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: the block is a whole mapping of this size, and is no longer used.
             unsafe { libc::munmap(block.cast(), layout.size()) };
         } else {
-            // SAFETY: the caller's guarantees.
+            // SAFETY: the caller upholds the contract of `GlobalAlloc`.
             unsafe { MiMalloc.dealloc(block, layout) }
         }
     }
@@ -95,7 +94,7 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         let (old, align) = (layout.size(), layout.align());
         match (is_mapped(old, align), is_mapped(size, align)) {
-            // SAFETY: the caller's guarantees.
+            // SAFETY: the caller upholds the contract of `GlobalAlloc`.
             (false, false) => unsafe { MiMalloc.realloc(block, layout, size) },
             // SAFETY: the block is a whole mapping of the old size.
             (true, true) => block_or_null(unsafe {

@@ -49,7 +49,7 @@ impl Placement {
         }
         let cpus: Vec<usize> = self.cpus.iter().copied().map(usize::from).collect();
         executor::spawn_thread_on(&format!("core-{shard}"), &cpus, || {
-            heap::report_in_steps();
+            heap::enable_batched_counting();
             make()
         })
     }
@@ -68,7 +68,7 @@ where
     T: Send + 'static,
 {
     executor::spawn_thread(&format!("core-{cpu}"), Some(cpu), || {
-        heap::report_in_steps();
+        heap::enable_batched_counting();
         make()
     })
 }

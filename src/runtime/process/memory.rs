@@ -1,6 +1,5 @@
 //! Returns freed memory to the system.
 
-/// Alignment of memory mappings.
 const PAGE_BYTES: u64 = 4_096;
 
 /// Returns the free pages of this thread's heap to the system. The allocator does this only during
@@ -14,12 +13,12 @@ pub fn release_free_pages() {
 /// maps sixteen pages per fault, so nearly the whole program is resident after startup. Pages that
 /// are needed again return from the page cache, in a few hundred faults. A failure is harmless.
 pub fn release_program_pages() {
-    // SAFETY: `program_pages` is called during this call alone and only reads what it is given.
-    unsafe { libc::dl_iterate_phdr(Some(program_pages), std::ptr::null_mut()) };
+    // SAFETY: `release_object_pages` runs only during this call and only reads its input.
+    unsafe { libc::dl_iterate_phdr(Some(release_object_pages), std::ptr::null_mut()) };
 }
 
 /// Callback for each loaded object. Stops after the first, which is the program itself.
-unsafe extern "C" fn program_pages(
+unsafe extern "C" fn release_object_pages(
     info: *mut libc::dl_phdr_info,
     _bytes: libc::size_t,
     _data: *mut libc::c_void,

@@ -26,8 +26,8 @@ pub fn admit_client(socket: impl AsFd) -> bool {
     record_admission(fd_number(socket) < limit - reserve(limit))
 }
 
-/// Returns true if a health check or a forwarded query may open a socket. Otherwise counts a
-/// rejection. Clients cause these sockets, so they may use only half of the reserve.
+/// Whether a health check or a forwarded query may open a socket; otherwise counts a rejection.
+/// Clients can trigger these sockets, so they may use only half of the reserved descriptors.
 pub fn admit_outbound() -> bool {
     let limit = limit();
     record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
@@ -41,7 +41,6 @@ pub fn note_accept_error(errno: Option<i32>) {
     record_admission(!matches!(errno, Some(libc::EMFILE | libc::ENFILE)));
 }
 
-/// Sockets that were rejected for lack of descriptors.
 pub fn rejections() -> u64 {
     REJECTIONS.load(Relaxed)
 }

@@ -24,9 +24,7 @@ pub enum WaitEvent {
 
 impl Signals {
     /// Takes over the signals for the whole process. Call it before the first thread is created.
-    ///
-    /// # Errors
-    /// As `signalfd(2)`, if there is no free descriptor.
+    /// Fails if there is no free descriptor for `signalfd(2)`.
     pub fn take() -> io::Result<Signals> {
         // SAFETY: SIG_IGN is a valid disposition; nothing else of the process handles SIGPIPE.
         unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
@@ -105,7 +103,7 @@ mod tests {
 
     /// Sends a signal to this thread only, because the signal mask belongs to the thread.
     fn raise(signal: i32) {
-        // SAFETY: raise takes a number; the signal is blocked in this thread.
+        // SAFETY: `raise` takes no pointer, and the signal is blocked in this thread.
         assert_eq!(unsafe { libc::raise(signal) }, 0);
     }
 

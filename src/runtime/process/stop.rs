@@ -1,6 +1,6 @@
 //! Signals shutdown to every core, and notifies the main thread when a core has ended.
 //!
-//! One of the few things that cores share: a flag that is written at most twice per process.
+//! The cores share only a flag, which is written at most twice per process.
 
 use crate::executor::Pollable;
 use crate::process::signals::{Signals, WaitEvent};
@@ -65,10 +65,8 @@ impl Stop {
         }
     }
 
-    /// Resolves on this core when a stop was requested. Any number of tasks may wait.
-    ///
-    /// # Errors
-    /// The executor is ending.
+    /// Resolves on this core when a stop was requested. Any number of tasks may wait. Fails if the
+    /// executor is shutting down.
     pub async fn requested(&self, core: usize) -> io::Result<()> {
         let fd = self.shared.requested[core].try_clone()?;
         let pollable = Pollable::new(fd)?;

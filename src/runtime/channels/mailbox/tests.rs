@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 const SIZES: ChannelSizes = ChannelSizes { requests_max: 4, replies_max: 6 };
 
-fn mesh(cores: usize, sizes: ChannelSizes) -> Vec<Port<u32, u64>> {
+fn create_mesh(cores: usize, sizes: ChannelSizes) -> Vec<Port<u32, u64>> {
     let core_wakers: Vec<_> =
         (0..cores).map(|_| Arc::new(CoreWaker::new(event_fd().unwrap()))).collect();
     ports(&core_wakers, sizes)
@@ -20,7 +20,7 @@ fn drain_messages(port: &mut Port<u32, u64>, budget: usize) -> Vec<(u16, MeshMes
 
 #[test]
 fn messages_between_each_pair_of_cores_keep_their_order() {
-    let mut ports = mesh(3, SIZES);
+    let mut ports = create_mesh(3, SIZES);
     for (from, port) in ports.iter_mut().enumerate() {
         for to in (0..3_u16).filter(|&to| usize::from(to) != from) {
             port.send_request(Core(to), 10 * from as u32 + u32::from(to)).unwrap();
@@ -47,7 +47,7 @@ fn messages_between_each_pair_of_cores_keep_their_order() {
 
 #[test]
 fn full_request_channel_does_not_block_replies() {
-    let mut ports = mesh(2, SIZES);
+    let mut ports = create_mesh(2, SIZES);
     for i in 0..4 {
         ports[0].send_request(Core(1), i).unwrap();
     }
@@ -62,7 +62,7 @@ fn full_request_channel_does_not_block_replies() {
 
 #[test]
 fn a_busy_core_does_not_use_the_capacity_of_others() {
-    let mut ports = mesh(3, SIZES);
+    let mut ports = create_mesh(3, SIZES);
     while ports[1].send_reply(Core(0), 1).is_ok() {}
     ports[2].send_reply(Core(0), 2).unwrap();
     assert_eq!(drain_messages(&mut ports[0], 1).len(), 1);
@@ -73,7 +73,7 @@ fn a_busy_core_does_not_use_the_capacity_of_others() {
 
 #[test]
 fn reply_capacity_is_reported_only_for_active_channels() {
-    let mut ports = mesh(64, SIZES);
+    let mut ports = create_mesh(64, SIZES);
     let capacity = |port: &mut Port<u32, u64>| {
         let mut reported = Vec::new();
         port.report_reply_capacity(|core, capacity| reported.push((core.0, capacity)));
@@ -91,7 +91,7 @@ fn reply_capacity_is_reported_only_for_active_channels() {
 
 #[test]
 fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
-    let mut ports = mesh(2, SIZES);
+    let mut ports = create_mesh(2, SIZES);
     let core_waker = ports[1].core_waker().clone();
     let mut on_event = std::fs::File::from(core_waker.descriptor().unwrap());
     let mut count = [0; 8];
@@ -121,7 +121,7 @@ fn wait_for_wake(core_waker: &CoreWaker) -> bool {
 #[test]
 fn no_wake_up_is_lost() {
     const MESSAGES: u64 = 30_000;
-    let mut ports = mesh(2, SIZES);
+    let mut ports = create_mesh(2, SIZES);
     let (second, mut first) = (ports.pop().unwrap(), ports.pop().unwrap());
     first.send_reply(Core(1), 1).unwrap();
     first.wake_receivers();

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
-/// A descriptor that can be closed to make room for another.
+/// Opens a spare descriptor, which can be closed when the open-files limit is reached.
 pub(super) fn open_reserve_fd() -> Option<OwnedFd> {
     File::open("/dev/null").ok().map(OwnedFd::from)
 }
@@ -72,7 +72,8 @@ impl Engine {
     }
 
     fn register(&mut self, fd: OwnedFd, peer: SocketAddr, handler: &mut impl Handler) {
-        if self.occupied() >= self.connections_max as usize || !open_files::admit_client(&fd) {
+        if self.occupied_slots() >= self.connections_max as usize || !open_files::admit_client(&fd)
+        {
             self.sends.counters.rejected += 1;
             return;
         }

@@ -1,4 +1,4 @@
-//! Closes released connections: sends the rest and FIN, awaits the peer's FIN, then closes.
+//! Closes connections gracefully: sends queued bytes and FIN, awaits the peer's FIN, closes.
 
 use super::Engine;
 use crate::engine::Socket;

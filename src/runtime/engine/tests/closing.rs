@@ -4,7 +4,7 @@ use super::*;
 use std::net::Shutdown;
 use std::os::fd::AsRawFd;
 
-fn reset(stream: TcpStream) {
+fn reset_connection(stream: TcpStream) {
     let linger = libc::linger { l_onoff: 1, l_linger: 0 };
     let bytes = size_of::<libc::linger>() as libc::socklen_t;
     // SAFETY: a valid linger of the given length, which outlives the call.
@@ -21,7 +21,7 @@ fn reset(stream: TcpStream) {
 }
 
 fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
-    let mut bed = Harness::echo(kind);
+    let mut bed = Harness::echo_server(kind);
     let mut clients = Vec::new();
     for size in [1, 4_096, 4_097, 100_000] {
         let (mut stream, socket) = bed.connect_pair();
@@ -31,7 +31,7 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
         clients.push((stream, socket, bytes));
     }
     bed.run_until("all ended", |_, record| record.live.is_empty());
-    bed.run_until("all slots free", |engine, _| engine.occupied() == 0);
+    bed.run_until("all slots free", |engine, _| engine.occupied_slots() == 0);
     for (mut stream, socket, bytes) in clients {
         assert_eq!(bed.log(socket).closed, Some(CloseCause::PeerClosed));
         assert!(bed.log(socket).bytes == bytes);
@@ -43,33 +43,33 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
 }
 
 fn peer_reset_is_reported(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     let (stream, socket) = bed.connect_pair();
-    reset(stream);
+    reset_connection(stream);
     bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
     assert_eq!(bed.log(socket).closed, Some(CloseCause::Reset));
-    bed.run_until("free", |engine, _| engine.occupied() == 0);
+    bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
 }
 
 fn reset_during_a_send_is_reported_once(kind: Kind) {
-    let mut bed = Harness::small(kind, 100);
+    let mut bed = Harness::with_slots(kind, 100);
     for _ in 0..50 {
         let (stream, socket) = bed.connect_pair();
         bed.engine.sends().send(socket, &vec![1; 6_000_000]);
         bed.run_until("under way", |engine, _| engine.sends().table.get(socket).unwrap().sending);
-        reset(stream);
+        reset_connection(stream);
         bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
         // The kernel reports a reset once, to the send or to the receive. If the send got it, the
         // receive sees an EOF.
         let cause = bed.log(socket).closed;
         assert!(matches!(cause, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{cause:?}");
     }
-    bed.run_until("all free", |engine, _| engine.occupied() == 0);
+    bed.run_until("all free", |engine, _| engine.occupied_slots() == 0);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
 fn graceful_close_delivers_the_last_response(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     bed.record.responder = Some(Box::new(|sends, socket, _| {
         sends.send(socket, &[9; 500_000]);
         sends.close(socket, Closing::AfterQueued);
@@ -85,14 +85,14 @@ fn graceful_close_delivers_the_last_response(kind: Kind) {
         let mut back = Vec::new();
         stream.read_to_end(&mut back).map(|_| back)
     });
-    bed.run_until("free", |engine, _| engine.occupied() == 0);
+    bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
     assert!(client.join().unwrap().unwrap() == [9; 500_000]);
     assert_eq!(bed.log(socket).bytes, b"first");
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 0);
 }
 
 fn ignored_graceful_close_times_out(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     // One peer reads but never closes; the other does not even read.
     let (stream, socket) = bed.connect_pair();
     let (_deaf, stalled_socket) = bed.connect_pair();
@@ -105,23 +105,23 @@ fn ignored_graceful_close_times_out(kind: Kind) {
     bed.run_until("told", |_, record| record.live.is_empty());
     let read = (&stream).read(&mut [0; 1]).unwrap();
     assert_eq!(read, 0, "FIN came");
-    assert_eq!(bed.engine.occupied(), 2, "but theirs is awaited");
+    assert_eq!(bed.engine.occupied_slots(), 2, "but theirs is awaited");
     bed.ahead_ms += limits::LINGER_MS;
-    bed.run_until("cut off", |engine, _| engine.occupied() == 0);
+    bed.run_until("cut off", |engine, _| engine.occupied_slots() == 0);
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 2);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
 fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     let (_stream, socket) = bed.connect_pair();
     bed.engine.sends().close(socket, Closing::AfterQueued);
     bed.run_until("told", |_, record| record.live.is_empty());
     // Nothing else happens: only the timer can end this sleep.
     let start = now();
-    while bed.engine.occupied() > 0 {
+    while bed.engine.occupied_slots() > 0 {
         let now_ms = bed.now_ms();
-        if !bed.engine.turn(now_ms, &mut bed.record).has_more && bed.engine.occupied() > 0 {
+        if !bed.engine.turn(now_ms, &mut bed.record).has_more && bed.engine.occupied_slots() > 0 {
             bed.engine.wait(now_ms, Some(Duration::from_secs(60)));
         }
     }
@@ -130,20 +130,20 @@ fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
 }
 
 fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
-    let mut bed = Harness::echo(kind);
+    let mut bed = Harness::echo_server(kind);
     for _ in 0..20 {
         let (mut stream, socket) = bed.connect_pair();
         bed.engine.sends().close(socket, Closing::Immediately);
         bed.engine.sends().close(socket, Closing::AfterQueued);
         bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
         assert_eq!(bed.log(socket).closed, Some(CloseCause::Requested));
-        bed.run_until("free", |engine, _| engine.occupied() == 0);
+        bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
         assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
     }
 }
 
 fn engine_can_be_dropped_with_pending_io(kind: Kind) {
-    let mut bed = Harness::echo(kind);
+    let mut bed = Harness::echo_server(kind);
     let mut streams = Vec::new();
     for _ in 0..20 {
         let (mut stream, socket) = bed.connect_pair();

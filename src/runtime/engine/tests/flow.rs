@@ -4,7 +4,7 @@ use super::*;
 use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
 
 fn large_message_is_echoed_intact(kind: Kind) {
-    let mut bed = Harness::echo(kind);
+    let mut bed = Harness::echo_server(kind);
     let (stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> =
         (0..3_000_000_u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
@@ -24,7 +24,7 @@ fn large_message_is_echoed_intact(kind: Kind) {
 }
 
 fn writes_of_one_turn_are_coalesced(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     let (mut stream, socket) = bed.connect_pair();
     let before = bed.engine.sends().counters().sends;
     for i in 0..1_000_u16 {
@@ -58,7 +58,7 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     assert!(last > 800_000, "the bound is in bytes: {last}");
     bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
     assert_eq!(bed.log(socket).closed, Some(CloseCause::BacklogFull));
-    bed.run_until("gone", |engine, _| engine.occupied() == 1);
+    bed.run_until("gone", |engine, _| engine.occupied_slots() == 1);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
     assert_eq!(bed.engine.sends().counters().closed_backlog_full, 1);
     bed.engine.sends().send(other_socket, b"unharmed");
@@ -72,7 +72,7 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
 }
 
 fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     let (mut stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> = (0..8_000_000_u32).map(|i| (i % 251) as u8).collect();
     bed.engine.sends().send(socket, &bytes);
@@ -95,7 +95,7 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
 /// A send that blocks repeatedly must not be moved to a kernel worker thread.
 #[test]
 fn slow_reader_starts_no_kernel_worker() {
-    let mut bed = Harness::small(Kind::IoUring, 10);
+    let mut bed = Harness::with_slots(Kind::IoUring, 10);
     for listener in &bed.engine.uring().listeners {
         // Accepted sockets inherit the small buffer, so the send blocks every few kilobytes.
         set_socket_send_buffer_size(&listener.fd, 4_096).unwrap();
@@ -157,7 +157,7 @@ fn input_burst_causes_linear_receive_retries() {
 }
 
 fn kernel_accepts_the_quick_ack_option(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     bed.record.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
     let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"half a request").unwrap();
@@ -171,7 +171,7 @@ fn kernel_accepts_the_quick_ack_option(kind: Kind) {
 /// A peer without TCP_NODELAY holds back its second small write until the first is acknowledged.
 fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
     let rounds = 40;
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     bed.record.responder = Some(Box::new(|sends, socket, bytes| {
         if bytes.ends_with(b"b") {
             sends.send(socket, b"!")
@@ -206,7 +206,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
 #[test]
 fn sleeping_does_not_accumulate_poll_requests() {
     let kind = Kind::IoUring;
-    let mut bed = Harness::echo(kind);
+    let mut bed = Harness::echo_server(kind);
     let (tasks, _news) = std::os::unix::net::UnixStream::pair().unwrap();
     bed.engine.watch_tasks(tasks.into()).unwrap();
     let mut most = 0;

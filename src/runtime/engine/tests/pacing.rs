@@ -16,7 +16,7 @@ fn run_at(harness: &mut Harness, now_ms: u64, condition: impl Fn(&Counters) -> b
 
 fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: Kind) {
     const BATCH: u64 = ACCEPTS_IN_FLIGHT as u64;
-    let mut harness = Harness::echo(kind);
+    let mut harness = Harness::echo_server(kind);
     let mut clients: Vec<_> = (0..3 * BATCH).map(|_| harness.connect()).collect();
     harness.engine.set_accept_rate(AcceptRate::Paced);
     run_at(&mut harness, 0, |counters| counters.accepts_postponed >= 10);

@@ -4,7 +4,7 @@ use super::*;
 use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SLOT_GAP_MAX};
 
 fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
-    let mut bed = Harness::small(kind, 1_000);
+    let mut bed = Harness::with_slots(kind, 1_000);
     let streams: Vec<_> = (0..400).map(|_| bed.connect()).collect();
     bed.run_until("400 accepted", |_, record| record.order.len() == 400);
     let mut seen: Vec<_> = bed.record.logs.values().map(|seen| seen.peer.unwrap()).collect();
@@ -15,11 +15,11 @@ fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
 }
 
 fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
-    let mut bed = Harness::small(kind, 10);
+    let mut bed = Harness::with_slots(kind, 10);
     let mut held: Vec<_> = (0..10).map(|_| bed.connect_pair().0).collect();
     let mut rejected: Vec<_> = (0..100).map(|_| bed.connect()).collect();
     bed.run_until("100 turned away", |engine, _| engine.sends().counters.rejected == 100);
-    bed.run_until("their slots free", |engine, _| engine.occupied() == 10);
+    bed.run_until("their slots free", |engine, _| engine.occupied_slots() == 10);
     for stream in &mut rejected {
         let ended = stream.read(&mut [0; 1]).map_err(|error| error.kind());
         assert!(matches!(ended, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{ended:?}");
@@ -95,7 +95,7 @@ fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
 }
 
 fn connection_churn_keeps_slots_dense(kind: Kind) {
-    let mut bed = Harness::small(kind, 20_000);
+    let mut bed = Harness::with_slots(kind, 20_000);
     let stays = bed.connect_pair();
     let mut highest = 0;
     for _ in 0..60 {
@@ -110,8 +110,8 @@ fn connection_churn_keeps_slots_dense(kind: Kind) {
     drop(stays);
 }
 
-fn slots_are_reused_and_old_sockets_do_nothing(kind: Kind) {
-    let mut bed = Harness::small(kind, 2);
+fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: Kind) {
+    let mut bed = Harness::with_slots(kind, 2);
     let mut old = Vec::new();
     for round in 0..200_u32 {
         let (mut stream, socket) = bed.connect_pair();
@@ -156,7 +156,7 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
 }
 
 fn stop_accepting_keeps_existing_connections(kind: Kind) {
-    let mut bed = Harness::echo(kind);
+    let mut bed = Harness::echo_server(kind);
     let (mut stream, _) = bed.connect_pair();
     bed.engine.stop_accepting();
     bed.run_until("accepts cancelled", |engine, _| !engine.is_accepting());
@@ -173,7 +173,7 @@ on_both_engines!(
     full_table_rejects_until_a_slot_is_free,
     waker_and_task_events_always_end_a_sleep,
     connection_churn_keeps_slots_dense,
-    slots_are_reused_and_old_sockets_do_nothing,
+    stale_socket_handle_has_no_effect_after_slot_reuse,
     ipv4_and_ipv6_share_a_port,
     stop_accepting_keeps_existing_connections,
 );

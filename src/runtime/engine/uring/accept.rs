@@ -31,7 +31,7 @@ impl Engine {
         }
         self.accepts_due = false;
         for ring in &mut self.rings {
-            ring.keep_dense(self.ring_slots);
+            ring.keep_slots_dense(self.ring_slots);
         }
         let (chosen, free_slots) = self.accepting_ring();
         for ring in 0..self.rings.len() {
@@ -60,7 +60,7 @@ impl Engine {
                 break;
             }
             if self.add_ring().is_err() {
-                // Most likely the locked-memory limit: continue with the existing rings.
+                // Probably the locked-memory limit was hit. Continue with the existing rings.
                 self.sends.counters.rings_failed += 1;
                 self.rings_max = self.rings.len();
             }
@@ -121,13 +121,13 @@ impl Engine {
         let occupied: usize = self.rings.iter().map(|ring| ring.occupied as usize).sum();
         let accept_slot = &mut self.rings[ring].accept_addresses[tag.index as usize];
         accept_slot.listener = None;
-        let peer = listen::decode(&accept_slot.address);
+        let peer = listen::decode_address(&accept_slot.address);
         self.rings[ring].pending_accepts -= 1;
         self.accepts_due = !self.listeners.is_empty();
         let Ok(index) = u32::try_from(result) else {
             return self.accept_failed(-result);
         };
-        self.rings[ring].occupy(index);
+        self.rings[ring].record_slot_allocated(index);
         let slot = ring as u32 * self.ring_slots + index;
         let socket = self.sends.table.open(slot);
         if occupied >= usable {

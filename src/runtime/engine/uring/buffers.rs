@@ -51,7 +51,6 @@ impl ReceiveBuffers {
         Ok(buffers)
     }
 
-    /// Address of the descriptor ring, to be registered with the kernel.
     pub fn descriptors_address(&self) -> u64 {
         self.region.as_ptr() as u64
     }

@@ -1,4 +1,4 @@
-//! Closes released connections: send the rest, send FIN, await the peer's FIN, cancel, close.
+//! Graceful close: send the queued bytes and FIN, await the peer's FIN, cancel requests, close.
 //!
 //! The slot is closed last, when no request of the connection is pending. An earlier close would
 //! not send FIN, because requests hold the socket, and completions of the old and the next
@@ -15,7 +15,7 @@ use std::mem::size_of;
 /// The `SO_LINGER` value that makes a close send a reset.
 static LINGER_RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
 
-/// Without `IORING_FIXED_FD_NO_CLOEXEC`, so the short-lived descriptor is close-on-exec.
+/// No `IORING_FIXED_FD_NO_CLOEXEC`, so the temporary descriptor for sending FIN is close-on-exec.
 const INSTALL_FLAGS: u32 = 0;
 
 impl Engine {
@@ -38,7 +38,7 @@ impl Engine {
                 entry.state = State::Finishing;
                 let install = FixedFdInstall::new(Fixed(index), INSTALL_FLAGS).build();
                 let tag = Tag::new(Op::Install, index, socket.generation);
-                // SAFETY: the request points to nothing.
+                // SAFETY: the request contains no pointers.
                 unsafe { self.rings[ring].push(install, tag) };
             }
             State::DrainingLast if drained => {
@@ -74,9 +74,9 @@ impl Engine {
             let bytes = size_of::<libc::linger>() as u32;
             let option = SetSockOpt::new(Fixed(index), level, name, value, bytes).build();
             // SAFETY: the value is static.
-            unsafe { ring.push_silent(option, tag(Op::Ignored)) };
+            unsafe { ring.push_skipping_success(option, tag(Op::Ignored)) };
         }
-        // SAFETY: the request points to nothing.
+        // SAFETY: the request contains no pointers.
         unsafe { ring.push(Close::new(Fixed(index)).build(), tag(Op::Close)) };
         if outbox != NO_OUTBOX {
             self.sends.outboxes.release(outbox);
@@ -94,7 +94,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn on_install(&mut self, ring: usize, tag: Tag, result: i32) {
+    pub(super) fn on_descriptor_installed(&mut self, ring: usize, tag: Tag, result: i32) {
         let socket = self.socket(ring, tag);
         let installed = sys::owned_fd(result);
         let Some(entry) = self.sends.table.get(socket) else { return };
@@ -103,10 +103,10 @@ impl Engine {
         }
         match installed {
             Ok(fd) if entry.receiving || entry.unbuffered => {
-                sys::finish_sending(fd);
+                sys::send_fin(fd);
                 entry.state = State::Finished;
             }
-            // The peer finished first, or no descriptor is available: the close sends FIN.
+            // The peer closed first, or no descriptor is free. Closing the slot sends FIN.
             _ => self.sends.set_state(socket, State::Cancelling),
         }
     }

@@ -4,7 +4,7 @@ use super::Engine;
 use super::buffers::BUFFER_GROUP;
 use super::op::{Op, Tag};
 use crate::engine::Handler;
-use crate::engine::limits::UNBUFFERED_CAPACITY_KEPT;
+use crate::engine::limits::UNBUFFERED_QUEUE_CAPACITY;
 use crate::engine::sends::CloseMode;
 use crate::engine::table::{CloseCause, Socket, State};
 use io_uring::cqueue;
@@ -21,7 +21,7 @@ impl Engine {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = true;
         let receive = RecvMulti::new(Fixed(index), BUFFER_GROUP).build();
-        // SAFETY: the request points to nothing; its buffers belong to the ring.
+        // SAFETY: the request contains no pointers; its buffers belong to the ring.
         unsafe { self.rings[ring].push(receive, Tag::new(Op::Receive, index, socket.generation)) };
     }
 
@@ -79,7 +79,7 @@ impl Engine {
             State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::AfterPeerFin),
             State::Open => self.sends.end(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => self.sends.set_state(socket, State::DrainingLast),
-            // A descriptor is being created; its completion continues the close.
+            // A descriptor for sending FIN is being created; its completion continues the close.
             State::Finishing => {}
             _ => self.sends.set_state(socket, State::Cancelling),
         }
@@ -102,13 +102,13 @@ impl Engine {
                 }
             }
             if self.rings[ring].unbuffered.is_empty() {
-                self.rings[ring].unbuffered.shrink_to(UNBUFFERED_CAPACITY_KEPT);
+                self.rings[ring].unbuffered.shrink_to(UNBUFFERED_QUEUE_CAPACITY);
             }
         }
     }
 
     /// Returns true if any socket has input for which no buffer was free.
-    pub(super) fn has_unbuffered(&self) -> bool {
+    pub(super) fn has_sockets_awaiting_buffers(&self) -> bool {
         self.rings.iter().any(|ring| !ring.unbuffered.is_empty())
     }
 
@@ -125,7 +125,7 @@ impl Engine {
             let entry = SetSockOpt::new(Fixed(index), level, name, value, size_of::<i32>() as u32);
             let tag = Tag::new(Op::Option, index, socket.generation);
             // SAFETY: the value is static.
-            unsafe { self.rings[ring].push_silent(entry.build(), tag) };
+            unsafe { self.rings[ring].push_skipping_success(entry.build(), tag) };
         }
         self.sends.quick_acks = sockets;
     }

@@ -37,7 +37,7 @@ pub(super) struct Ring {
     pub occupied: u32,
     /// Sockets whose receive ended because no buffer was free, oldest first.
     pub unbuffered: VecDeque<Socket>,
-    /// True if the kernel allocates much higher slots than necessary.
+    /// True if the kernel is allocating slots far above the lowest free one.
     sparse: bool,
     /// Requests that did not fit into the submission queue.
     overflow: VecDeque<squeue::Entry>,
@@ -119,7 +119,7 @@ impl Ring {
     /// completion.
     pub unsafe fn push(&mut self, entry: squeue::Entry, tag: Tag) {
         self.in_flight += 1;
-        // SAFETY: passed on to the caller.
+        // SAFETY: the caller upholds this function's contract.
         unsafe { self.queue(entry.user_data(tag.pack())) }
     }
 
@@ -128,9 +128,9 @@ impl Ring {
     /// # Safety
     ///
     /// The memory that the request points to must be static.
-    pub unsafe fn push_silent(&mut self, entry: squeue::Entry, tag: Tag) {
+    pub unsafe fn push_skipping_success(&mut self, entry: squeue::Entry, tag: Tag) {
         let entry = entry.user_data(tag.pack()).flags(squeue::Flags::SKIP_SUCCESS);
-        // SAFETY: passed on to the caller.
+        // SAFETY: the caller upholds this function's contract.
         unsafe { self.queue(entry) }
     }
 
@@ -145,8 +145,7 @@ impl Ring {
         self.overflow.push_back(entry);
     }
 
-    /// Records that the kernel allocated a slot.
-    pub fn occupy(&mut self, index: u32) {
+    pub fn record_slot_allocated(&mut self, index: u32) {
         self.occupied += 1;
         self.sparse |= index >= self.occupied + SLOT_GAP_MAX;
     }
@@ -154,9 +153,9 @@ impl Ring {
     /// Keeps the used slots dense by restarting the kernel's search at the lowest free slot. Under
     /// connection churn the kernel would otherwise advance to the end of the table, and all
     /// per-slot data would grow with it.
-    pub fn keep_dense(&mut self, slots: u32) {
+    pub fn keep_slots_dense(&mut self, slots: u32) {
         if std::mem::take(&mut self.sparse) {
-            sys::search_from_lowest(self.uring.as_raw_fd(), slots);
+            sys::reset_slot_search(self.uring.as_raw_fd(), slots);
         }
     }
 
@@ -164,8 +163,8 @@ impl Ring {
     pub fn cancel(&mut self, target: Tag) {
         let cancel = io_uring::opcode::AsyncCancel::new(target.pack()).build();
         let tag = Tag::new(Op::Cancel, target.index, target.generation);
-        // SAFETY: the request points to nothing.
-        unsafe { self.push_silent(cancel, tag) };
+        // SAFETY: the request contains no pointers.
+        unsafe { self.push_skipping_success(cancel, tag) };
     }
 
     /// Submits queued requests and waits for a completion or the timeout, in one system call.
@@ -247,7 +246,7 @@ impl Ring {
         }
     }
 
-    /// Submits, and refills the submission queue. Returns false if nothing moved.
+    /// Submits the queue and refills it from `overflow`. Returns false if no request was moved.
     fn submit_overflow(&mut self) -> bool {
         if self.uring.submit().is_err() {
             return false;

@@ -44,7 +44,7 @@ impl Engine {
     pub fn wait(&mut self, now_ms: u64, timeout: Option<Duration>) {
         self.sends.now_ms = now_ms;
         self.flush();
-        if self.sends.has_work() || self.has_unbuffered() {
+        if self.sends.has_work() || self.has_sockets_awaiting_buffers() {
             return;
         }
         self.arm_watches();
@@ -74,7 +74,7 @@ impl Engine {
             watch.armed = true;
             let fd = Fd(watch.fd.as_raw_fd());
             let poll = PollAdd::new(fd, libc::POLLIN as u32).multi(watch.is_multishot).build();
-            // SAFETY: the request points to nothing.
+            // SAFETY: the request contains no pointers.
             unsafe { self.rings[0].push(poll, Tag::new(Op::Watch, number as u32, 0)) };
         }
     }
