@@ -55,10 +55,8 @@ impl Envelope {
         Self { format: FORMAT, kms, key_id, ciphertext, annotations }
     }
 
-    /// Reads the envelope of a directory; `None` if there is none.
-    ///
-    /// # Errors
-    /// The file cannot be read, or was written by a newer version.
+    /// Reads the envelope of a directory; `None` if there is none. Fails if the file cannot be
+    /// read, or was written by a newer version.
     pub fn read(dir: &Path) -> io::Result<Option<Self>> {
         let path = dir.join(FILE);
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));

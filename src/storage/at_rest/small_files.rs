@@ -16,7 +16,8 @@ impl SmallFileCipher {
         Self(key)
     }
 
-    /// The bytes to write to disk. Contents that may replace each other need the same `aad`.
+    /// Encrypts a file's contents, if there is a key. Files that may replace each other need the
+    /// same associated data `aad`.
     pub fn seal(&self, aad: &str, plaintext: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
             Some(key) => Ok([SEALED_HEADER, &key.seal(aad.as_bytes(), &plaintext)?].concat()),
@@ -25,9 +26,7 @@ impl SmallFileCipher {
     }
 
     /// Decrypts bytes read from disk. Data that was written without a key is returned unchanged.
-    ///
-    /// # Errors
-    /// The data was modified, or encrypted with another key.
+    /// Fails if the data was modified, or encrypted with another key.
     pub fn open(&self, aad: &str, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let Some(sealed) = bytes.strip_prefix(SEALED_HEADER) else { return Ok(bytes) };
         let opened = self.0.as_ref().and_then(|key| key.open(aad.as_bytes(), sealed));

@@ -5,7 +5,7 @@ use super::encoding::{StoredEntry, Totals, put_log_id, put_stored_membership, un
 use super::files::{Files, Overlay, sync_and_drop_cache};
 use super::limits::STORE_CACHE_BYTES;
 use super::store::log_file::{self, legacy, replay};
-use super::store::redb_file::{EMPTY, FileError, Identity, META, read_identity};
+use super::store::redb_file::{EMPTY_FILE_ERROR, FileError, Identity, META, read_identity};
 use super::store::state_file::{self, RECORDS, check_record, check_totals};
 use super::types::{LogId, Membership, Payload, Vote, term_of};
 use openraft::LogIdOptionExt;
@@ -40,7 +40,6 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The contents of `log.wal`.
 #[derive(Debug, Default)]
 pub struct LogReport {
     pub bytes: u64,
@@ -58,13 +57,12 @@ pub struct LogReport {
     terms: Vec<(u64, u64)>,
 }
 
-/// The contents of `state.redb`.
 #[derive(Debug, Default)]
 pub struct StateReport {
     pub bytes: u64,
     pub identity: Option<Identity>,
     pub head: state_file::CheckpointMeta,
-    /// Totals of the records that were read; the head has the expected ones.
+    /// Totals of the records that were read. The checkpoint's metadata has the expected totals.
     pub found: Totals,
 }
 
@@ -138,7 +136,7 @@ pub fn file_report(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Resu
 fn open(files: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
     let file = files.open(name)?;
     match sync_and_drop_cache(files, name, &*file) {
-        // A file system turns read-only after an error, which is when this check is needed most.
+        // A file system turns read-only after a disk error, when this check is needed most.
         Err(error) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => Ok(file),
         result => result.map(|()| file),
     }
@@ -174,7 +172,7 @@ fn open_state(
 ) -> Result<Database, FileError> {
     if bytes == 0 {
         // redb would create a new database in an empty file.
-        return Err(FileError::Invalid(EMPTY.to_owned()));
+        return Err(FileError::Invalid(EMPTY_FILE_ERROR.to_owned()));
     }
     let mut builder = Builder::new();
     builder.set_cache_size(STORE_CACHE_BYTES);
@@ -315,7 +313,7 @@ impl Digest {
 
     fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
-        // Hashing a CRC is eight times as fast, and still detects any changed bit.
+        // Hashing the bytes' CRC is eight times as fast, and still detects any changed bit.
         self.number(u64::from(crc32c::crc32c(bytes)));
     }
 

@@ -52,7 +52,6 @@ counters! {
     fsync_us,
     /// 1 if the checkpoint was loaded while its file was still being opened, else 0.
     loaded_early,
-    /// Checkpoints written.
     checkpoints,
     /// Records written by checkpoints, after coalescing.
     checkpoint_records,

@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Version of the batch encoding. Other versions are rejected.
 const BATCH_VERSION: u8 = 1;
 
-/// Version of a batch that raises the cluster version; the layout is the same. Releases of cluster
-/// version 1 skip commands that they do not know, but they cannot get past such a batch.
+/// Version of a batch that raises the cluster version; the layout is unchanged. Releases of cluster
+/// version 1 skip unknown commands, but halt at an unknown batch version.
 const BARRIER_VERSION: u8 = 2;
 
 /// Bytes before the first command of a packed batch: version and count.
@@ -149,7 +149,7 @@ impl StoredEntry {
         false
     }
 
-    fn head(&self) -> [u8; ENTRY_HEAD_BYTES] {
+    fn encode_header(&self) -> [u8; ENTRY_HEAD_BYTES] {
         let mut head = [0; ENTRY_HEAD_BYTES];
         let mut cursor = &mut head[..];
         cursor.put_u32_le(self.checksum());
@@ -165,7 +165,7 @@ impl StoredEntry {
         &self,
         mut row: impl FnMut(u64, usize, &mut dyn FnMut(&mut [u8])) -> Result<(), E>,
     ) -> Result<(), E> {
-        let head = self.head();
+        let head = self.encode_header();
         let mut key = first_key(self.index);
         let first = self.body.len().min(PART_BYTES - ENTRY_HEAD_BYTES);
         let (start, rest) = self.body.split_at(first);
@@ -180,7 +180,6 @@ impl StoredEntry {
         Ok(())
     }
 
-    /// Reads an entry from its joined parts.
     fn read(index: u64, bytes: Vec<u8>) -> Result<Self, DecodeError> {
         let mut body = Bytes::from(bytes);
         if body.len() < ENTRY_HEAD_BYTES {
@@ -201,7 +200,7 @@ impl StoredEntry {
     /// Appends the wire form of the entry: its index, then the stored form.
     pub fn put_wire(&self, into: &mut Vec<u8>) {
         into.put_u64_le(self.index);
-        into.put_slice(&self.head());
+        into.put_slice(&self.encode_header());
         into.put_slice(&self.body);
     }
 
@@ -234,10 +233,7 @@ impl StoredEntry {
         log_id(self.term, self.index)
     }
 
-    /// Decodes the entry's payload for openraft.
-    ///
-    /// # Errors
-    /// The entry was written by a newer version.
+    /// Decodes the entry's payload for openraft. Fails if a newer version wrote it.
     pub fn payload(&self) -> Result<Payload, DecodeError> {
         match self.kind {
             kind if kind == Kind::Blank as u8 => Ok(Payload::Blank),
@@ -260,10 +256,8 @@ pub struct EntryAssembler {
 }
 
 impl EntryAssembler {
-    /// Adds the next row. Returns the entry after its last row.
-    ///
-    /// # Errors
-    /// Parts are missing or surplus, or the checksum is wrong. Later entries can still be read.
+    /// Adds the next row, and returns the entry after its last row. Fails on a missing or surplus
+    /// part or a wrong checksum; later entries can still be read.
     pub fn push_row(&mut self, key: u64, part: &[u8]) -> Result<Option<StoredEntry>, DecodeError> {
         let index = entry_index(key);
         let begins = self.bytes.is_empty();
@@ -309,24 +303,24 @@ impl EntryAssembler {
 }
 
 /// Adds a checksum over key and value to a value of the metadata table.
-pub fn seal(key: &str, value: &[u8]) -> Vec<u8> {
+pub fn add_checksum(key: &str, value: &[u8]) -> Vec<u8> {
     let mut sealed = Vec::with_capacity(4 + value.len());
-    sealed.put_u32_le(seal_checksum(key, value));
+    sealed.put_u32_le(value_checksum(key, value));
     sealed.put_slice(value);
     sealed
 }
 
-pub fn unseal(key: &str, mut sealed: &[u8]) -> Result<Bytes, DecodeError> {
+pub fn strip_checksum(key: &str, mut sealed: &[u8]) -> Result<Bytes, DecodeError> {
     let checksum =
         sealed.try_get_u32_le().map_err(|_| DecodeError::RecordTruncated(key.to_owned()))?;
-    if checksum == seal_checksum(key, sealed) {
+    if checksum == value_checksum(key, sealed) {
         Ok(Bytes::copy_from_slice(sealed))
     } else {
         Err(DecodeError::RecordChecksum(key.to_owned()))
     }
 }
 
-fn seal_checksum(key: &str, value: &[u8]) -> u32 {
+fn value_checksum(key: &str, value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(key.as_bytes()), value)
 }
 
@@ -468,7 +462,6 @@ impl Totals {
         }
     }
 
-    /// The totals of the tables that are loaded at startup.
     pub fn loaded(&self) -> Self {
         let mut loaded = self.clone();
         loaded.0.remove(&(Table::DISK_ONLY as u8));

@@ -74,8 +74,7 @@ impl Directory {
         &self.path
     }
 
-    /// Creates the directory if missing, and syncs it, so even a killed process's files are
-    /// durable.
+    /// Creates the directory if missing, and syncs it to make a killed process's files durable.
     pub fn new(path: &Path) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
         File::open(path)?.sync_all()?;

@@ -30,11 +30,9 @@ pub struct RestoreMeta {
     pub address: String,
 }
 
-/// Creates both files in an empty directory. Blocks, so only for a process that serves no clients.
-///
-/// # Errors
-/// Disk errors; an unreadable or incomplete chunk; contents that differ from `totals`. Unfinished
-/// files may then be left in the directory.
+/// Creates both files in an empty directory. Blocks, so call it only in a process without clients.
+/// Fails on a disk error, an unreadable or incomplete chunk, or contents that differ from `totals`,
+/// and may then leave unfinished files in the directory.
 pub fn create(
     files: Arc<dyn Files>,
     meta: RestoreMeta,

@@ -69,8 +69,8 @@ pub struct Settings {
     /// Voters that a new cluster needs before it accepts writes; see [`Marker::Forming`].
     pub initial_voters: usize,
     pub timing: Timing,
-    /// Apply the whole log, including entries whose outcome is unknown. Only for tools that read a
-    /// copy of the files: a member does not store its commit index.
+    /// Applies the whole log, including entries that may be uncommitted. Only for tools that read a
+    /// copy of the files, because a member does not store its commit index.
     pub applies_whole_log: bool,
 }
 
@@ -128,7 +128,7 @@ struct Inner<M: Machine> {
     /// A write failed because the disk was full; the files must be reopened.
     must_reopen: Cell<bool>,
     driver: RefCell<Option<TaskHandle<()>>>,
-    /// The last checkpoint that was reported to openraft, and whether `trim` is running.
+    /// The last checkpoint that was reported to openraft, and whether `trim_log` is running.
     reported_checkpoint: Cell<Option<LogId>>,
     is_trimming: Cell<bool>,
     incoming: members::IncomingSnapshot,
@@ -139,7 +139,7 @@ struct Inner<M: Machine> {
     /// This node has never been a voter.
     is_joining: Cell<bool>,
     has_forming_marker: Cell<bool>,
-    /// The leader's log contradicts applied entries.
+    /// The leader's log contradicts entries that this member has applied.
     is_forked: Cell<bool>,
 }
 
@@ -149,31 +149,29 @@ impl<M: Machine> Group<M> {
     /// node is the leader. If its disk is full, it is read-only until there is space. Call it once,
     /// on the Raft core.
     ///
-    /// # Errors
-    /// Disk errors; contents that are corrupt or belong to another node. Nothing is modified in
-    /// that case.
+    /// Fails without modifying anything on a disk error, corruption, or another node's files.
     pub async fn open(disk: Disk, settings: Settings, machine: M) -> Result<Self, StoreError> {
         let store = Store::new(disk).map_err(open_error)?;
-        match Self::open_on(&store, settings, machine).await {
+        match Self::open_with_store(&store, settings, machine).await {
             Ok(group) => Ok(group),
             Err(error) => {
-                // Close the files in order, so that this error does not cause another one.
-                let _ = store.log(|file| file.close()).await;
-                let _ = store.state(|file| file.close()).await;
+                // Close the files cleanly, so that this error does not cause another one.
+                let _ = store.run_log_job(|file| file.close()).await;
+                let _ = store.run_state_job(|file| file.close()).await;
                 store.close();
                 Err(error)
             }
         }
     }
 
-    async fn open_on(
+    async fn open_with_store(
         store: &Rc<Store>,
         settings: Settings,
         mut machine: M,
     ) -> Result<Self, StoreError> {
         let fresh = init_markers(&settings).map_err(open_error)?;
-        let has_state = store.state(|file| file.exists()).await?;
-        let opened = store.log(move |file| file.open(fresh, has_state)).await?;
+        let has_state = store.run_state_job(|file| file.exists()).await?;
+        let opened = store.run_log_job(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
         let may_create = opened.purged.is_none();
         let state = machine::open(store, &mut machine, identity, may_create).await?;
@@ -234,13 +232,13 @@ impl<M: Machine> Group<M> {
         let weak = Rc::downgrade(&inner);
         inner.applied.set_on_checkpoint(move || {
             if let Some(inner) = weak.upgrade() {
-                spawn(async move { inner.trim().await });
+                spawn(async move { inner.trim_log().await });
             }
         });
-        *inner.driver.borrow_mut() = Some(spawn(inner.clone().drive()));
+        *inner.driver.borrow_mut() = Some(spawn(inner.clone().run_write_loop()));
         spawn(inner.clone().run_maintenance());
         if !inner.settings.admitted.is_empty() {
-            spawn(inner.clone().supervise());
+            spawn(inner.clone().run_leader_duties());
         }
         Ok(Self(inner))
     }
@@ -255,7 +253,6 @@ impl<M: Machine> Group<M> {
         self.0.propose(command, Box::new(on_result));
     }
 
-    /// Proposes a command and waits for its result.
     pub async fn put(&self, command: Bytes) -> Result<M::Output, ProposeError> {
         let (done, outcome) = super::runtime::once();
         self.propose(command, move |result| {
@@ -271,10 +268,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Reads records of one [`Table`] as of the last applied command, in the order of `keys`.
-    /// `read` converts each of them, on this core or on the storage thread.
-    ///
-    /// # Errors
-    /// Disk errors, or the error that `read` returns.
+    /// `read` converts each of them, on this core or on the storage thread, and may fail.
     pub async fn records<T: Send + 'static, E: std::fmt::Display>(
         &self,
         table: Table,
@@ -310,10 +304,7 @@ impl<M: Machine> Group<M> {
 
     /// Copies the state, including everything applied before this call. Writes a checkpoint if the
     /// last one is older, then returns a reader of its chunks; later checkpoints do not change the
-    /// copy.
-    ///
-    /// # Errors
-    /// Writing the checkpoint failed, or too many copies are being read.
+    /// copy. Fails if the checkpoint cannot be written, or too many copies are being read.
     pub async fn copy(&self) -> Result<StateCopy, StoreError> {
         if self.0.applied.has_unsaved_entries() {
             self.checkpoint().await?;
@@ -413,7 +404,7 @@ impl<M: Machine> Inner<M> {
         let election_min = timing.election_min().as_millis() as u64;
         Arc::new(Config {
             cluster_name: format!("{:032x}", self.identity.cluster),
-            // In a cluster, `supervise` sends the heartbeats, so this is only their timeout.
+            // In a cluster `run_leader_duties` sends heartbeats, so this is only their timeout.
             heartbeat_interval: election_min - 1,
             enable_heartbeat: self.settings.admitted.is_empty(),
             backoff: MEMBER_BACKOFF.to_owned(),
@@ -423,7 +414,7 @@ impl<M: Machine> Inner<M> {
             election_timeout_max: timing.election.as_millis() as u64,
             // Let the leader resend entries to a follower that was rolled back to a disk snapshot.
             allow_log_reversion: Some(true),
-            // `trim` reports checkpoints to openraft and decides what is purged.
+            // `trim_log` reports checkpoints to openraft and decides what is purged.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             api_channel_size: Some(RAFT_CHANNEL_ITEMS),
@@ -548,8 +539,8 @@ impl<M: Machine> Inner<M> {
         if let Some(raft) = raft {
             let _ = raft.shutdown().await;
         }
-        let _ = self.store.log(|file| file.close()).await;
-        let _ = self.store.state(|file| file.close()).await;
+        let _ = self.store.run_log_job(|file| file.close()).await;
+        let _ = self.store.run_state_job(|file| file.close()).await;
         self.store.close();
     }
 }

@@ -65,11 +65,11 @@ pub const LOG_CACHE_BYTES: usize = 4 << 20;
 /// Bytes of entries sent to a member in one message, unless a single entry is larger.
 pub const LOG_READ_BYTES_MAX: usize = 4 << 20;
 
-/// Capacity that the log buffer keeps between commits: twice a typical batch of 64 × 1 KiB.
+/// Capacity that the log's write buffer keeps between commits: twice a typical batch of 64 × 1 KiB.
 pub const LOG_BUFFER_BYTES: usize = 128 << 10;
 
-/// Unused slots kept in the log file: as many as are written between two checkpoints. Fewer in
-/// tests, so that they cover the release of slots.
+/// Maximum unused slots kept in the log file: as many as are written between two checkpoints. Fewer
+/// in tests, so that they cover the release of slots.
 pub const LOG_FREE_SLOTS_MAX: usize = if cfg!(test) { 1 } else { 8 };
 
 /// Time without work after which a storage thread does its maintenance.

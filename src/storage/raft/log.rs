@@ -154,7 +154,7 @@ impl Log {
     }
 
     /// How long the log thread has had a write pending without finishing one.
-    pub fn stalled_for(&self) -> Duration {
+    pub fn stall_duration(&self) -> Duration {
         self.0
             .progress
             .last_progress_at
@@ -171,7 +171,7 @@ impl Log {
     }
 
     /// The highest index to purge so that at most `keep_bytes` of entries remain.
-    pub fn purge_for_bytes(&self, keep_bytes: u64) -> Option<u64> {
+    pub fn purge_index_for_size(&self, keep_bytes: u64) -> Option<u64> {
         let state = self.0.state.borrow();
         let mut left: u64 = state.sizes.iter().map(|bytes| u64::from(*bytes)).sum();
         let mut upto = None;
@@ -231,7 +231,7 @@ impl RaftLogReader<Types> for Log {
         let entries = self.try_get_log_entries(start..end).await?;
         if entries.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
             // Wait for all earlier writes: this empty job runs after them.
-            self.0.store.log(|_| Ok(())).await?;
+            self.0.store.run_log_job(|_| Ok(())).await?;
         }
         Ok(entries)
     }
@@ -258,7 +258,7 @@ impl Log {
     }
 
     async fn read_disk(&self, from: u64, to: u64) -> Result<Vec<Entry>, io::Error> {
-        let stored = self.0.store.log(move |file| file.read(from, to)).await?;
+        let stored = self.0.store.run_log_job(move |file| file.read(from, to)).await?;
         let entry = |stored: &StoredEntry| {
             let payload = stored.payload().map_err(io::Error::other)?;
             Ok(Entry { log_id: stored.id(), payload })
@@ -281,7 +281,7 @@ impl RaftLogStorage<Types> for Log {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let (vote_copy, _pending) = (*vote, self.begin_write());
-        self.0.store.log(move |file| file.save_vote(&vote_copy)).await?;
+        self.0.store.run_log_job(move |file| file.save_vote(&vote_copy)).await?;
         self.0.state.borrow_mut().vote = Some(vote_copy);
         Ok(())
     }
@@ -322,7 +322,7 @@ impl RaftLogStorage<Types> for Log {
             state.sizes.truncate(kept);
             state.last = last.min(state.last).max(state.purged);
         }
-        Ok(self.0.store.log(move |file| file.truncate(from)).await?)
+        Ok(self.0.store.run_log_job(move |file| file.truncate(from)).await?)
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
@@ -345,12 +345,12 @@ impl RaftLogStorage<Types> for Log {
             beyond
         };
         if leaves_a_hole {
-            return Ok(self.0.store.log(move |file| file.purge_now(upto)).await?);
+            return Ok(self.0.store.run_log_job(move |file| file.purge_now(upto)).await?);
         }
         let purge = move |file: &mut log_file::LogFile| {
             file.purge(upto);
             Ok(())
         };
-        Ok(self.0.store.log(purge).await?)
+        Ok(self.0.store.run_log_job(purge).await?)
     }
 }

@@ -107,8 +107,8 @@ pub struct AppliedState<M: Machine> {
     checkpoint_waiters: RefCell<WakerSet>,
     /// Called after each checkpoint that `checkpoint_or_wait` started.
     on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
-    /// Held while entries are applied or a snapshot is installed. Holds the number of the newest
-    /// [`Applier`]; older ones may no longer change the state.
+    /// Held while entries are applied or a snapshot is installed. The value is the generation of
+    /// the newest [`Applier`]; older ones may no longer change the state.
     apply_lock: LocalMutex<u64>,
 }
 
@@ -225,7 +225,7 @@ impl<M: Machine> AppliedState<M> {
             }
             Ok(all)
         };
-        self.store.state(job).await
+        self.store.run_state_job(job).await
     }
 
     /// The commands of an entry. If one is unsupported, the node halts before the entry.
@@ -351,8 +351,8 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
             }
             unsettled += commands.len();
             if commands.iter().any(|command| Command::is_raise_version(command)) {
-                // An older binary exits at startup only if the checkpoint has the version. On
-                // failure the store keeps the error, and the records stay pending.
+                // Checkpoint the new version, because only that makes an older binary exit at
+                // startup. On failure the store keeps the error; the records stay pending.
                 drop(self.applied.checkpoint_now().await);
             }
             if commands.iter().any(|command| Command::is_check_state(command)) {
@@ -374,8 +374,8 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         Ok(())
     }
 
-    /// `force` is false if [`trim`](super::group) requested the snapshot; then the last checkpoint
-    /// is used as it is.
+    /// `force` is false if [`trim_log`](super::group) requested the snapshot; then the last
+    /// checkpoint is reused.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder<M>> {
         Some(CheckpointBuilder { applied: self.applied.clone(), needs_new_checkpoint: force })
     }

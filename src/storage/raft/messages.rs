@@ -30,7 +30,7 @@ pub enum Request {
     },
     /// To the leader: requests its commit index, confirmed by a quorum.
     ReadIndex,
-    /// Queries the highest cluster version that the member agrees to.
+    /// Queries the highest cluster version that the member supports and allows.
     MaxVersion,
     /// Queries the digest of the member's state after this log entry.
     StateDigest {
@@ -57,7 +57,6 @@ pub enum Request {
     Remove {
         address: String,
     },
-    /// Cancels an invitation.
     Revoke {
         address: String,
     },

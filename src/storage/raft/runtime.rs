@@ -10,7 +10,7 @@ mod lock;
 mod once;
 mod watch;
 
-pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeak};
+pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeakSender};
 pub use instant::CoreInstant;
 pub use lock::{LocalGuard, LocalMutex};
 pub use nacre_runtime::executor::WakerSet;
@@ -26,8 +26,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-/// The executor of the Raft core. Only tests create one through this type; the server's executors
-/// are created in `startup`, and openraft uses the one it runs on.
+/// openraft's runtime interface to the Raft core's executor. Only tests create an executor through
+/// this type; the server creates its own in `startup`.
 #[derive(Debug)]
 pub struct CoreRuntime;
 

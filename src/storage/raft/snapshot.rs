@@ -59,7 +59,8 @@ impl CheckpointReader {
             return Ok(None);
         }
         let (reader, cursor) = (self.reader, self.cursor.take());
-        let (chunk, cursor) = self.store.state(move |file| file.read_chunk(reader, cursor)).await?;
+        let (chunk, cursor) =
+            self.store.run_state_job(move |file| file.read_chunk(reader, cursor)).await?;
         self.ended = cursor.is_none();
         self.cursor = cursor;
         Ok(Some(chunk))

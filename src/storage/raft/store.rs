@@ -13,7 +13,7 @@ pub mod redb_file;
 pub(crate) mod state_file;
 mod worker;
 
-pub use early_open::EarlyOpen;
+pub use early_open::EarlyReader;
 pub use log_file::LogFile;
 pub use state_file::StateFile;
 
@@ -56,7 +56,7 @@ pub struct Disk {
     log: Thread<LogFile>,
     state: Thread<StateFile>,
     /// The thread that reads the checkpoint while it is being opened, if there is a checkpoint.
-    early_reader: Option<Thread<EarlyOpen>>,
+    early_reader: Option<Thread<EarlyReader>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
 }
@@ -76,9 +76,9 @@ impl Disk {
         // A simulation has no real threads, so the early reader and the state thread could not wait
         // for each other.
         #[cfg(test)]
-        let has_state = has_state && !executor::simulated::is_on();
-        let early_reader =
-            has_state.then(|| Thread::start("raft-early", EarlyOpen::new(&shared), result_sender));
+        let has_state = has_state && !executor::simulated::is_active();
+        let early_reader = has_state
+            .then(|| Thread::start("raft-early", EarlyReader::new(&shared), result_sender));
         Ok(Self {
             shared,
             log,
@@ -101,7 +101,7 @@ pub struct Store {
     pub shared: StoreContext,
     log: Worker<LogFile>,
     state: Worker<StateFile>,
-    early_reader: RefCell<Option<Rc<Worker<EarlyOpen>>>>,
+    early_reader: RefCell<Option<Rc<Worker<EarlyReader>>>>,
     results: Receiver<Message>,
     core_waker: Arc<CoreWaker>,
     wake_fd: Pollable<OwnedFd>,
@@ -132,12 +132,12 @@ impl Store {
             closed: Cell::new(false),
             first_error: RefCell::default(),
         });
-        executor::spawn(store.clone().listen()).detach();
+        executor::spawn(store.clone().deliver_results()).detach();
         Ok(store)
     }
 
     /// Delivers job results until the store is closed and all jobs have finished.
-    async fn listen(self: Rc<Self>) {
+    async fn deliver_results(self: Rc<Self>) {
         while !(self.closed.get() && self.in_flight.borrow().is_empty()) {
             if self.drain() > 0 {
                 continue;
@@ -161,7 +161,6 @@ impl Store {
         delivered
     }
 
-    /// Records a disk error if it is the first one.
     pub fn record_error(&self, error: &StoreError) {
         if !matches!(error, StoreError::Rejected(_)) {
             self.first_error.borrow_mut().get_or_insert_with(|| error.clone());
@@ -192,14 +191,14 @@ impl Store {
         self.submit(&self.log, work, then).await;
     }
 
-    pub async fn log<T: Send + 'static>(
+    pub async fn run_log_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         self.call(&self.log, work).await
     }
 
-    pub async fn state<T: Send + 'static>(
+    pub async fn run_state_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut StateFile) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
@@ -212,7 +211,7 @@ impl Store {
 
     pub async fn run_early_open_job<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut EarlyOpen) -> Result<T, StoreError> + Send + 'static,
+        work: impl FnOnce(&mut EarlyReader) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let early_reader = self.early_reader.borrow().clone();
         let early_reader = early_reader
@@ -220,7 +219,7 @@ impl Store {
         self.call(&early_reader, work).await
     }
 
-    /// Closes the [`EarlyOpen`] file and ends its thread. Must precede any write to the file.
+    /// Closes the [`EarlyReader`] file and ends its thread. Must precede any write to the file.
     pub async fn close_early_reader(&self) {
         let closed = self.run_early_open_job(|file| {
             file.close();
@@ -239,7 +238,7 @@ impl Store {
                 work(file);
                 Ok(())
             };
-            let _ = store.state(work).await;
+            let _ = store.run_state_job(work).await;
         })
         .detach();
     }

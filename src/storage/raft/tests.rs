@@ -54,7 +54,7 @@ async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::timeout(TIMEOUT, work).await.expect("in time")
 }
 
-fn disk(files: &SimFiles) -> Disk {
+fn start_disk(files: &SimFiles) -> Disk {
     Disk::start(Arc::new(files.clone()) as Arc<dyn Files>).unwrap()
 }
 
@@ -63,7 +63,7 @@ async fn open(files: &SimFiles) -> Result<Group<TestMachine>, StoreError> {
 }
 
 async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<TestMachine>, StoreError> {
-    with_timeout(Group::open(disk(files), settings, TestMachine::default())).await
+    with_timeout(Group::open(start_disk(files), settings, TestMachine::default())).await
 }
 
 async fn put(group: &Group<TestMachine>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
@@ -77,7 +77,7 @@ fn get(group: &Group<TestMachine>, key: &str) -> Option<String> {
 
 /// Returns the files as the next process would find them after a kill: all writes, synced or not.
 /// They are copied because the killed node's threads still run in this process.
-fn after_kill(files: &SimFiles) -> SimFiles {
+fn files_after_kill(files: &SimFiles) -> SimFiles {
     files.copy()
 }
 

@@ -101,7 +101,7 @@ fn rejects_newer_batch_version() {
 }
 
 #[test]
-fn version_raise_uses_barrier_kind_and_version() {
+fn cluster_version_raise_is_encoded_as_a_barrier_entry() {
     let form = |commands: &[Bytes]| {
         let stored = StoredEntry::new(&log_id(1, 1), &Payload::Normal(pack(commands)));
         assert!(matches!(stored.payload(), Ok(Payload::Normal(_))));

@@ -18,7 +18,6 @@ impl DiskHealth {
         self.sync_failed.load(Ordering::Acquire)
     }
 
-    /// Rejects all further writes.
     pub fn mark_sync_failed(&self) {
         self.sync_failed.store(true, Ordering::Release);
     }
@@ -47,7 +46,7 @@ impl GuardedFile {
         Self { inner, health, counters, length }
     }
 
-    fn check(&self) -> io::Result<()> {
+    fn check_writable(&self) -> io::Result<()> {
         if self.health.has_sync_failed() {
             return Err(io::Error::other(
                 "a previous fsync failed; writes are disabled until a restart",
@@ -67,14 +66,14 @@ impl StorageBackend for GuardedFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.check()?;
+        self.check_writable()?;
         self.inner.set_len(len)?;
         (self.length)(&self.counters).set(len);
         Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.check()?;
+        self.check_writable()?;
         let start = now();
         let result = self.inner.sync_data();
         self.counters.record_fsync((now() - start).as_micros() as u64);
@@ -85,7 +84,7 @@ impl StorageBackend for GuardedFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.check()?;
+        self.check_writable()?;
         self.counters.written_bytes.add(data.len() as u64);
         self.inner.write(offset, data)
     }

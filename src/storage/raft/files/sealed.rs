@@ -14,22 +14,22 @@ use std::sync::Arc;
 const COPY_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
-pub struct SealedDirectory {
+pub struct EncryptedDirectory {
     dir: Directory,
     key: Arc<DataKey>,
 }
 
-impl SealedDirectory {
+impl EncryptedDirectory {
     pub fn new(dir: Directory, key: Arc<DataKey>) -> Self {
         Self { dir, key }
     }
 
     fn sealed(&self, file: Box<dyn StorageBackend>) -> Box<dyn StorageBackend> {
-        Box::new(SealedFile { file, key: self.key.clone() })
+        Box::new(EncryptedFile { file, key: self.key.clone() })
     }
 }
 
-impl Files for SealedDirectory {
+impl Files for EncryptedDirectory {
     fn exists(&self, name: &str) -> io::Result<bool> {
         self.dir.exists(name)
     }
@@ -68,14 +68,14 @@ impl Files for SealedDirectory {
 /// A partial sector write rewrites the whole sector. The unchanged part encrypts to the same bytes
 /// as before, so a torn write has the same effect as in a plain file.
 #[derive(Debug)]
-struct SealedFile {
+struct EncryptedFile {
     file: Box<dyn StorageBackend>,
     key: Arc<DataKey>,
 }
 
 const SECTOR: u64 = SECTOR_BYTES as u64;
 
-impl SealedFile {
+impl EncryptedFile {
     /// Reads whole sectors; zeros after the end of the file.
     fn read_sectors(&self, first: u64, out: &mut [u8]) -> io::Result<()> {
         let available =
@@ -87,7 +87,7 @@ impl SealedFile {
     }
 }
 
-impl StorageBackend for SealedFile {
+impl StorageBackend for EncryptedFile {
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }
@@ -156,29 +156,26 @@ impl StorageBackend for SealedFile {
 /// The files of a directory, encrypted if there is a data key.
 pub fn files(dir: Directory, key_store: Option<&DataKeyStore>) -> Arc<dyn Files> {
     match key_store {
-        Some(key_store) => Arc::new(SealedDirectory::new(dir, key_store.key.clone())),
+        Some(key_store) => Arc::new(EncryptedDirectory::new(dir, key_store.key.clone())),
         None => Arc::new(dir),
     }
 }
 
 /// Encrypts the files of a plaintext directory. They are copied to a sibling directory, and the two
 /// are swapped atomically. After a crash either the old or the new one is in place, and
-/// [`remove_staging`] removes the other.
-///
-/// # Errors
-/// Disk errors. The directory is then unchanged.
+/// [`remove_staging`] removes the other. A disk error leaves the directory unchanged.
 pub fn encrypt(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Result<()> {
     let staging = staging_path(dir);
     remove_staging(dir)?;
     DirBuilder::new().mode(DIRECTORY_MODE).create(&staging)?;
     let (from, to) = (Directory::open_read_only(dir), Directory::new(&staging)?);
-    let to = SealedDirectory::new(to, key_store.key.clone());
+    let to = EncryptedDirectory::new(to, key_store.key.clone());
     for name in names {
         if from.exists(name)? {
             copy(&*from.open(name)?, &*to.create(name)?)?;
         }
     }
-    // Recreate the marker files, which are empty.
+    // The marker files are empty, so recreate them instead of copying.
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if entry.metadata()?.len() == 0 {
@@ -228,9 +225,9 @@ mod tests {
     use proptest::prelude::*;
     use redb::backends::InMemoryBackend;
 
-    fn sealed() -> SealedFile {
+    fn sealed() -> EncryptedFile {
         let key = Arc::new(DataKey::random().unwrap());
-        SealedFile { file: Box::new(InMemoryBackend::new()), key }
+        EncryptedFile { file: Box::new(InMemoryBackend::new()), key }
     }
 
     proptest! {

@@ -19,10 +19,10 @@ const PAGE_BYTES: usize = 4_096;
 
 /// A directory on a simulated disk. Clones are the same directory.
 #[derive(Debug, Clone, Default)]
-pub struct SimFiles(Arc<Mutex<Sim>>);
+pub struct SimFiles(Arc<Mutex<SimDisk>>);
 
 #[derive(Debug, Default)]
-struct Sim {
+struct SimDisk {
     files: BTreeMap<String, Arc<Mutex<SimFile>>>,
     faults: Faults,
 }
@@ -59,7 +59,7 @@ struct SimFile {
     durable: Vec<u8>,
     current: Vec<u8>,
     pending: Vec<Op>,
-    /// Pages of a failed fsync: possibly newer in memory than on disk, and never written back.
+    /// Pages whose fsync failed: possibly newer in memory than on disk, and never written back.
     unwritten: BTreeSet<usize>,
 }
 
@@ -72,22 +72,22 @@ impl SimFile {
     /// Simulates a successful fsync: all pending writes reach the disk.
     fn complete_sync(&mut self) {
         for op in std::mem::take(&mut self.pending) {
-            apply_torn(&mut self.durable, &op, 100, &mut Seed(0));
+            apply_torn_write(&mut self.durable, &op, 100, &mut SeededRng(0));
         }
         debug_assert!(!self.unwritten.is_empty() || self.durable == self.current);
     }
 
     /// Simulates a failed fsync: some writes reach the disk, and the rest are only marked clean.
     /// Length changes always reach it, because the file system handles its metadata itself.
-    fn fail_sync(&mut self, seed: &mut Seed) {
+    fn fail_sync(&mut self, seed: &mut SeededRng) {
         for op in std::mem::take(&mut self.pending) {
             match &op {
-                Op::SetLen(_) => apply_torn(&mut self.durable, &op, 100, seed),
+                Op::SetLen(_) => apply_torn_write(&mut self.durable, &op, 100, seed),
                 Op::Write(offset, data) => {
                     let end = offset + data.len();
                     let bytes = self.durable.len().max(end);
                     self.durable.resize(bytes, 0);
-                    apply_torn(&mut self.durable, &op, 50, seed);
+                    apply_torn_write(&mut self.durable, &op, 50, seed);
                     self.unwritten.extend(pages(*offset, end));
                 }
             }
@@ -122,16 +122,16 @@ fn pages(offset: usize, end: usize) -> std::ops::Range<usize> {
 }
 
 #[derive(Debug)]
-struct Handle {
+struct SimFileHandle {
     files: SimFiles,
     file: Arc<Mutex<SimFile>>,
 }
 
 /// A small random generator (SplitMix64): the same seed gives the same disk.
 #[derive(Debug, Clone)]
-pub struct Seed(pub u64);
+pub struct SeededRng(pub u64);
 
-impl Seed {
+impl SeededRng {
     pub fn number(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -168,7 +168,7 @@ impl SimFiles {
     }
 
     /// The disk after a power cut: each sector that was not fsynced may be lost.
-    pub fn after_power_cut(&self, seed: &mut Seed) -> SimFiles {
+    pub fn after_power_cut(&self, seed: &mut SeededRng) -> SimFiles {
         let sim = self.0.lock().unwrap();
         // The percentage of unsynced sectors that survive varies between power cuts.
         let odds = [0, 5, 50, 95, 100][seed.below(5) as usize];
@@ -177,11 +177,11 @@ impl SimFiles {
             let file = file.lock().unwrap();
             let mut bytes = file.durable.clone();
             for op in &file.pending {
-                apply_torn(&mut bytes, op, odds, seed);
+                apply_torn_write(&mut bytes, op, odds, seed);
             }
             files.insert(name.clone(), Arc::new(Mutex::new(SimFile::from_bytes(bytes))));
         }
-        SimFiles(Arc::new(Mutex::new(Sim { files, faults: Faults::default() })))
+        SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: Faults::default() })))
     }
 
     pub fn files(&self) -> Vec<(String, usize)> {
@@ -220,11 +220,11 @@ impl SimFiles {
             (name.clone(), Arc::new(Mutex::new(file.lock().unwrap().clone())))
         };
         let files = sim.files.iter().map(copied).collect();
-        SimFiles(Arc::new(Mutex::new(Sim { files, faults: Faults::default() })))
+        SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: Faults::default() })))
     }
 
     /// Removes a file, bypassing the store.
-    pub fn lose_file(&self, name: &str) {
+    pub fn delete_file(&self, name: &str) {
         self.0.lock().unwrap().files.remove(name);
     }
 
@@ -234,7 +234,7 @@ impl SimFiles {
     }
 }
 
-fn apply_torn(bytes: &mut Vec<u8>, op: &Op, odds: u64, seed: &mut Seed) {
+fn apply_torn_write(bytes: &mut Vec<u8>, op: &Op, odds: u64, seed: &mut SeededRng) {
     match op {
         Op::SetLen(len) => {
             if seed.below(100) < odds {
@@ -265,14 +265,14 @@ impl Files for SimFiles {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(Handle { files: self.clone(), file: self.file(name)? }))
+        Ok(Box::new(SimFileHandle { files: self.clone(), file: self.file(name)? }))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
         self.count_call()?;
         let file = Arc::new(Mutex::new(SimFile::default()));
         self.0.lock().unwrap().files.insert(name.to_owned(), file.clone());
-        Ok(Box::new(Handle { files: self.clone(), file }))
+        Ok(Box::new(SimFileHandle { files: self.clone(), file }))
     }
 
     fn publish(&self, from: &str, to: &str) -> io::Result<()> {
@@ -285,7 +285,7 @@ impl Files for SimFiles {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.count_call()?;
-        self.lose_file(name);
+        self.delete_file(name);
         Ok(())
     }
 
@@ -303,7 +303,7 @@ impl Files for SimFiles {
     }
 }
 
-impl Handle {
+impl SimFileHandle {
     fn check_write(&self, end: u64) -> io::Result<()> {
         self.files.count_call()?;
         let faults = self.files.faults(|faults| faults.clone());
@@ -326,7 +326,7 @@ impl Handle {
     }
 }
 
-impl StorageBackend for Handle {
+impl StorageBackend for SimFileHandle {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.lock().unwrap().current.len() as u64)
     }
@@ -356,13 +356,13 @@ impl StorageBackend for Handle {
             current
         });
         if faults.sync_ms > 0 {
-            // Simulates a slow disk; no test relies on it to avoid a race.
+            // The sleep simulates a slow disk; no test relies on it to avoid a race.
             std::thread::sleep(std::time::Duration::from_millis(faults.sync_ms));
         }
         let mut file = self.file.lock().unwrap();
         let fails = faults.sync.or((faults.syncs_left == Some(0)).then_some(io::ErrorKind::Other));
         if let Some(kind) = fails {
-            file.fail_sync(&mut Seed(faults.calls));
+            file.fail_sync(&mut SeededRng(faults.calls));
             return Err(kind.into());
         }
         if !faults.skips_fsync {

@@ -36,7 +36,7 @@ impl Admission {
     }
 
     /// Drops the invitations of nodes that are voters in the committed membership.
-    pub fn expire(&self, members: &Membership) {
+    pub fn expire_invitations(&self, members: &Membership) {
         self.invited.borrow_mut().retain(|address, _| !has_voter_at(members, address));
     }
 }
@@ -90,19 +90,19 @@ impl<M: Machine> Inner<M> {
         let mut replaced =
             self.admission.invited.borrow().get(&address).cloned().unwrap_or_default();
         replaced.retain(|other| *other != node && members.get_node(other).is_some());
-        // Replace other members recorded at this address, unless they moved: they lost their data.
+        // Replace other members at this address: unless they moved, they lost their data.
         let is_lost =
             |other: &u64| *other != node && self.peers.address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
         if replaced.is_empty() {
-            replaced.extend(self.find_displaced(members));
+            replaced.extend(self.find_member_with_reused_address(members));
         }
         self.promote(raft, node, replaced).await
     }
 
-    /// Finds a member whose address has since been taken over by another member. When addresses are
-    /// reused, the node that lost this member's data returns at a different address.
-    fn find_displaced(&self, members: &Membership) -> Option<u64> {
+    /// Finds a member whose address another member has taken over. Where addresses are reused, the
+    /// node that lost this member's data rejoins from a different address.
+    fn find_member_with_reused_address(&self, members: &Membership) -> Option<u64> {
         let seen = |node: u64| match node == self.identity.node {
             true => Some(now()),
             false => self.peers.last_response(node),
@@ -208,8 +208,8 @@ impl<M: Machine> Inner<M> {
         self.change_voters(raft, ready, replaced, vec![Change::AddNodes(absent)]).await
     }
 
-    /// Learners for the listed nodes that have not joined, so that status and metrics report them
-    /// as down. A node replaces its placeholder when it joins.
+    /// Creates placeholder learners for the configured nodes that have not joined, so that status
+    /// and metrics report them as down. A node replaces its placeholder when it joins.
     fn placeholder_nodes(&self, members: &Membership) -> std::io::Result<BTreeMap<u64, BasicNode>> {
         let absent = self.settings.admitted.iter().filter(|at| nodes_at(members, at).is_empty());
         absent
@@ -217,7 +217,6 @@ impl<M: Machine> Inner<M> {
             .collect()
     }
 
-    /// Removes the member with this address or id.
     pub(super) async fn remove(&self, raft: &OpenRaft<M>, member: &str) -> Outcome {
         let stored = Self::membership(raft);
         let members = stored.membership();
@@ -286,7 +285,8 @@ impl<M: Machine> Inner<M> {
         if self.leadership.is_paused() || self.admission.is_changing.replace(true) {
             return Err(CHANGE_IN_PROGRESS.to_owned());
         }
-        // openraft rejects changes until a quorum acknowledges a new leader. A timeout fails below.
+        // openraft rejects membership changes until a quorum has acknowledged a new leader, so wait
+        // for that. After a timeout, the change below fails.
         let term = raft.metrics().borrow_watched().current_term;
         let is_established = || self.applied.last().is_some_and(|id| term_of(&id) >= term);
         wait_until(self.settings.timing.quorum_timeout(), is_established).await;

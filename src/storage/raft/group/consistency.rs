@@ -30,7 +30,7 @@ impl Roster {
 }
 
 impl<M: Machine> Group<M> {
-    /// The error with which this node stopped applying the log, if it needs a newer binary.
+    /// The error, if this node has stopped applying the log because it needs a newer binary.
     pub fn unsupported(&self) -> Option<StoreError> {
         self.0.store.first_error().filter(|error| matches!(error, StoreError::Unsupported(_)))
     }

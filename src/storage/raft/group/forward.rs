@@ -48,7 +48,7 @@ impl<M: Machine> Inner<M> {
                 }
                 Some((node, peer)) => {
                     let lost = async {
-                        self.leader_lost(raft, *node, batch.0.len()).await;
+                        self.wait_for_leader_loss(raft, *node, batch.0.len()).await;
                         Err(interrupted_error("the leader became unreachable during the request"))
                     };
                     future::or(propose_to(peer, &batch), lost).await?
@@ -74,7 +74,7 @@ impl<M: Machine> Inner<M> {
         (id, bytes): (LogId, usize),
     ) -> Result<Vec<M::Output>, ProposeError> {
         let timeout = async {
-            with_timeout(write_timeout(bytes), self.no_leader(raft, bytes)).await;
+            with_timeout(write_timeout(bytes), self.wait_for_leader_timeout(raft, bytes)).await;
             None
         };
         let results = future::or(awaiting.outputs(&id), timeout).await;

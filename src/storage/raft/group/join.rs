@@ -111,10 +111,8 @@ impl<M: Machine> Group<M> {
         has_voter_at(self.0.applied.membership().membership(), address)
     }
 
-    /// Allows the node at `address` to join, optionally in place of the member at `replaces`.
-    ///
-    /// # Errors
-    /// There is no such member, or fewer than a quorum recorded the invitation.
+    /// Allows the node at `address` to join, optionally in place of the member at `replaces`. Fails
+    /// if there is no such member, or fewer than a quorum recorded the invitation.
     pub async fn invite(&self, address: &str, replaces: Option<&str>) -> Result<(), AdminError> {
         let members = self.0.applied.membership();
         if let Some(other) = replaces.filter(|at| nodes_at(members.membership(), at).is_empty()) {
@@ -134,10 +132,8 @@ impl<M: Machine> Group<M> {
         )))
     }
 
-    /// Removes the member with this address or id, and cancels an invitation of that address.
-    ///
-    /// # Errors
-    /// There is no leader, no such member, or no quorum without it.
+    /// Removes the member with this address or id, and cancels an invitation of that address. Fails
+    /// if there is no leader, no such member, or no quorum without it.
     pub async fn remove(&self, member: &str) -> Result<(), AdminError> {
         if self.0.admission.invitations().contains_key(member) {
             self.0.call_voters(|| Request::Revoke { address: member.to_owned() }).await;
@@ -148,10 +144,8 @@ impl<M: Machine> Group<M> {
         self.0.call_leader(|| Request::Remove { address: member.to_owned() }).await
     }
 
-    /// Transfers leadership to the voter at `address`, and waits until it is the leader.
-    ///
-    /// # Errors
-    /// There is no leader, no such member, or it cannot take over.
+    /// Transfers leadership to the voter at `address`, and waits until it is the leader. Fails if
+    /// there is no leader, no such member, or it cannot take over.
     pub async fn transfer_leadership(&self, address: &str) -> Result<(), AdminError> {
         let status = self.status();
         let voter = status.members.iter().find(|(_, at, is_voter)| at == address && *is_voter);
@@ -170,8 +164,8 @@ impl<M: Machine> Inner<M> {
         self.has_forming_marker.get() && self.settings.initial_voters > 1 && !has_others()
     }
 
-    /// Whether this node was removed, given the id of a committed membership that lacks it. Older
-    /// leaders send no id; then only this node's own applied membership counts.
+    /// Whether this node was removed, given the log id of a committed membership that lacks it.
+    /// Older leaders send no id; then only this node's own applied membership counts.
     fn is_removed(&self, proof: Option<LogId>) -> bool {
         let Some(raft) = self.raft.borrow().clone() else { return false };
         let effective = Self::membership(&raft);
@@ -218,7 +212,7 @@ impl<M: Machine> Inner<M> {
             if let Some((node, peer)) = raft.and_then(|raft| self.leader(&raft)) {
                 match self.call(node, peer.address(), request()).await {
                     Ok(Response::Done) => return Ok(()),
-                    // Version 1 rejects an unknown request with this text.
+                    // Releases of cluster version 1 reject an unknown request with this text.
                     Ok(Response::Failed(reason)) if reason.contains("request of unknown kind") => {
                         return Err(AdminError(
                             "the leader's version does not support this".into(),

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
-    /// The reason, from outside the Raft group, why this node should not be the leader.
+    /// The reason why this node should not be the leader, as set by the rest of the server.
     ineligible: Cell<Option<&'static str>>,
     is_transferring: Cell<bool>,
     /// While set, new writes wait, so that none is in flight when the leader changes.
@@ -62,7 +62,7 @@ impl<M: Machine> Inner<M> {
     ///
     /// Heartbeats are triggered here because openraft uses its heartbeat interval as their timeout
     /// too, which would limit the round-trip time between members to that interval.
-    pub(super) async fn supervise(self: Rc<Self>) {
+    pub(super) async fn run_leader_duties(self: Rc<Self>) {
         let timing = self.settings.timing;
         let (mut quorum_at, mut step_down_at) = (now(), now());
         loop {
@@ -71,7 +71,7 @@ impl<M: Machine> Inner<M> {
             if raft.is_none() && *self.state.borrow() == State::Stopped {
                 return;
             }
-            self.admission.expire(self.applied.membership().membership());
+            self.admission.expire_invitations(self.applied.membership().membership());
             let raft = raft.filter(OpenRaft::<M>::is_leader);
             if raft.as_ref().is_none_or(|raft| self.has_quorum(raft)) {
                 quorum_at = now();
@@ -82,7 +82,7 @@ impl<M: Machine> Inner<M> {
                 let _ = raft.trigger().heartbeat().await;
             }
             let inner = self.clone();
-            if let Some(reason) = self.unfit_to_lead().filter(|_| now() >= step_down_at) {
+            if let Some(reason) = self.ineligibility_reason().filter(|_| now() >= step_down_at) {
                 step_down_at = now() + timing.election;
                 spawn(async move { inner.step_down(reason).await });
             } else if self.has_unfinished_change(&raft) {
@@ -92,9 +92,9 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Returns the reason why this member should not be the leader, if any.
-    fn unfit_to_lead(&self) -> Option<&'static str> {
+    fn ineligibility_reason(&self) -> Option<&'static str> {
         match &*self.state.borrow() {
-            State::Ok if self.log.stalled_for() >= self.settings.timing.disk_timeout() => {
+            State::Ok if self.log.stall_duration() >= self.settings.timing.disk_timeout() => {
                 Some("the disk is not responding")
             }
             State::Ok => self.leadership.ineligible.get(),
@@ -106,7 +106,7 @@ impl<M: Machine> Inner<M> {
 
     /// Responds to a leader that is choosing its successor.
     pub(super) fn handle_can_lead(&self) -> Response {
-        match self.unfit_to_lead() {
+        match self.ineligibility_reason() {
             None => Response::Done,
             Some(_) => Response::Rejected(ProposeError::Stopped),
         }
@@ -121,7 +121,7 @@ impl<M: Machine> Inner<M> {
             Ok(()) => {
                 tracing::info!(target: "nacre::raft::group::leadership", reason, "stepped down as leader")
             }
-            // Expected in a group of one, and when all members stop or have a full disk.
+            // Failure is expected in a group of one, or if all members stop or have a full disk.
             Err(TransferError::NoCandidate) => {}
             Err(error) => {
                 tracing::warn!(target: "nacre::raft::group::leadership", reason, %error, "failed to step down as leader")
@@ -149,7 +149,7 @@ impl<M: Machine> Inner<M> {
 
     async fn hand_over(&self, raft: &OpenRaft<M>, to: Option<u64>) -> Result<(), TransferError> {
         let election = self.settings.timing.election;
-        let target = self.successor(raft, to).await?;
+        let target = self.choose_successor(raft, to).await?;
         self.leadership.is_paused.set(true);
         let last = || self.log.bounds_and_vote().0.index();
         let has_log = || Self::matched_index(raft, target) >= last();
@@ -169,7 +169,11 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    async fn successor(&self, raft: &OpenRaft<M>, to: Option<u64>) -> Result<u64, TransferError> {
+    async fn choose_successor(
+        &self,
+        raft: &OpenRaft<M>,
+        to: Option<u64>,
+    ) -> Result<u64, TransferError> {
         let timing = self.settings.timing;
         let membership = Self::membership(raft);
         let membership = membership.membership();
@@ -192,7 +196,7 @@ impl<M: Machine> Inner<M> {
                 _ => {}
             }
         }
-        // An older member ignores the transfer, but heartbeats stop and an election follows.
+        // An older release ignores the transfer, but heartbeats stop and an election follows.
         match older {
             Some(node) if to.is_none() => Ok(node),
             Some(_) => Err(TransferError::Unsupported),
@@ -208,9 +212,9 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Returns true if the leader should send a heartbeat. Without a quorum it sends them only in every
-/// other `period`; otherwise the followers that it still reaches would never vote for a member that
-/// can form a quorum with them.
+/// Whether the leader should send a heartbeat. Without a quorum it sends them only in every other
+/// `period`, or the followers that it still reaches would never vote for a member that can form a
+/// quorum with them.
 fn is_heartbeat_due(quorum_at: Instant, period: Duration) -> bool {
     ((now() - quorum_at).as_millis() / period.as_millis()).is_multiple_of(2)
 }

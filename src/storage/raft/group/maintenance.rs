@@ -39,7 +39,7 @@ impl<M: Machine> Inner<M> {
                     let _ = self.applied.checkpoint_now().await;
                 }
             }
-            self.trim().await;
+            self.trim_log().await;
             self.release_memory(&mut released_at);
         }
     }
@@ -121,8 +121,8 @@ impl<M: Machine> Inner<M> {
         }
         let opened = self.applied.without_checkpoints(async {
             self.store.clear_error();
-            let head = self.store.state(|file| file.reopen()).await?;
-            let opened = self.store.log(|file| file.reopen()).await?;
+            let head = self.store.run_state_job(|file| file.reopen()).await?;
+            let opened = self.store.run_log_job(|file| file.reopen()).await?;
             self.applied.set_checkpointed(head.applied);
             Ok(opened)
         });
@@ -131,7 +131,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Reports a new checkpoint to openraft, and purges log entries beyond what is kept.
-    pub(super) async fn trim(&self) {
+    pub(super) async fn trim_log(&self) {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft.filter(|_| !self.is_trimming.replace(true)) else { return };
         let checkpointed = self.applied.checkpointed();
@@ -163,13 +163,13 @@ impl<M: Machine> Inner<M> {
         let share = self.settings.memory_limit / MEMORY_SHARE_DIVISOR;
         let usual = self
             .log
-            .purge_for_bytes(keep.min(share))
+            .purge_index_for_size(keep.min(share))
             .max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
         let timeout = self.settings.timing.quorum_timeout();
         let responding = others().filter(|node| self.has_responded(*node, timeout));
         let upto = match responding.map(|node| Self::matched_index(raft, node)).min() {
             Some(slowest) if slowest < usual => {
-                slowest.max(self.log.purge_for_bytes(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
+                slowest.max(self.log.purge_index_for_size(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
             }
             _ => usual,
         };

@@ -74,32 +74,35 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Resolves when this leader should abandon a write of this size; never in a group of one.
-    pub(super) async fn quorum_lost(&self, raft: &OpenRaft<M>, bytes: usize) {
+    pub(super) async fn wait_for_quorum_loss(&self, raft: &OpenRaft<M>, bytes: usize) {
         if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
             return pending().await;
         }
         let grace = LEADER_POLL + processing_time(bytes);
         let lost = wait_until_absent_for(grace, || self.has_quorum(raft));
-        // A deposed leader learns the outcome only from its successor, which may not reach it.
-        with_timeout(write_timeout(bytes), future::or(lost, self.no_leader(raft, bytes))).await;
+        // A deposed leader learns the outcome only from its successor, which may be unreachable.
+        with_timeout(
+            write_timeout(bytes),
+            future::or(lost, self.wait_for_leader_timeout(raft, bytes)),
+        )
+        .await;
     }
 
-    /// Resolves once there has been no leader for the leader timeout plus the time to process
-    /// `bytes`.
-    pub(super) async fn no_leader(&self, raft: &OpenRaft<M>, bytes: usize) {
+    /// Resolves after the leader timeout, plus the time to process `bytes`, without a leader.
+    pub(super) async fn wait_for_leader_timeout(&self, raft: &OpenRaft<M>, bytes: usize) {
         let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
         wait_until_absent_for(grace, || self.leader(raft).is_some()).await;
     }
 
     /// Resolves when `leader` is no longer this member's leader, and a write of this size that was
     /// sent to it should be given up. It may have been committed.
-    pub(super) async fn leader_lost(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
+    pub(super) async fn wait_for_leader_loss(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
         // Allow a grace period, because a leader that has handed over still sends its responses.
         let grace = self.settings.timing.election_min();
         let current = || self.leader(raft).map(|(node, _)| node);
         let unreachable =
             wait_until_absent_for(grace + processing_time(bytes), || current() == Some(leader));
-        // Once a successor is known, allow no extra time for size: later writes are waiting.
+        // Once a new leader is known, large writes get no extra time: later writes are waiting.
         let replaced = wait_until_absent_for(grace, || current().is_none_or(|node| node == leader));
         future::or(unreachable, replaced).await;
     }

@@ -28,13 +28,13 @@ impl<M: Machine> Group<M> {
     pub async fn handle(&self, from: u64, address: &str, request: Bytes) -> Bytes {
         let response = match Request::decode(request) {
             Ok(request) => self.0.handle(from, address, request).await,
-            Err(error) => failed(error),
+            Err(error) => failure_response(error),
         };
         response.encode()
     }
 }
 
-fn failed(error: impl Display) -> Response {
+fn failure_response(error: impl Display) -> Response {
     Response::Failed(error.to_string())
 }
 
@@ -42,12 +42,14 @@ impl<M: Machine> Inner<M> {
     pub(super) async fn handle(&self, from: u64, address: &str, request: Request) -> Response {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft else { return Response::Rejected(ProposeError::Starting) };
-        if self.rejects_as_forked(&request) {
-            return failed("this member has applied entries that the leader's log contradicts");
+        if self.should_reject_forked_leader(&request) {
+            return failure_response(
+                "this member has applied entries that the leader's log contradicts",
+            );
         }
         match request {
             Request::Vote(_) | Request::PreVote(_) if !self.is_at_address(&raft, from, address) => {
-                failed(format!("member {from:016x} has not been verified at {address}"))
+                failure_response(format!("member {from:016x} has not been verified at {address}"))
             }
             Request::Join { .. } | Request::Remove { .. } | Request::MoveLeader { .. }
                 if !raft.is_leader() || !self.has_quorum(&raft) =>
@@ -56,11 +58,13 @@ impl<M: Machine> Inner<M> {
             }
             Request::Append(request) => {
                 self.record_leader_contact(&request);
-                raft.append_entries(request).await.map_or_else(failed, Response::Appended)
+                raft.append_entries(request).await.map_or_else(failure_response, Response::Appended)
             }
-            Request::Vote(request) => raft.vote(request).await.map_or_else(failed, Response::Voted),
+            Request::Vote(request) => {
+                raft.vote(request).await.map_or_else(failure_response, Response::Voted)
+            }
             Request::PreVote(request) => {
-                raft.pre_vote(request).await.map_or_else(failed, Response::Voted)
+                raft.pre_vote(request).await.map_or_else(failure_response, Response::Voted)
             }
             Request::SnapshotBegin { vote, meta, totals } => {
                 let created = Spool::new(&self.settings.dir, self.settings.cipher.clone());
@@ -69,7 +73,7 @@ impl<M: Machine> Inner<M> {
                     self.incoming.0.replace(Some(partial));
                     Response::Done
                 };
-                created.map_or_else(failed, begin)
+                created.map_or_else(failure_response, begin)
             }
             Request::ReadIndex => self.handle_read_index(&raft).await,
             Request::MaxVersion => self.handle_max_version(),
@@ -78,24 +82,25 @@ impl<M: Machine> Inner<M> {
             Request::SnapshotEnd => self.install(from, &raft).await,
             Request::Propose(batch) => self.write_forwarded(&raft, batch).await,
             Request::Join { address, was_member } => {
-                self.admit(&raft, from, address, was_member).await.unwrap_or_else(failed)
+                self.admit(&raft, from, address, was_member).await.unwrap_or_else(failure_response)
             }
             Request::Invite { address, replaces } => {
-                self.invite(&raft, address, replaces.as_deref()).unwrap_or_else(failed)
+                self.invite(&raft, address, replaces.as_deref()).unwrap_or_else(failure_response)
             }
             Request::Remove { address } => {
-                self.remove(&raft, &address).await.unwrap_or_else(failed)
+                self.remove(&raft, &address).await.unwrap_or_else(failure_response)
             }
             Request::Revoke { address } => self.revoke(&address),
             Request::CanLead => self.handle_can_lead(),
             Request::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
-                Ok(result) => result.map_or_else(failed, |()| Response::Done),
-                Err(fatal) => failed(fatal),
+                Ok(result) => result.map_or_else(failure_response, |()| Response::Done),
+                Err(fatal) => failure_response(fatal),
             },
             Request::MoveLeader { to } if to == self.identity.node => Response::Done,
-            Request::MoveLeader { to } => {
-                self.transfer(&raft, Some(to)).await.map_or_else(failed, |()| Response::Done)
-            }
+            Request::MoveLeader { to } => self
+                .transfer(&raft, Some(to))
+                .await
+                .map_or_else(failure_response, |()| Response::Done),
         }
     }
 
@@ -111,10 +116,12 @@ impl<M: Machine> Inner<M> {
         // Take the snapshot out of the `RefCell`, so that no borrow is held across the await.
         let partial = self.incoming.0.take();
         let Some(mut partial) = partial.filter(|partial| partial.from == from) else {
-            return failed("received a snapshot chunk, but no snapshot transfer is in progress");
+            return failure_response(
+                "received a snapshot chunk, but no snapshot transfer is in progress",
+            );
         };
         if let Err(error) = partial.spool.add(chunk).await {
-            return failed(format!("failed to store the snapshot: {error}"));
+            return failure_response(format!("failed to store the snapshot: {error}"));
         }
         self.incoming.0.replace(Some(partial));
         Response::Done
@@ -123,16 +130,16 @@ impl<M: Machine> Inner<M> {
     async fn install(&self, from: u64, raft: &OpenRaft<M>) -> Response {
         let partial = self.incoming.0.take();
         let Some(partial) = partial.filter(|partial| partial.from == from) else {
-            return failed("no snapshot transfer is in progress");
+            return failure_response("no snapshot transfer is in progress");
         };
         let PartialSnapshot { vote, meta, totals, spool, .. } = partial;
         let chunks = match spool.read() {
             Ok(chunks) => Box::new(chunks),
-            Err(error) => return failed(format!("failed to read the snapshot: {error}")),
+            Err(error) => return failure_response(format!("failed to read the snapshot: {error}")),
         };
         let snapshot = Snapshot { meta, snapshot: SnapshotStream { totals, chunks } };
         let installed = raft.install_full_snapshot(vote, snapshot).await;
-        installed.map_or_else(failed, |response| Response::Snapshot(response.vote))
+        installed.map_or_else(failure_response, |response| Response::Snapshot(response.vote))
     }
 
     async fn write_forwarded(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {

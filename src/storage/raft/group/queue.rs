@@ -32,7 +32,6 @@ pub enum ProposeError {
     ReadOnly(Arc<str>),
     /// The disk lost data or may have; an operator must check it and restart.
     Latched(Arc<str>),
-    /// The log is being replayed.
     Starting,
     /// Another member is the leader, or there is none; the leader's id if known.
     NoLeader(Option<u64>),
@@ -175,7 +174,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Writes waiting commands as log entries, one entry after the other, until the group stops.
-    pub(super) async fn drive(self: Rc<Self>) {
+    pub(super) async fn run_write_loop(self: Rc<Self>) {
         loop {
             let stopped = poll_fn(|cx| {
                 if !self.queue.items.borrow().is_empty() {
@@ -223,7 +222,7 @@ impl<M: Machine> Inner<M> {
         match written {
             Ok(values) => self.complete_all(callbacks, values),
             Err(error) => {
-                self.count_unwritten(&error, callbacks.len() as u64);
+                self.count_rejected(&error, callbacks.len() as u64);
                 fail::<M>(callbacks, &error);
             }
         }
@@ -241,7 +240,7 @@ impl<M: Machine> Inner<M> {
         let bytes = batch.0.len();
         let written = async { Some(raft.client_write(batch).await) };
         let lost = async {
-            self.quorum_lost(raft, bytes).await;
+            self.wait_for_quorum_loss(raft, bytes).await;
             None
         };
         match future::or(written, lost).await {
@@ -270,12 +269,12 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    fn count_unwritten(&self, error: &ProposeError, commands: u64) {
+    fn count_rejected(&self, error: &ProposeError, commands: u64) {
         let counters = &self.store.shared.counters;
         match error {
             ProposeError::NoLeader(_) => counters.refused_no_leader.add(commands),
             ProposeError::Interrupted(_) => counters.interrupted.add(commands),
-            // The leader counts the other errors.
+            // The leader has already counted the other errors.
             _ => {}
         }
     }

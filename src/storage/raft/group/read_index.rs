@@ -50,7 +50,7 @@ impl<M: Machine> Inner<M> {
             }
         };
         let leader_changed = async {
-            self.leader_lost(&raft, leader, 0).await;
+            self.wait_for_leader_loss(&raft, leader, 0).await;
             None
         };
         future::or(requested, leader_changed).await
@@ -61,7 +61,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// The read index, if a quorum confirms this member's leadership. Uses no lease, and so no clocks.
+/// The read index, if a quorum confirms this member's leadership. Needs no lease or clock.
 async fn confirm_read_index<M: Machine>(raft: &OpenRaft<M>) -> Option<u64> {
     let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
     Some(linearizer.read_log_id().index())

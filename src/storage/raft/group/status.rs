@@ -13,7 +13,6 @@ use std::time::Duration;
 /// Whether writes are accepted, and why not. Reads are served in every state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
-    /// The log is being replayed.
     Starting,
     /// Writes are accepted (by the leader).
     Ok,
@@ -45,7 +44,7 @@ pub struct Status {
     pub leader: Option<u64>,
     /// The leader's commit index, if this member is the leader or has recently received it.
     pub leader_committed: Option<u64>,
-    /// There is a leader and an entry of its term was applied, so its commit index is complete.
+    /// There is a leader and an entry of its term was applied, hence all earlier commits too.
     pub is_current: bool,
     /// On the leader: the number of entries that each other member lacks.
     pub follower_lag: BTreeMap<u64, u64>,
@@ -86,7 +85,7 @@ impl<M: Machine> Inner<M> {
             leader_committed: self.recent_leader_contact().and_then(|contact| contact.committed),
             is_current: false,
             follower_lag: BTreeMap::new(),
-            disk_stall: self.log.stalled_for(),
+            disk_stall: self.log.stall_duration(),
             is_forked: self.is_forked.get(),
             invitations: self.admission.invitations(),
             membership_index: None,

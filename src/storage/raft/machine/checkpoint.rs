@@ -30,7 +30,7 @@ pub(super) struct Changes {
     membership: StoredMembership,
 }
 
-/// Map entry and unused buffer capacity per record; more than a small config's record itself.
+/// Overhead per record (map entry, spare buffer capacity); more than a small config's record.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 
 fn record_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
@@ -177,9 +177,9 @@ impl<M: Machine> AppliedState<M> {
             let result = file.checkpoint(&mut records, last, membership);
             Ok((result, records))
         };
-        // If the thread has ended, the records are lost, but nothing is written any more.
+        // If the storage thread has ended, the records are lost, but no write follows anyway.
         let (result, records) =
-            self.store.state(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
+            self.store.run_state_job(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
         match &result {
             Ok(_) => self.checkpointed.set(last),
             Err(error) => {

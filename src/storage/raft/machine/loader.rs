@@ -5,7 +5,7 @@ use crate::raft::encoding::{Totals, table};
 use crate::raft::error::StoreError;
 use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
-use crate::raft::store::early_open::{VerifiedSignal, VerifiedWaiter};
+use crate::raft::store::early_open::{PagesVerifiedSignal, PagesVerifiedWaiter};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::store::state_file::{CheckpointMeta, Cursor, RecordBatch};
 use crate::raft::types::{SnapshotMeta, Types};
@@ -16,7 +16,7 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{Snapshot, storage};
 
 pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
-    let read = |cursor, totals| store.state(move |file| file.load(cursor, totals));
+    let read = |cursor, totals| store.run_state_job(move |file| file.load(cursor, totals));
     load_all(read, |record| machine.load(record)).await?;
     finish(machine);
     Ok(())
@@ -29,8 +29,8 @@ pub struct OpenedStateFile {
     pub is_loaded: bool,
 }
 
-/// Opens `state.redb` and, if possible, loads it into an empty machine at the same time. The loaded
-/// state is kept only if the opened file has the same head; else the machine is cleared.
+/// Opens `state.redb` and, if possible, loads it into an empty machine concurrently. The machine is
+/// cleared again unless the opened file has the same checkpoint metadata.
 pub async fn open<M: Machine>(
     store: &Store,
     machine: &mut M,
@@ -38,13 +38,13 @@ pub async fn open<M: Machine>(
     may_create: bool,
 ) -> Result<OpenedStateFile, StoreError> {
     if !store.has_early_reader() {
-        let opened = store.state(move |file| file.open(fresh, may_create, None)).await;
+        let opened = store.run_state_job(move |file| file.open(fresh, may_create, None)).await;
         return opened.map(|(identity, head)| OpenedStateFile { identity, head, is_loaded: false });
     }
-    let (verified, waiter) = VerifiedSignal::new();
-    let opening = store.state(move |file| file.open(fresh, may_create, Some(verified)));
+    let (verified, waiter) = PagesVerifiedSignal::new();
+    let opening = store.run_state_job(move |file| file.open(fresh, may_create, Some(verified)));
     let (opened, read) = zip(opening, read_early(store, machine, waiter)).await;
-    // The early read must end before anything is written to the file.
+    // The concurrent read must end before anything is written to the file.
     store.close_early_reader().await;
     let (identity, head) = opened?;
     let is_loaded = read.is_ok_and(|early| early == head);
@@ -56,11 +56,11 @@ pub async fn open<M: Machine>(
     Ok(OpenedStateFile { identity, head, is_loaded })
 }
 
-/// Loads the state while the file is being opened. Returns the head that it read.
+/// Loads the state while the file is being opened. Returns the checkpoint metadata that it read.
 async fn read_early<M: Machine>(
     store: &Store,
     machine: &mut M,
-    waiter: VerifiedWaiter,
+    waiter: PagesVerifiedWaiter,
 ) -> Result<CheckpointMeta, StoreError> {
     let head = store.run_early_open_job(move |file| file.open(waiter)).await?;
     let read = |cursor, totals| store.run_early_open_job(move |file| file.load(cursor, totals));
@@ -138,14 +138,14 @@ impl<M: Machine> AppliedState<M> {
                 "a snapshot has unknown table {unknown}"
             )));
         }
-        self.store.state(|file| file.begin_install()).await?;
+        self.store.run_state_job(|file| file.begin_install()).await?;
         while let Some(chunk) = snapshot.chunks.next().await? {
-            self.store.state(move |file| file.install_chunk(chunk)).await?;
+            self.store.run_state_job(move |file| file.install_chunk(chunk)).await?;
         }
         let (last, membership) = (meta.last_log_id, meta.last_membership.clone());
         let kept = membership.clone();
         let expected = snapshot.totals.take();
-        self.store.state(move |file| file.end_install(last, kept, expected)).await?;
+        self.store.run_state_job(move |file| file.end_install(last, kept, expected)).await?;
         self.pending.borrow_mut().clear();
         self.checkpointed.set(last);
         self.last.set(last);
@@ -161,7 +161,8 @@ impl<M: Machine> AppliedState<M> {
     async fn reload(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();
         while machine.next_preload_pass() {
-            let read = |cursor, totals| self.store.state(move |file| file.load(cursor, totals));
+            let read =
+                |cursor, totals| self.store.run_state_job(move |file| file.load(cursor, totals));
             load_all(read, |record| machine.preload(record)).await?;
         }
         machine.clear();
@@ -172,7 +173,7 @@ impl<M: Machine> AppliedState<M> {
     pub(in crate::raft) async fn open_snapshot(
         &self,
     ) -> Result<SnapshotOf<Types, SnapshotStream>, StoreError> {
-        let (reader, head) = self.store.state(|file| file.open_reader()).await?;
+        let (reader, head) = self.store.run_state_job(|file| file.open_reader()).await?;
         let chunks = Box::new(CheckpointReader::new(self.store.clone(), reader));
         let meta =
             storage::SnapshotMeta { last_log_id: head.applied, last_membership: head.membership };

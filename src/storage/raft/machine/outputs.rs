@@ -54,7 +54,6 @@ impl<A: Clone> RecentOutputs<A> {
         self.wakers.borrow_mut().wake();
     }
 
-    /// Waits until readers see the entry with this index.
     pub async fn wait_visible(&self, index: u64) {
         poll_fn(|cx| {
             if self.last_visible.get().index() >= Some(index) {

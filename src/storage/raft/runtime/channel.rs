@@ -47,12 +47,12 @@ pub struct ChannelReceiver<T>(Rc<SharedQueue<T>>);
 
 /// A sender that does not keep the queue open.
 #[derive(Debug)]
-pub struct ChannelWeak<T>(Weak<SharedQueue<T>>);
+pub struct ChannelWeakSender<T>(Weak<SharedQueue<T>>);
 
 impl Mpsc for Channel {
     type Sender<T> = ChannelSender<T>;
     type Receiver<T> = ChannelReceiver<T>;
-    type WeakSender<T> = ChannelWeak<T>;
+    type WeakSender<T> = ChannelWeakSender<T>;
 
     fn channel<T>(items_max: usize) -> (Self::Sender<T>, Self::Receiver<T>) {
         let queue = Queue {
@@ -105,8 +105,8 @@ impl<T> MpscSender<Channel, T> for ChannelSender<T> {
         })
     }
 
-    fn downgrade(&self) -> ChannelWeak<T> {
-        ChannelWeak(Rc::downgrade(&self.0))
+    fn downgrade(&self) -> ChannelWeakSender<T> {
+        ChannelWeakSender(Rc::downgrade(&self.0))
     }
 }
 
@@ -147,13 +147,13 @@ impl<T> Drop for ChannelReceiver<T> {
     }
 }
 
-impl<T> Clone for ChannelWeak<T> {
+impl<T> Clone for ChannelWeakSender<T> {
     fn clone(&self) -> Self {
         Self(self.0.clone())
     }
 }
 
-impl<T> MpscWeakSender<Channel, T> for ChannelWeak<T> {
+impl<T> MpscWeakSender<Channel, T> for ChannelWeakSender<T> {
     fn upgrade(&self) -> Option<ChannelSender<T>> {
         let queue = self.0.upgrade()?;
         {

@@ -1,10 +1,10 @@
-//! Reads `state.redb` on a thread of its own while another thread is still opening it. Opening
-//! takes long because redb rebuilds its free list.
+//! Reads `state.redb` on a thread of its own while another thread is still opening it. Opening is
+//! slow because redb rebuilds its free list.
 //!
-//! Reading begins when redb has verified the checksum of every page ([`VerifiedSignal`]), so redb
-//! cannot encounter corrupt pages here. The loaded records are used only if all were read, they
-//! match the checkpoint's totals, and the opened file has the same head. Otherwise the records are
-//! loaded again from the opened file.
+//! Reading begins when redb has verified every page's checksum ([`PagesVerifiedSignal`]), so no
+//! page is corrupt. The loaded records are used only if all were read, they match the checkpoint's
+//! totals, and the opened file has the same checkpoint metadata. Otherwise they are loaded again
+//! from the opened file.
 
 use super::StoreContext;
 use super::redb_file::{FileError, META};
@@ -25,28 +25,28 @@ use std::{fmt, io};
 /// One-shot signal that every page of the file has a valid checksum. Dropped without signalling if
 /// a page is corrupt or no check was needed.
 #[derive(Debug)]
-pub struct VerifiedSignal {
+pub struct PagesVerifiedSignal {
     signal: SyncSender<()>,
     opened: Receiver<()>,
     rolled_back: Cell<bool>,
 }
 
-/// Receives the [`VerifiedSignal`]. The thread that opens the file blocks until this value is
+/// Receives the [`PagesVerifiedSignal`]. The thread that opens the file blocks until this value is
 /// dropped, so the file, including its header, stays unchanged.
 #[derive(Debug)]
-pub struct VerifiedWaiter {
+pub struct PagesVerifiedWaiter {
     signal: Receiver<()>,
     _opened: SyncSender<()>,
 }
 
-impl VerifiedSignal {
+impl PagesVerifiedSignal {
     /// redb's repair progress at the start of its second pass, when all pages have been checked.
     const PAGES_CHECKED: f64 = 0.5;
 
-    pub fn new() -> (Self, VerifiedWaiter) {
+    pub fn new() -> (Self, PagesVerifiedWaiter) {
         let ((signal, receiver), (opening, opened)) = (sync_channel(1), sync_channel(1));
         let verified = Self { signal, opened, rolled_back: Cell::new(false) };
-        (verified, VerifiedWaiter { signal: receiver, _opened: opening })
+        (verified, PagesVerifiedWaiter { signal: receiver, _opened: opening })
     }
 
     /// Observes redb's progress while it checks the file. A progress value between the beginning
@@ -67,26 +67,26 @@ impl VerifiedSignal {
 
 /// Reader of `state.redb` on a dedicated thread. It opens the file through an [`Overlay`], so the
 /// file is never modified.
-pub struct EarlyOpen {
+pub struct EarlyReader {
     files: Arc<dyn Files>,
     database: Option<Database>,
     closed: Arc<AtomicBool>,
 }
 
-impl fmt::Debug for EarlyOpen {
+impl fmt::Debug for EarlyReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Early").field("place", &self.files).finish_non_exhaustive()
     }
 }
 
-impl EarlyOpen {
+impl EarlyReader {
     pub fn new(shared: &StoreContext) -> Self {
         Self { files: shared.files.clone(), database: None, closed: Arc::default() }
     }
 
     /// Waits for the page verification, then opens the file if it needs no repair, i.e. if its last
     /// commit was a checkpoint. Errors are always [`StoreError::Rejected`], and not fatal.
-    pub fn open(&mut self, waiter: VerifiedWaiter) -> Result<CheckpointMeta, StoreError> {
+    pub fn open(&mut self, waiter: PagesVerifiedWaiter) -> Result<CheckpointMeta, StoreError> {
         waiter.signal.recv().map_err(|_| rejected_error("page verification failed"))?;
         let file = self.files.open(state_file::NAME).map_err(rejected_error)?;
         let overlay = Overlay::new(file).map_err(rejected_error)?;
@@ -108,7 +108,7 @@ impl EarlyOpen {
     }
 
     pub fn close(&mut self) {
-        // Without this, redb would write a final commit that nothing needs.
+        // Close the overlay first, or redb would write an unnecessary final commit.
         self.closed.store(true, Ordering::Release);
         self.database = None;
         memory::release_free_pages();
@@ -129,7 +129,7 @@ fn rejected_error(reason: impl ToString) -> StoreError {
     StoreError::Rejected(reason.to_string())
 }
 
-impl WorkerState for EarlyOpen {
+impl WorkerState for EarlyReader {
     fn maintain(&mut self, _: bool) {}
 }
 

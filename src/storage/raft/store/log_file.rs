@@ -111,21 +111,21 @@ impl LogFile {
                 .remove(legacy::NAME)
                 .map_err(|error| self.first_error.classify_io("clear", &error))?;
         }
-        // The buffers used for reading are freed now. The entries are freed later by their users,
-        // so the next idle maintenance returns memory once more.
+        // The read buffers are already freed. The entries are freed later by their users, so the
+        // next idle maintenance releases memory again.
         memory::release_free_pages();
         self.bytes_since_release = RELEASE_MEMORY_LOG_BYTES;
         Ok(opened)
     }
 
-    fn guard(&self, file: Box<dyn StorageBackend>) -> GuardedFile {
+    fn guarded_file(&self, file: Box<dyn StorageBackend>) -> GuardedFile {
         let StoreContext { health, counters, .. } = self.shared.clone();
         GuardedFile::new(file, health, counters, |counters| &counters.log_file_bytes)
     }
 
     fn open_existing(&mut self, is_new: bool) -> Result<OpenedLog, FileError> {
         let files = self.shared.files.clone();
-        let file = self.guard(files.open(NAME)?);
+        let file = self.guarded_file(files.open(NAME)?);
         sync_and_drop_cache(&*files, NAME, &file)?;
         let head = replay::read_head(&file)?;
         let mut replayed =
@@ -151,7 +151,7 @@ impl LogFile {
         legacy_log: Option<&legacy::LegacyLog>,
     ) -> Result<(), FileError> {
         let files = self.shared.files.clone();
-        let file = self.guard(files.create(TEMP_NAME)?);
+        let file = self.guarded_file(files.create(TEMP_NAME)?);
         let slot_bytes = slot_bytes_for(files.free_bytes()?);
         let head = FileHeader { identity, salt: u64::from_le_bytes(random()?), slot_bytes };
         file.set_len(BLOCK_BYTES as u64)?;
@@ -242,7 +242,7 @@ impl LogFile {
             return Ok(());
         }
         let closed = self.write("close", |open| {
-            // The close marker gets its own commit, so that tearing it corrupts nothing else.
+            // The close marker gets its own commit, so a torn write of it harms nothing else.
             open.begin()?;
             open.commit()?;
             open.add_record(Kind::Closed, 0, &[])?;
@@ -429,7 +429,7 @@ impl OpenLog {
     /// Switches to an unused slot. Its header is synced before anything else is written to it;
     /// until then the slot's old contents remain valid.
     fn next_slot(&mut self) -> Result<(), FileError> {
-        self.free_purged();
+        self.free_purged_slots();
         let slot = match self.free.pop_first() {
             Some(slot) => slot,
             None => self.allocate_slot()?,
@@ -463,17 +463,17 @@ impl OpenLog {
         Ok(slot)
     }
 
-    fn free_purged(&mut self) {
+    fn free_purged_slots(&mut self) {
         while self.slots.len() > 1 && self.slots[0].end_index <= self.purged.next_index() {
             let freed = self.slots.pop_front().expect("more than one");
             self.free.insert(freed.slot);
         }
     }
 
-    /// Truncates unused slots at the end of the file, which remain after a burst. The purge of
-    /// their entries must be written first, because without these slots nothing else records them.
+    /// Truncates the unused slots that a burst has left at the end of the file. The purge of their
+    /// entries is committed first, or the missing entries would look like a gap.
     fn shrink(&mut self) -> Result<(), FileError> {
-        self.free_purged();
+        self.free_purged_slots();
         let mut slot_count = self.slot_count;
         while self.free.len() > LOG_FREE_SLOTS_MAX && self.free.last() == Some(&(slot_count - 1)) {
             self.free.pop_last();

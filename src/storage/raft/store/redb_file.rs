@@ -1,11 +1,11 @@
 //! A redb file. Every error from opening, writing or reading it becomes a [`StoreError`].
 
 use super::StoreContext;
-use super::early_open::VerifiedSignal;
+use super::early_open::PagesVerifiedSignal;
 use super::first_error::FirstError;
 use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
-use crate::raft::encoding::{seal, unseal};
+use crate::raft::encoding::{add_checksum, strip_checksum};
 use crate::raft::error::StoreError;
 use crate::raft::files::{Files, GuardedFile, sync_and_drop_cache};
 use crate::raft::limits::STORE_CACHE_BYTES;
@@ -30,15 +30,14 @@ pub const FORMAT_VERSION: u32 = 3;
 /// The format version of a new file. An older file is upgraded by its first write transaction.
 ///
 /// Version 2 stores history contents separately from the history rows, and stores none for inserts.
-pub const FORMAT_BASE: u32 = 2;
+pub const NEW_FILE_FORMAT: u32 = 2;
 
 const FORMAT_OLDEST: u32 = 1;
 
-/// Metadata key of the node ID and cluster ID.
 const IDENTITY_KEY: &str = "identity";
 
-/// The error for an empty file. Valid files are renamed into place complete, so are never empty.
-pub const EMPTY: &str = "the file is empty";
+/// The error for an empty file. Valid files are renamed into place only when complete.
+pub const EMPTY_FILE_ERROR: &str = "the file is empty";
 
 /// Identifies the node and cluster of a data directory. Created at the first start, never changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +48,6 @@ pub struct Identity {
     pub cluster: u128,
 }
 
-/// An error inside a transaction.
 #[derive(Debug)]
 pub enum FileError {
     Redb(redb::Error),
@@ -142,7 +140,7 @@ impl StoreFile {
         self.open_with(file, None)?;
         self.write("create", false, |txn| {
             let mut meta = txn.open_table(META)?;
-            put_format(&mut meta, FORMAT_BASE)?;
+            put_format(&mut meta, NEW_FILE_FORMAT)?;
             let mut bytes = identity.node.to_le_bytes().to_vec();
             bytes.extend_from_slice(&identity.cluster.to_le_bytes());
             put_meta(&mut meta, IDENTITY_KEY, &bytes)?;
@@ -155,11 +153,8 @@ impl StoreFile {
     }
 
     /// Opens the file, repairs it after a crash, and returns its identity. `verified` is signalled
-    /// when all pages have been checked.
-    ///
-    /// # Errors
-    /// Disk errors; a newer format; invalid contents.
-    pub fn open(&mut self, verified: Option<VerifiedSignal>) -> Result<Identity, StoreError> {
+    /// when all pages have been checked. Fails on a disk error, a newer format or corruption.
+    pub fn open(&mut self, verified: Option<PagesVerifiedSignal>) -> Result<Identity, StoreError> {
         self.first_error.clear();
         let file = self
             .files()
@@ -167,7 +162,7 @@ impl StoreFile {
             .map_err(|error| self.first_error.classify_io("open", &error))?;
         if file.len().map_err(|error| self.first_error.classify_io("open", &error))? == 0 {
             // redb would create a new database in an empty file.
-            return Err(self.record_error("open", FileError::Invalid(EMPTY.to_owned())));
+            return Err(self.record_error("open", FileError::Invalid(EMPTY_FILE_ERROR.to_owned())));
         }
         self.open_with(file, Some(verified))?;
         self.identity()
@@ -178,7 +173,7 @@ impl StoreFile {
     fn open_with(
         &mut self,
         file: Box<dyn StorageBackend>,
-        existing: Option<Option<VerifiedSignal>>,
+        existing: Option<Option<PagesVerifiedSignal>>,
     ) -> Result<(), StoreError> {
         let StoreContext { health, counters, .. } = self.shared.clone();
         let guard = GuardedFile::new(file, health, counters, self.size_gauge);
@@ -204,15 +199,12 @@ impl StoreFile {
             let meta = txn.open_table(META)?;
             Ok((read_identity(&meta)?, read_format(&meta)?))
         })?;
-        self.needs_upgrade = format < FORMAT_BASE;
+        self.needs_upgrade = format < NEW_FILE_FORMAT;
         Ok(identity)
     }
 
     /// Runs one transaction, which is durable when this returns. `quick_repair` makes it slower,
-    /// but speeds up the next start after a crash.
-    ///
-    /// # Errors
-    /// Disk errors, or the error of `work`. Then nothing was written.
+    /// but speeds up the next start after a crash. If the disk or `work` fails, nothing is written.
     pub fn write<T>(
         &mut self,
         operation: &str,
@@ -223,7 +215,7 @@ impl StoreFile {
             let mut txn = self.database()?.begin_write()?;
             txn.set_quick_repair(quick_repair);
             if self.needs_upgrade {
-                put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
+                put_format(&mut txn.open_table(META)?, NEW_FILE_FORMAT)?;
             }
             let value = work(&txn)?;
             txn.commit()?;
@@ -233,7 +225,6 @@ impl StoreFile {
         result.map_err(|error| self.record_error(operation, error))
     }
 
-    /// Records an error and returns its classification.
     pub fn record_error(&mut self, operation: &str, error: FileError) -> StoreError {
         self.first_error.record(operation, error)
     }
@@ -242,7 +233,7 @@ impl StoreFile {
     pub fn begin(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
         let result = self.database().and_then(|open| {
             let txn = open.begin_write()?;
-            put_format(&mut txn.open_table(META)?, FORMAT_BASE)?;
+            put_format(&mut txn.open_table(META)?, NEW_FILE_FORMAT)?;
             Ok(txn)
         });
         result.map_err(|error| self.record_error(operation, error))
@@ -317,7 +308,7 @@ pub fn get_meta(
     key: &str,
 ) -> Result<Option<Bytes>, FileError> {
     match meta.get(key)? {
-        Some(sealed) => Ok(Some(unseal(key, sealed.value())?)),
+        Some(sealed) => Ok(Some(strip_checksum(key, sealed.value())?)),
         None => Ok(None),
     }
 }
@@ -327,6 +318,6 @@ pub fn put_meta(
     key: &str,
     value: &[u8],
 ) -> Result<(), FileError> {
-    meta.insert(key, seal(key, value).as_slice())?;
+    meta.insert(key, add_checksum(key, value).as_slice())?;
     Ok(())
 }

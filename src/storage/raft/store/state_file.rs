@@ -3,7 +3,7 @@
 mod install;
 
 use super::StoreContext;
-use super::early_open::VerifiedSignal;
+use super::early_open::PagesVerifiedSignal;
 use super::redb_file::{
     FORMAT_VERSION, FileError, Identity, META, StoreFile, get_meta, put_format, put_meta,
 };
@@ -17,7 +17,7 @@ use crate::raft::error::StoreError;
 use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, SNAPSHOT_READERS_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
-use install::Install;
+use install::SnapshotInstall;
 use nacre_runtime::executor::now;
 use nacre_runtime::process::memory;
 use nacre_shards::durable::{Record, Table};
@@ -53,7 +53,7 @@ pub type Cursor = Vec<u8>;
 pub struct StateFile {
     file: StoreFile,
     space_checked_at: Option<Instant>,
-    install: Option<Install>,
+    install: Option<SnapshotInstall>,
     readers: HashMap<u64, ReadTransaction>,
     next_reader: u64,
     /// Set after large reads or writes, so that idle maintenance releases unused memory.
@@ -82,7 +82,7 @@ impl StateFile {
         &mut self,
         new_identity: Identity,
         may_create: bool,
-        verified: Option<VerifiedSignal>,
+        verified: Option<PagesVerifiedSignal>,
     ) -> Result<(Identity, CheckpointMeta), StoreError> {
         self.check_space();
         let is_new = !self.file.exists()?;
@@ -193,9 +193,7 @@ impl StateFile {
     }
 
     /// Opens a reader of the current checkpoint. Later checkpoints do not change what it reads.
-    ///
-    /// # Errors
-    /// Disk errors; too many readers are open.
+    /// Fails on a disk error, or if too many readers are open.
     pub fn open_reader(&mut self) -> Result<(u64, CheckpointMeta), StoreError> {
         if self.readers.len() >= SNAPSHOT_READERS_MAX {
             return Err(StoreError::Rejected(format!(
@@ -319,7 +317,6 @@ pub fn read_batch(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TableSet {
     All,
-    /// Only the tables that are loaded at startup.
     Loaded,
 }
 
@@ -330,16 +327,16 @@ fn read_rows(
     part: TableSet,
 ) -> Result<(Vec<Row>, Option<Cursor>), FileError> {
     use std::ops::Bound::{Excluded, Included, Unbounded};
-    const SKIPPED: &[u8] = &[Table::DISK_ONLY as u8];
-    const AFTER_SKIPPED: &[u8] = &[Table::DISK_ONLY as u8 + 1];
+    const DISK_ONLY_START: &[u8] = &[Table::DISK_ONLY as u8];
+    const DISK_ONLY_END: &[u8] = &[Table::DISK_ONLY as u8 + 1];
     let table = txn.open_table(RECORDS)?;
     // One allocation per chunk, instead of two per record that another thread must free.
     let mut chunk: Vec<u8> = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 16);
     let mut layouts: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
     let from = cursor.as_deref().map_or(Unbounded, Excluded);
-    let (first, second) = if part == TableSet::Loaded && cursor.as_deref() < Some(SKIPPED) {
-        ((from, Excluded(SKIPPED)), Some((Included(AFTER_SKIPPED), Unbounded)))
+    let (first, second) = if part == TableSet::Loaded && cursor.as_deref() < Some(DISK_ONLY_START) {
+        ((from, Excluded(DISK_ONLY_START)), Some((Included(DISK_ONLY_END), Unbounded)))
     } else {
         ((from, Unbounded), None)
     };
@@ -372,10 +369,8 @@ fn last_key<'a>(chunk: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usiz
     &chunk[at..at + key_bytes]
 }
 
-/// Compares the totals of a checkpoint with those of the records that were read.
-///
-/// # Errors
-/// The totals differ. The message names the first mismatching table.
+/// Compares the totals of a checkpoint with those of the records that were read. The error names
+/// the first table that differs.
 pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError> {
     let table_ids = expected.0.keys().chain(found.0.keys());
     for table_id in table_ids {

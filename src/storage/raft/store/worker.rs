@@ -58,7 +58,7 @@ impl<F: WorkerState> Thread<F> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
         let runner = Runner { state, inbox, results, maintained_at: now(), has_failed: false };
         #[cfg(test)]
-        if nacre_runtime::executor::simulated::is_on() {
+        if nacre_runtime::executor::simulated::is_active() {
             return Ok(Self { jobs, runner: Some(runner) });
         }
         // Spawned during startup, so the thread is not pinned to a CPU.
@@ -187,7 +187,7 @@ impl<F: WorkerState> Worker<F> {
     fn run_simulated(&self) {
         let Some(runner) = self.runner.clone() else { return };
         let run = async move {
-            nacre_runtime::executor::simulated::use_disk().await;
+            nacre_runtime::executor::simulated::simulate_disk_latency().await;
             let mut runner = runner.borrow_mut();
             if let Ok((ticket, job)) = runner.inbox.try_recv() {
                 runner.run_job(ticket, job);

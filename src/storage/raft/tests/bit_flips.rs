@@ -3,13 +3,13 @@
 
 use super::*;
 use crate::raft::check::{CheckDepth, file_report};
-use crate::raft::files::sim::Seed;
+use crate::raft::files::sim::SeededRng;
 
 /// Number of bits to flip. `NACRE_FLIPS` overrides it.
 const BIT_FLIPS: u64 = 200;
 
 /// The files of a stopped node with all kinds of contents, small enough to be checked often.
-fn stopped_node() -> SimFiles {
+fn stopped_node_files() -> SimFiles {
     let files = SimFiles::default();
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
     block_on(async {
@@ -35,8 +35,8 @@ fn stopped_node() -> SimFiles {
 }
 
 #[test]
-fn verify_detects_significant_bit_flips() {
-    let disk = stopped_node();
+fn verify_detects_bit_flips_that_affect_data() {
+    let disk = stopped_node_files();
     let intact = file_report(&disk, CheckDepth::Thorough).unwrap();
     assert_eq!(intact.findings, []);
     assert_eq!(
@@ -47,7 +47,7 @@ fn verify_detects_significant_bit_flips() {
     let flips = std::env::var("NACRE_FLIPS").map_or(BIT_FLIPS, |text| text.parse().unwrap());
     let files = disk.files();
     let bytes: usize = files.iter().map(|(_, bytes)| bytes).sum();
-    let mut seed = Seed(7);
+    let mut seed = SeededRng(7);
     let mut seen = 0;
     let mut missed = Vec::new();
     for _ in 0..flips {
@@ -74,7 +74,7 @@ fn verify_detects_significant_bit_flips() {
 
 #[test]
 fn startup_after_bit_flip_fails_or_serves_intact_data() {
-    let disk = stopped_node();
+    let disk = stopped_node_files();
     let values = |group: &Group<TestMachine>| group.with(|toy| toy.values.clone());
     let intact = block_on(async {
         let group = open(&disk).await.unwrap();
@@ -83,7 +83,7 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
         intact
     });
     let files = disk.files();
-    let mut seed = Seed(11);
+    let mut seed = SeededRng(11);
     let (mut rejected, mut wrong) = (0, Vec::new());
     for _ in 0..150 {
         let (name, bytes) = &files[seed.below(files.len() as u64) as usize];
@@ -112,15 +112,15 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
 
 #[test]
 fn file_report_describes_contents_and_missing_files() {
-    let files = stopped_node();
+    let files = stopped_node_files();
     let report = file_report(&files, CheckDepth::Quick).unwrap();
     let (log, state) = (report.log.unwrap(), report.state.unwrap());
     assert!(log.purged.is_some() && log.entries > 90 && log.commands == log.entries);
     assert_eq!(state.head.applied.map(|id| id.index()), log.last.map(|id| id.index()));
     assert_eq!(log.identity, state.identity);
-    files.lose_file("state.redb");
+    files.delete_file("state.redb");
     let report = file_report(&files, CheckDepth::Thorough).unwrap();
     assert!(report.findings[0].what.contains("missing"), "{:?}", report.findings);
-    files.lose_file("log.wal");
+    files.delete_file("log.wal");
     assert!(file_report(&files, CheckDepth::Thorough).is_err());
 }

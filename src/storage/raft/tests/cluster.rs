@@ -25,16 +25,16 @@ use std::time::Duration;
 const SEEDS: u64 = 2;
 
 /// A run of this many seeds must contain every kind of fault and outcome.
-const COVERING_SEEDS: u64 = 10;
+const FULL_COVERAGE_SEEDS: u64 = 10;
 
 /// A disk that skips fsyncs must be detected within this many seeds.
-const LYING_DISK_SEEDS: u64 = 100;
+const SKIPPED_FSYNC_SEEDS: u64 = 100;
 
 const CLIENTS: usize = 5;
 
-/// Duration of the fault injection. The group must then recover within `RECOVERY`.
+/// Duration of the fault injection. The group must then recover within `RECOVERY_TIMEOUT`.
 const FAULT_PERIOD: Duration = Duration::from_secs(30);
-const RECOVERY: Duration = Duration::from_secs(30);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Event counts, so that a test can check the coverage of its runs.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ fn run(seed: u64, disks: FsyncMode) -> Result<Summary, String> {
         for client in clients {
             client.await.map_err(|error| error.to_string())??;
         }
-        let state = members.converge(RECOVERY).await?;
+        let state = members.converge(RECOVERY_TIMEOUT).await?;
         members.stop_all().await;
         let mut summary = members.summary();
         history.borrow().check(&state, &mut summary)?;
@@ -109,7 +109,7 @@ fn writes_are_linearizable_under_faults() {
         total.unknown += summary.unknown;
     }
     println!("{total:?}");
-    if seeds.end - seeds.start >= COVERING_SEEDS {
+    if seeds.end - seeds.start >= FULL_COVERAGE_SEEDS {
         let Summary { kills, stops, replaced, stalls, partitions, .. } = total;
         let Summary {
             lost_messages: lost,
@@ -121,7 +121,7 @@ fn writes_are_linearizable_under_faults() {
         } = total;
         let faults = [kills, stops, replaced, stalls, partitions, lost, late];
         let is_idle = faults.contains(&0) || [rejected, unknown].contains(&0);
-        assert!(!is_idle && done > 100 * COVERING_SEEDS, "these runs prove little: {total:?}");
+        assert!(!is_idle && done > 100 * FULL_COVERAGE_SEEDS, "these runs prove little: {total:?}");
     }
 }
 
@@ -133,8 +133,8 @@ fn simulation_is_deterministic_for_a_seed() {
 
 #[test]
 fn simulation_detects_skipped_fsync() {
-    let found = (0..LYING_DISK_SEEDS).any(|seed| run(seed, FsyncMode::Skipped).is_err());
-    assert!(found, "none of {LYING_DISK_SEEDS} seeds notices lost writes");
+    let found = (0..SKIPPED_FSYNC_SEEDS).any(|seed| run(seed, FsyncMode::Skipped).is_err());
+    assert!(found, "none of {SKIPPED_FSYNC_SEEDS} seeds notices lost writes");
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn large_write_to_lost_leader_does_not_delay_others() {
     let scenario = async {
         let members = Members::start(FsyncMode::Durable).await.unwrap();
         members.heal().await.unwrap();
-        members.converge(RECOVERY).await.unwrap();
+        members.converge(RECOVERY_TIMEOUT).await.unwrap();
         let group = |at| members.group(at).expect("a running member").0;
         let leader = (0..members.count()).find(|at| group(*at).status().role == Role::Leader);
         let leader = leader.expect("a leader");

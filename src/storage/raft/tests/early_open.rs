@@ -5,7 +5,7 @@ use super::*;
 const KEYS: usize = 300;
 
 /// The files of a killed node, with a checkpoint of several chunks and log entries after it.
-async fn killed_node(files: &SimFiles) -> SimFiles {
+async fn killed_node_files(files: &SimFiles) -> SimFiles {
     let group = open(files).await.unwrap();
     let long = "v".repeat(10_000);
     let keys: Vec<String> = (0..KEYS).map(|key| format!("key{key}")).collect();
@@ -13,7 +13,7 @@ async fn killed_node(files: &SimFiles) -> SimFiles {
     put(&group, &pairs).await.unwrap();
     group.checkpoint().await.unwrap();
     put(&group, &[("key7", "behind"), ("key8", "")]).await.unwrap();
-    after_kill(files)
+    files_after_kill(files)
 }
 
 async fn open_and_check(files: &SimFiles) -> u64 {
@@ -28,29 +28,29 @@ async fn open_and_check(files: &SimFiles) -> u64 {
 }
 
 #[test]
-fn checkpoint_is_loaded_early_after_kill() {
+fn checkpoint_loads_while_its_file_opens_after_kill() {
     let files = SimFiles::default();
-    let files = block_on(async { killed_node(&files).await });
+    let files = block_on(async { killed_node_files(&files).await });
     block_on(async { assert_eq!(open_and_check(&files).await, 1) });
 }
 
 /// A file that redb repaired at the last start, and that was not closed, has no free list. It can
 /// only be read after redb has rebuilt that list.
 #[test]
-fn checkpoint_is_not_loaded_early_if_repair_is_needed() {
+fn checkpoint_loads_after_opening_if_repair_is_needed() {
     let files = SimFiles::default();
-    let files = block_on(async { killed_node(&files).await });
+    let files = block_on(async { killed_node_files(&files).await });
     let files = block_on(async {
         open_and_check(&files).await;
-        after_kill(&files)
+        files_after_kill(&files)
     });
     block_on(async { assert_eq!(open_and_check(&files).await, 0) });
 }
 
 #[test]
-fn checkpoint_is_loaded_early_after_clean_stop() {
+fn checkpoint_loads_while_its_file_opens_after_clean_stop() {
     let files = SimFiles::default();
-    let files = block_on(async { killed_node(&files).await });
+    let files = block_on(async { killed_node_files(&files).await });
     block_on(async {
         let group = open(&files).await.unwrap();
         with_timeout(group.stop()).await;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::raft::State;
-use crate::raft::files::sim::Seed;
+use crate::raft::files::sim::SeededRng;
 use std::cell::Cell;
 use std::io::ErrorKind;
 use std::rc::Rc;
@@ -40,14 +40,17 @@ fn failed_fsync_rejects_writes_until_restart() {
 
 /// Asserts that acknowledged writes survive this sequence: `fail` makes an fsync fail, the node is
 /// killed and restarted on the same files, and then loses power.
-fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<TestMachine>)) {
+fn assert_writes_survive_fsync_failure(
+    seed: u64,
+    fail: impl AsyncFnOnce(&SimFiles, &Group<TestMachine>),
+) {
     let files = SimFiles::default();
     let old = "o".repeat(3_000);
     let files = block_on(async {
         let group = open(&files).await.unwrap();
         put(&group, &[("a", "1"), ("old", &old)]).await.unwrap();
         fail(&files, &group).await;
-        after_kill(&files)
+        files_after_kill(&files)
     });
     let files = block_on(async {
         let group = open(&files).await.unwrap();
@@ -55,7 +58,7 @@ fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<TestMachi
         group.purge_to_checkpoint().await;
         put(&group, &[("b", "1")]).await.unwrap();
         put(&group, &[("c", "1")]).await.unwrap();
-        files.after_power_cut(&mut Seed(seed))
+        files.after_power_cut(&mut SeededRng(seed))
     });
     block_on(async {
         let group = open(&files).await.unwrap_or_else(|error| panic!("cut {seed}: {error}"));
@@ -70,7 +73,7 @@ fn assert_survives(seed: u64, fail: impl AsyncFnOnce(&SimFiles, &Group<TestMachi
 #[test]
 fn ignores_cached_pages_of_failed_log_fsync() {
     for seed in 0..20 {
-        assert_survives(seed, async |files, group| {
+        assert_writes_survive_fsync_failure(seed, async |files, group| {
             files.faults(|faults| faults.syncs_left = Some(0));
             let lost = put(group, &[("lost", &"x".repeat(30_000))]).await;
             assert!(matches!(lost, Err(ProposeError::Interrupted(_))), "{lost:?}");
@@ -82,7 +85,7 @@ fn ignores_cached_pages_of_failed_log_fsync() {
 fn ignores_cached_pages_of_failed_checkpoint_fsync() {
     // redb syncs the data pages first, then the header that refers to them.
     for seed in 0..40 {
-        assert_survives(seed, async |files, group| {
+        assert_writes_survive_fsync_failure(seed, async |files, group| {
             files.faults(|faults| faults.syncs_left = Some(seed % 2));
             let failed = group.checkpoint().await;
             assert!(matches!(failed, Err(StoreError::Latched(_))), "{failed:?}");
@@ -96,7 +99,7 @@ fn startup_fsync_error_names_the_file() {
     let files = SimFiles::default();
     block_on(async { open(&files).await.unwrap().stop().await });
     for (syncs, name) in [(0, "log.wal"), (1, "state.redb")] {
-        let files = after_kill(&files);
+        let files = files_after_kill(&files);
         files.faults(|faults| faults.syncs_left = Some(syncs));
         let error = block_on(async { open(&files).await.err().unwrap() });
         let text = error.message();
@@ -152,7 +155,7 @@ fn full_disk_is_read_only_until_space_is_freed() {
         }
         group.with(|toy| assert_eq!(toy.loaded, 1, "the state in memory was never lost"));
     });
-    let files = after_kill(&files);
+    let files = files_after_kill(&files);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "b").as_deref(), Some("1"));
@@ -174,7 +177,7 @@ fn startup_on_full_disk_serves_reads() {
     });
     let mut read_only = 0;
     for writes_left in 0.. {
-        let files = after_kill(&files);
+        let files = files_after_kill(&files);
         files.faults(|faults| faults.writes_left = Some(writes_left));
         let was_enough = block_on(async {
             let group = match open(&files).await {
@@ -225,7 +228,7 @@ fn checkpoint_is_retried_after_full_disk() {
         group.checkpoint().await.unwrap();
         assert_eq!(group.status().checkpointed, group.status().applied);
     });
-    let files = after_kill(&files);
+    let files = files_after_kill(&files);
     block_on(async {
         let group = open(&files).await.unwrap();
         group.with(|toy| {
@@ -236,7 +239,7 @@ fn checkpoint_is_retried_after_full_disk() {
 }
 
 #[test]
-fn writes_are_rejected_unlogged_when_free_space_is_below_reserve() {
+fn low_free_space_rejects_writes_before_they_reach_the_log() {
     block_on(async {
         let files = SimFiles::default();
         let settings = Settings { reserve_bytes: 1_000_000, ..Settings::default() };

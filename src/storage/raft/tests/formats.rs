@@ -5,10 +5,10 @@ use crate::raft::check::{CheckDepth, file_report};
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{put_log_id, put_vote};
 use crate::raft::files::GuardedFile;
-use crate::raft::files::sim::Seed;
+use crate::raft::files::sim::SeededRng;
 use crate::raft::store::log_file::{self, legacy};
 use crate::raft::store::redb_file::{
-    FORMAT_BASE, FORMAT_VERSION, Identity, META, get_meta, put_meta,
+    FORMAT_VERSION, Identity, META, NEW_FILE_FORMAT, get_meta, put_meta,
 };
 use crate::raft::store::{LogFile, StoreContext};
 use nacre_shards::durable::Table;
@@ -51,7 +51,7 @@ async fn read_history_row(
     Ok(read.pop().flatten())
 }
 
-fn stopped_node() -> SimFiles {
+fn stopped_node_files() -> SimFiles {
     let files = SimFiles::default();
     block_on(async {
         let group = open(&files).await.unwrap();
@@ -68,8 +68,8 @@ fn stopped_node() -> SimFiles {
 /// The test state machine fails if it is asked to load a disk-only record.
 #[test]
 fn disk_only_records_are_read_on_demand() {
-    let files = stopped_node();
-    for files in [files.clone(), after_kill(&files)] {
+    let files = stopped_node_files();
+    for files in [files.clone(), files_after_kill(&files)] {
         block_on(async {
             let group = open(&files).await.unwrap();
             assert_eq!(group.with(|toy| toy.values.len()), 300);
@@ -104,7 +104,7 @@ fn convert_to_legacy_log(files: &SimFiles) {
     let open = open_database(files, legacy::NAME);
     let txn = open.begin_write().unwrap();
     let mut meta = txn.open_table(META).unwrap();
-    put_meta(&mut meta, "format", &FORMAT_BASE.to_le_bytes()).unwrap();
+    put_meta(&mut meta, "format", &NEW_FILE_FORMAT.to_le_bytes()).unwrap();
     let Identity { node, cluster } = opened.identity;
     let identity_bytes = [&node.to_le_bytes()[..], &cluster.to_le_bytes()].concat();
     put_meta(&mut meta, "identity", &identity_bytes).unwrap();
@@ -122,12 +122,12 @@ fn convert_to_legacy_log(files: &SimFiles) {
     }
     drop((meta, rows));
     txn.commit().unwrap();
-    files.lose_file(log_file::NAME);
+    files.delete_file(log_file::NAME);
 }
 
 #[test]
 fn legacy_log_conversion_survives_power_loss() {
-    let files = stopped_node();
+    let files = stopped_node_files();
     block_on(async {
         let group = open(&files).await.unwrap();
         group.checkpoint().await.unwrap();
@@ -151,7 +151,7 @@ fn legacy_log_conversion_survives_power_loss() {
             }
             is_powered_off
         });
-        let copy = copy.after_power_cut(&mut Seed(calls));
+        let copy = copy.after_power_cut(&mut SeededRng(calls));
         block_on(async {
             let group = open(&copy).await.unwrap();
             assert_eq!(get(&group, "behind").map(|value| value.len()), Some(100_000));
@@ -170,8 +170,8 @@ fn legacy_log_conversion_survives_power_loss() {
 
 #[test]
 fn older_format_is_read_and_upgraded_on_first_write() {
-    let files = stopped_node();
-    set_format(&files, "state.redb", FORMAT_BASE - 1);
+    let files = stopped_node_files();
+    set_format(&files, "state.redb", NEW_FILE_FORMAT - 1);
     assert_eq!(file_report(&files, CheckDepth::Thorough).unwrap().findings, []);
     block_on(async {
         let group = open(&files).await.unwrap();
@@ -179,7 +179,7 @@ fn older_format_is_read_and_upgraded_on_first_write() {
         put(&group, &[("a", "1")]).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    assert_eq!(format_of(&files, "state.redb"), FORMAT_BASE);
+    assert_eq!(format_of(&files, "state.redb"), NEW_FILE_FORMAT);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(group.with(|toy| toy.values.len()), 301);
@@ -206,7 +206,7 @@ fn unknown_format_version_is_rejected() {
     };
     for (name, newer) in [("log.wal", 2), ("state.redb", FORMAT_VERSION + 1)] {
         for (format, expected) in [(0, "invalid format version"), (newer, "a newer nacre")] {
-            let files = stopped_node();
+            let files = stopped_node_files();
             match name {
                 "log.wal" => set_log_format(&files, format),
                 name => set_format(&files, name, format),

@@ -44,7 +44,7 @@ fn without_a_checkpoint_the_log_is_replayed() {
         }
         group.status()
     });
-    let files = after_kill(&files);
+    let files = files_after_kill(&files);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a").as_deref(), Some("99"));
@@ -112,7 +112,7 @@ fn commands_are_accepted_up_to_the_size_limit() {
         let too_large = put(&group, &[("ab", &large)]).await;
         assert_eq!(too_large, Err(ProposeError::TooLarge(COMMAND_BYTES_MAX + 1)));
     });
-    let files = after_kill(&files);
+    let files = files_after_kill(&files);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a"), Some(large));
@@ -137,7 +137,7 @@ fn log_is_purged_up_to_the_checkpoint() {
         CoreRuntime::sleep(Duration::from_millis(300)).await;
         put(&group, &[("last", "1")]).await.unwrap();
     });
-    let files = after_kill(&files);
+    let files = files_after_kill(&files);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "last").as_deref(), Some("1"));
@@ -171,7 +171,7 @@ fn open_fails_if_a_file_is_missing() {
             group.purge_to_checkpoint().await;
             with_timeout(group.stop()).await;
         });
-        files.lose_file(name);
+        files.delete_file(name);
         let error = block_on(async { open(&files).await.err().unwrap() });
         assert!(matches!(&error, StoreError::Corrupt(text) if text.contains(name)), "{error}");
     }

@@ -1,7 +1,7 @@
 //! Injects random power cuts and fsync failures. Every acknowledged command must survive intact.
 
 use super::*;
-use crate::raft::files::sim::Seed;
+use crate::raft::files::sim::SeededRng;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -15,14 +15,14 @@ const CUTS_PER_DISK: u64 = 5;
 
 const WRITERS: usize = 4;
 
-/// Per writer, the last acknowledged and last proposed number. Its keys must lie in this range.
+/// Each writer's last acknowledged and last proposed number, which bound its stored values.
 type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
 async fn run_writer(
     group: Group<TestMachine>,
     writer: usize,
-    mut seed: Seed,
+    mut seed: SeededRng,
     ranges: ExpectedRanges,
 ) {
     loop {
@@ -43,7 +43,7 @@ async fn run_writer(
     }
 }
 
-async fn run_maintenance(group: Group<TestMachine>, writing: Rc<()>, mut seed: Seed) {
+async fn run_maintenance(group: Group<TestMachine>, writing: Rc<()>, mut seed: SeededRng) {
     while Rc::strong_count(&writing) > 1 {
         for _ in 0..seed.below(20) {
             CoreRuntime::sleep(Duration::from_micros(50)).await;
@@ -54,7 +54,7 @@ async fn run_maintenance(group: Group<TestMachine>, writing: Rc<()>, mut seed: S
     }
 }
 
-fn check(group: &Group<TestMachine>, ranges: &ExpectedRanges) {
+fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedRanges) {
     for (writer, (acknowledged, proposed)) in &mut *ranges.borrow_mut() {
         let number = |key: &str| {
             get(group, &format!("{writer}/{key}"))
@@ -70,7 +70,7 @@ fn check(group: &Group<TestMachine>, ranges: &ExpectedRanges) {
 }
 
 /// Repeats on one disk: start, check the contents, write, cut the power.
-async fn run_power_cuts(seed: &mut Seed, skips_fsync: bool) {
+async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
     let mut files = SimFiles::default();
     // Low free space results in small slots, so that they are reused within the test.
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
@@ -86,18 +86,18 @@ async fn run_power_cuts(seed: &mut Seed, skips_fsync: bool) {
         });
         match open(&files).await {
             Ok(group) => {
-                check(&group, &ranges);
+                check_acknowledged_writes(&group, &ranges);
                 let mut tasks = Vec::new();
                 let writing = Rc::new(());
                 for writer in 0..WRITERS {
-                    let (seed, writing) = (Seed(seed.number()), writing.clone());
+                    let (seed, writing) = (SeededRng(seed.number()), writing.clone());
                     let work = run_writer(group.clone(), writer, seed, ranges.clone());
                     tasks.push(crate::raft::runtime::spawn(async move {
                         work.await;
                         drop(writing);
                     }));
                 }
-                let maintenance = run_maintenance(group.clone(), writing, Seed(seed.number()));
+                let maintenance = run_maintenance(group.clone(), writing, SeededRng(seed.number()));
                 let maintenance = crate::raft::runtime::spawn(maintenance);
                 for task in tasks {
                     with_timeout(task).await.unwrap();
@@ -115,13 +115,13 @@ async fn run_power_cuts(seed: &mut Seed, skips_fsync: bool) {
         }
         // After a failed fsync the machine may keep running, so a restart sees unsynced pages.
         let keeps_running = !files.is_powered_off() && cut + 1 < CUTS_PER_DISK;
-        files = if keeps_running { after_kill(&files) } else { files.after_power_cut(seed) };
+        files = if keeps_running { files_after_kill(&files) } else { files.after_power_cut(seed) };
     }
     let group = match open(&files).await {
         Ok(group) => group,
         Err(error) => panic!("after the last cut: {error}"),
     };
-    check(&group, &ranges);
+    check_acknowledged_writes(&group, &ranges);
     with_timeout(group.stop()).await;
 }
 
@@ -137,7 +137,7 @@ fn acknowledged_writes_survive_power_cuts() {
         block_on(async {
             for seed in seeds {
                 current.set(seed);
-                run_power_cuts(&mut Seed(seed), false).await;
+                run_power_cuts(&mut SeededRng(seed), false).await;
             }
         });
     }));
@@ -154,7 +154,8 @@ fn acknowledged_writes_survive_power_cuts() {
 /// Checks the test itself: if fsync does nothing, a lost write must be detected soon.
 #[test]
 fn power_cut_test_detects_disk_that_skips_fsync() {
-    let notices = |seed| catch_unwind(|| block_on(run_power_cuts(&mut Seed(seed), true))).is_err();
+    let notices =
+        |seed| catch_unwind(|| block_on(run_power_cuts(&mut SeededRng(seed), true))).is_err();
     let noticed = mute_panics(|| (0..50).any(notices));
     assert!(noticed);
 }

@@ -1,6 +1,6 @@
 //! openraft's test suite for log storage and state machines, and our additions to its contract.
 
-use super::{SimFiles, TestMachine, block_on, disk};
+use super::{SimFiles, TestMachine, block_on, start_disk};
 use crate::raft::files::Directory;
 use crate::raft::log::Log;
 use crate::raft::machine::{AppliedState, Applier};
@@ -17,8 +17,8 @@ use tempfile::TempDir;
 async fn build(disk: Disk) -> (Log, Applier<TestMachine>) {
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
-    let opened = store.log(move |file| file.open(identity, false)).await.unwrap();
-    let (_, head) = store.state(move |file| file.open(identity, true, None)).await.unwrap();
+    let opened = store.run_log_job(move |file| file.open(identity, false)).await.unwrap();
+    let (_, head) = store.run_state_job(move |file| file.open(identity, true, None)).await.unwrap();
     let log = Log::new(store.clone(), opened, head.applied).unwrap();
     let toy = TestMachine::default();
     let applied =
@@ -30,7 +30,7 @@ struct SimStoreBuilder;
 
 impl StoreBuilder<Types, Log, Applier<TestMachine>> for SimStoreBuilder {
     async fn build(&self) -> Result<((), Log, Applier<TestMachine>), StorageError<Types>> {
-        let (log, applier) = build(disk(&SimFiles::default())).await;
+        let (log, applier) = build(start_disk(&SimFiles::default())).await;
         Ok(((), log, applier))
     }
 }
@@ -44,13 +44,13 @@ fn passes_openraft_storage_suite() {
 fn a_membership_is_replicated_only_when_it_is_durable() {
     block_on(async {
         let files = SimFiles::default();
-        let (mut log, _applier) = build(disk(&files)).await;
+        let (mut log, _applier) = build(start_disk(&files)).await;
         files.faults(|faults| faults.sync_ms = 200);
         let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2]);
         let entry = Entry { log_id: log_id(0, 0), payload: Payload::Membership(members) };
         log.append([entry], IOFlushed::noop()).await.unwrap();
         assert_eq!(log.limited_get_log_entries(0, 1).await.unwrap().len(), 1);
-        assert!(log.stalled_for().is_zero(), "the entry is still being written");
+        assert!(log.stall_duration().is_zero(), "the entry is still being written");
     });
 }
 

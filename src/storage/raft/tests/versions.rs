@@ -14,14 +14,13 @@ use nacre_shards::durable::{Record, Table};
 
 /// Stores each command in the table that its first byte names, with its position as the key.
 #[derive(Default)]
-struct Journal {
+struct RecordingMachine {
     /// Simulates an older release, which rejects commands that contain a `!`.
     is_older: bool,
-    /// Number of records that were loaded or applied.
     records: usize,
 }
 
-impl Machine for Journal {
+impl Machine for RecordingMachine {
     type Output = ();
 
     fn check(&self, command: &[u8]) -> Result<(), MachineError> {
@@ -49,10 +48,10 @@ impl Machine for Journal {
     }
 }
 
-/// Loads records into the real state, which knows the formats of this release.
-struct Loader(ReplicatedState);
+/// Only loads records, into the real replicated state, which accepts this release's formats.
+struct LoadOnlyMachine(ReplicatedState);
 
-impl Machine for Loader {
+impl Machine for LoadOnlyMachine {
     type Output = ();
 
     fn apply(&mut self, _: u64, _: &Bytes, _: &mut Vec<Record>) {}
@@ -70,26 +69,26 @@ impl Machine for Loader {
     }
 }
 
-async fn open_loader(files: &SimFiles) -> Result<Group<Loader>, StoreError> {
-    open_as(files, Loader(ReplicatedState::new(Arc::default()))).await
+async fn open_loader(files: &SimFiles) -> Result<Group<LoadOnlyMachine>, StoreError> {
+    open_as(files, LoadOnlyMachine(ReplicatedState::new(Arc::default()))).await
 }
 
 async fn open_as<M: Machine>(files: &SimFiles, machine: M) -> Result<Group<M>, StoreError> {
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-    with_timeout(Group::open(disk(files), settings, machine)).await
+    with_timeout(Group::open(start_disk(files), settings, machine)).await
 }
 
 #[test]
-fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
+fn startup_loads_all_tables_except_the_disk_only_one() {
     block_on(async {
         let files = SimFiles::default();
-        let group = open_as(&files, Journal::default()).await.unwrap();
+        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
         // Large enough that each table contains a chunk boundary.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
             group.put(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }
         with_timeout(group.stop()).await;
-        let group = open_as(&files, Journal::default()).await.unwrap();
+        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
         assert_eq!(group.with(|journal| journal.records), 8);
         with_timeout(group.stop()).await;
     });
@@ -98,7 +97,8 @@ fn tables_on_both_sides_of_the_disk_only_table_are_loaded() {
 #[test]
 fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
     block_on(async {
-        let (files, older) = (SimFiles::default(), || Journal { is_older: true, records: 0 });
+        let (files, older) =
+            (SimFiles::default(), || RecordingMachine { is_older: true, records: 0 });
         let group = open_as(&files, older()).await.unwrap();
         group.put(Bytes::from_static(b"\x01")).await.unwrap();
         let before = group.status().applied;
@@ -112,7 +112,7 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
         with_timeout(group.stop()).await;
         let error = open_as(&files, older()).await.err();
         assert!(matches!(error, Some(StoreError::Unsupported(_))), "{error:?}");
-        let group = open_as(&files, Journal::default()).await.unwrap();
+        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
         assert_eq!(group.with(|journal| journal.records), 4);
         with_timeout(group.stop()).await;
     });
@@ -124,7 +124,7 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
 fn checkpoint_never_contains_a_partly_applied_entry() {
     block_on(async {
         let files = SimFiles::default();
-        let group = open_as(&files, Journal::default()).await.unwrap();
+        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
         let before = group.status().applied;
         for _ in 0..BATCH_COMMANDS_MAX {
             group.propose(Bytes::from_static(b"\x01"), |outcome| outcome.unwrap());
@@ -134,14 +134,15 @@ fn checkpoint_never_contains_a_partly_applied_entry() {
         }
         assert_eq!(group.status().applied, before, "the entry is partly applied");
         group.checkpoint().await.unwrap();
-        let head = file_report(&after_kill(&files), CheckDepth::Quick).unwrap().state.unwrap().head;
+        let head =
+            file_report(&files_after_kill(&files), CheckDepth::Quick).unwrap().state.unwrap().head;
         assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
         with_timeout(group.stop()).await;
     });
 }
 
 /// Sends a snapshot with one record, as a leader of a later term.
-async fn send_snapshot(group: &Group<Loader>, table: u8, key: &[u8]) -> Response {
+async fn send_snapshot(group: &Group<LoadOnlyMachine>, table: u8, key: &[u8]) -> Response {
     let mut totals = Totals::default();
     let known = crate::raft::encoding::table(table);
     totals.add(table, known.map_or(0, |table| record_checksum(table, key, b"\x01")), 1);
@@ -181,7 +182,7 @@ fn a_snapshot_with_an_unknown_record_halts_the_node_and_a_newer_binary_loads_it(
         assert!(group.unsupported().unwrap().message().contains("of the future"));
         with_timeout(group.stop()).await;
         assert!(matches!(open_loader(&files).await.err(), Some(StoreError::Unsupported(_))));
-        let group = open_as(&files, Journal::default()).await.unwrap();
+        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
         assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, Some(100)));
         with_timeout(group.stop()).await;
     });

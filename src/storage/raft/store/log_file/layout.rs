@@ -238,7 +238,7 @@ impl CommitHeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// A part of an entry ([`Stored::write`](crate::raft::encoding::Stored::write)), with its key.
+    /// A part of an entry ([`crate::raft::encoding::StoredEntry::write`]), with its key.
     Row = 1,
     Vote = 2,
     /// Removes all entries from the index in the record's key onward.
@@ -292,7 +292,7 @@ mod tests {
     use super::*;
     use crate::raft::types::log_id;
 
-    fn file() -> FileHeader {
+    fn file_header() -> FileHeader {
         let identity = Identity { node: 7, cluster: 8 };
         FileHeader { identity, salt: 9, slot_bytes: SLOT_BYTES_MIN }
     }
@@ -303,8 +303,8 @@ mod tests {
 
     #[test]
     fn headers_round_trip_and_detect_bit_flips() {
-        let block: [u8; BLOCK_BYTES] = file().encode().try_into().unwrap();
-        assert_eq!(FileHeader::decode(&block), Ok(file()));
+        let block: [u8; BLOCK_BYTES] = file_header().encode().try_into().unwrap();
+        assert_eq!(FileHeader::decode(&block), Ok(file_header()));
         for bit in 0..52 * 8 {
             let mut flipped = block;
             flipped[bit / 8] ^= 1 << (bit % 8);
@@ -312,15 +312,15 @@ mod tests {
         }
         for purged in [None, Some(log_id(3, 99))] {
             let slot = SlotHeader { number: 5, first_commit: 17, vote: None, purged };
-            let block = slot.encode(&file());
-            assert_eq!(SlotHeader::decode(&file(), sector(&block)), Ok(Some(slot)));
+            let block = slot.encode(&file_header());
+            assert_eq!(SlotHeader::decode(&file_header(), sector(&block)), Ok(Some(slot)));
             for bit in 0..SECTOR_BYTES * 8 {
                 let mut flipped = block.clone();
                 flipped[bit / 8] ^= 1 << (bit % 8);
-                assert!(SlotHeader::decode(&file(), sector(&flipped)).is_err(), "bit {bit}");
+                assert!(SlotHeader::decode(&file_header(), sector(&flipped)).is_err(), "bit {bit}");
             }
         }
-        assert_eq!(SlotHeader::decode(&file(), &[0; SECTOR_BYTES]), Ok(None));
+        assert_eq!(SlotHeader::decode(&file_header(), &[0; SECTOR_BYTES]), Ok(None));
     }
 
     #[test]
@@ -328,10 +328,10 @@ mod tests {
         let mut commit = vec![0; COMMIT_HEAD_BYTES];
         put_record(&mut commit, Kind::Row, 42, 3).copy_from_slice(b"abc");
         put_record(&mut commit, Kind::Closed, 0, 0);
-        CommitHeader::encode(&file(), 5, 17, &mut commit);
-        let head = CommitHeader::decode(&file(), &commit).unwrap();
+        CommitHeader::encode(&file_header(), 5, 17, &mut commit);
+        let head = CommitHeader::decode(&file_header(), &commit).unwrap();
         assert_eq!((head.slot, head.number, head.padded_len()), (5, 17, BLOCK_BYTES));
-        let mut body = head.body(&file(), &commit).unwrap();
+        let mut body = head.body(&file_header(), &commit).unwrap();
         let row = Record { kind: Kind::Row, key: 42, bytes: b"abc" };
         assert_eq!(take_record(&mut body), Ok(row));
         assert_eq!(take_record(&mut body).unwrap().kind, Kind::Closed);
@@ -339,11 +339,12 @@ mod tests {
         for bit in 0..commit.len() * 8 {
             let mut flipped = commit.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            let read = CommitHeader::decode(&file(), &flipped);
-            let read = read.and_then(|head| head.body(&file(), &flipped).map(<[u8]>::to_vec));
+            let read = CommitHeader::decode(&file_header(), &flipped);
+            let read =
+                read.and_then(|head| head.body(&file_header(), &flipped).map(<[u8]>::to_vec));
             assert_eq!(read, None, "bit {bit}");
         }
-        let other = FileHeader { salt: 10, ..file() };
+        let other = FileHeader { salt: 10, ..file_header() };
         assert_eq!(CommitHeader::decode(&other, &commit), None, "another file's");
     }
 

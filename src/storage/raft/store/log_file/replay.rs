@@ -22,7 +22,6 @@ use std::error::Error;
 pub struct RowLocation {
     pub key: u64,
     pub slot: u32,
-    /// Offset in the slot.
     pub offset: u32,
     pub bytes: u32,
 }
@@ -130,7 +129,7 @@ struct Replay {
     slots: VecDeque<Slot>,
     next_commit: u64,
     assembly: EntryAssembler,
-    /// The next entry's expected index (`None` before the first entry); `term` is its lowest term.
+    /// The next entry's expected index (`None` before the first); `term` is its lowest valid term.
     next_index: Option<u64>,
     term: u64,
     /// Index of an entry whose first parts are missing. This is valid only if the entry was purged.
@@ -139,7 +138,7 @@ struct Replay {
 }
 
 impl Replay {
-    /// Continues at a later commit, after some that cannot be read.
+    /// Resumes the replay at a later commit, skipping unreadable ones.
     fn skip_to(&mut self, commit: u64) {
         self.next_commit = commit;
         self.assembly = EntryAssembler::default();

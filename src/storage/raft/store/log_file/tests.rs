@@ -2,7 +2,7 @@
 
 use super::layout::SLOT_BYTES_MIN;
 use super::*;
-use crate::raft::files::sim::{Seed, SimFiles};
+use crate::raft::files::sim::{SeededRng, SimFiles};
 use crate::raft::types::{Batch, Payload, log_id};
 use bytes::Bytes;
 use openraft::impls::leader_id_std;
@@ -150,7 +150,7 @@ fn step(
     log: &mut LogFile,
     model: &mut Model,
     term: u64,
-    seed: &mut Seed,
+    seed: &mut SeededRng,
 ) -> Result<(), StoreError> {
     match seed.below(12) {
         0 => {
@@ -225,12 +225,12 @@ fn check_recovered(opened: &OpenedLog, before: &Model, after: &Model) -> Model {
 }
 
 /// Runs operations until the power is cut or the log is closed.
-fn run_until_end(
+fn run_until_power_cut_or_close(
     mut log: LogFile,
     before: &mut Model,
     after: &mut Model,
     term: u64,
-    seed: &mut Seed,
+    seed: &mut SeededRng,
 ) {
     loop {
         before.clone_from(after);
@@ -246,7 +246,7 @@ fn run_until_end(
 fn acknowledged_operations_survive_power_cuts() {
     let runs = std::env::var("NACRE_LOG_LIVES").map_or(RUNS, |text| text.parse().unwrap());
     for run in 0..runs {
-        let mut seed = Seed(run);
+        let mut seed = SeededRng(run);
         let mut files = small_disk();
         let (mut before, mut after) = (Model::default(), Model::default());
         for term in 1..6 {
@@ -254,7 +254,7 @@ fn acknowledged_operations_survive_power_cuts() {
             match open_log(&files) {
                 Ok((log, opened)) => {
                     after = check_recovered(&opened, &before, &after);
-                    run_until_end(log, &mut before, &mut after, term, &mut seed);
+                    run_until_power_cut_or_close(log, &mut before, &mut after, term, &mut seed);
                 }
                 Err(error) => assert!(files.is_powered_off(), "life {run}: {error}"),
             }

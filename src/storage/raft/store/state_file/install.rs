@@ -11,12 +11,12 @@ use nacre_shards::durable::Record;
 use redb::WriteTransaction;
 use std::fmt;
 
-pub struct Install {
+pub struct SnapshotInstall {
     txn: WriteTransaction,
     totals: Totals,
 }
 
-impl fmt::Debug for Install {
+impl fmt::Debug for SnapshotInstall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Install").field("totals", &self.totals).finish_non_exhaustive()
     }
@@ -33,12 +33,11 @@ impl StateFile {
             Ok(())
         })();
         emptied.map_err(|error| self.file.record_error("install a snapshot", error))?;
-        self.install = Some(Install { txn, totals: Totals::default() });
+        self.install = Some(SnapshotInstall { txn, totals: Totals::default() });
         Ok(())
     }
 
-    /// # Errors
-    /// A disk error or a checksum mismatch, which aborts the installation.
+    /// Writes one chunk. A disk error or a checksum mismatch aborts the installation.
     pub fn install_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         let Some(mut install) = self.install.take() else {
             return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
@@ -50,17 +49,15 @@ impl StateFile {
         Ok(())
     }
 
-    /// Commits the transaction: the snapshot durably replaces the checkpoint.
-    ///
-    /// # Errors
-    /// A disk error, or totals that differ from the sender's. Either aborts the installation.
+    /// Commits the transaction: the snapshot durably replaces the checkpoint. A disk error, or
+    /// totals that differ from the sender's, abort the installation.
     pub fn end_install(
         &mut self,
         applied: Option<LogId>,
         membership: StoredMembership,
         expected: Option<Totals>,
     ) -> Result<(), StoreError> {
-        let Some(Install { txn, totals }) = self.install.take() else {
+        let Some(SnapshotInstall { txn, totals }) = self.install.take() else {
             return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
         };
         if let Some(expected) = expected {
@@ -81,7 +78,7 @@ impl StateFile {
     }
 }
 
-impl Install {
+impl SnapshotInstall {
     fn write_records(&mut self, records: &[Record]) -> Result<(), FileError> {
         let mut table = self.txn.open_table(RECORDS)?;
         let mut key = Vec::new();

@@ -3,7 +3,7 @@
 use super::network::{Network, SimTransport};
 use super::registers::{Registers, State};
 use super::{FsyncMode, Summary};
-use crate::raft::files::sim::{Seed, SimFiles};
+use crate::raft::files::sim::{SeededRng, SimFiles};
 use crate::raft::group::{InitMode, JoinStatus};
 use crate::raft::runtime::spawn;
 use crate::raft::store::log_file;
@@ -181,7 +181,7 @@ impl Members {
         Ok(())
     }
 
-    /// Joins the group, as `startup::cluster` does.
+    /// Joins the group in the same way as the server's startup code.
     async fn join(self, at: usize, group: Group<Registers>, incarnation: u64) {
         while self.incarnation(at) == Some(incarnation) {
             let others = (0..self.count()).filter(|other| *other != at);
@@ -195,7 +195,7 @@ impl Members {
         }
     }
 
-    fn all_voting(&self) -> bool {
+    fn are_all_voters(&self) -> bool {
         let members = self.0.members.borrow();
         let votes = |item: &Group<Registers>| item.join_status() == JoinStatus::Member;
         members.iter().all(|item| item.group.as_ref().is_some_and(votes))
@@ -204,7 +204,7 @@ impl Members {
     /// Cuts a member's power. Unsynced writes may be lost.
     fn kill(&self, at: usize) {
         let member = &mut self.0.members.borrow_mut()[at];
-        let mut seed = Seed(simulated::random().random());
+        let mut seed = SeededRng(simulated::random().random());
         let rest = member.disk.after_power_cut(&mut seed);
         member.disk.faults(|faults| faults.calls_left = Some(0));
         member.disk = rest;
@@ -260,7 +260,7 @@ impl Members {
                 self.start_later(at, down_ms);
             }
             // Losing more than one disk at a time could lose the quorum.
-            Fault::Replace { .. } if !self.all_voting() => {}
+            Fault::Replace { .. } if !self.are_all_voters() => {}
             Fault::Replace { down_ms } => {
                 self.0.summary.borrow_mut().replaced += 1;
                 self.kill(at);

@@ -1,5 +1,3 @@
-//! The network between simulated members.
-
 use super::members::Members;
 use crate::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
 use crate::raft::runtime::spawn;
