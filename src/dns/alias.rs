@@ -6,9 +6,9 @@
 use super::cache::NameState;
 use super::limits::{ALIAS_TARGETS_MAX, LOOKUP_TIMEOUT, TTL_MAX_S};
 use super::message::{Name, Query, Rcode};
-use super::records::{Records, Target};
+use super::records::{ServiceRecords, Target};
 use super::response_writer::{ResponseWriter, Section, TYPE_A, TYPE_AAAA, TYPE_CNAME};
-use super::zone::{Label, NameKind};
+use super::zone::{NameKind, ServiceLabels};
 use super::zone_answers::{QNAME_OFFSET, write_ip};
 use super::{Dns, Step, Transport};
 use nacre_node::telemetry::counter::Counter;
@@ -17,22 +17,22 @@ use std::net::IpAddr;
 
 const TARGET_OFFSET: usize = 12;
 
-pub(super) struct Alias {
+pub(super) struct CnameRecord {
     target: Target,
     ttl_s: u32,
 }
 
 impl Dns {
     /// Picks the CNAME target by instance weight. `records` must not be empty.
-    pub(super) fn alias(&self, records: &Records) -> Alias {
-        let server = records.servers.rotated(self.random()).next().expect("an instance");
-        Alias { target: server.target.clone(), ttl_s: self.ttl_s(records) }
+    pub(super) fn choose_cname(&self, records: &ServiceRecords) -> CnameRecord {
+        let server = records.servers.weighted_rotation(self.random()).next().expect("an instance");
+        CnameRecord { target: server.target.clone(), ttl_s: self.ttl_s(records) }
     }
 
-    pub(super) fn respond_alias(
+    pub(super) fn respond_with_cname(
         &self,
         query: &Query<'_>,
-        (label, alias): (Label, &Alias),
+        (label, alias): (ServiceLabels, &CnameRecord),
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
     ) -> Step {
@@ -53,8 +53,8 @@ impl Dns {
                     let NameState::Service(records) = state else { return true };
                     let (random, ttl_s) = (self.random(), self.ttl_s(records));
                     match is_v4 {
-                        true => records.v4.rotated(random).all(|ip| write(ip, ttl_s)),
-                        false => records.v6.rotated(random).all(|ip| write(ip, ttl_s)),
+                        true => records.v4.weighted_rotation(random).all(|ip| write(ip, ttl_s)),
+                        false => records.v6.weighted_rotation(random).all(|ip| write(ip, ttl_s)),
                     }
                 }),
                 _ => true,
@@ -65,9 +65,9 @@ impl Dns {
         }
         if !fits && transport == Transport::Udp {
             self.metrics.inc(Counter::DnsTruncated);
-            response.truncated();
+            response.set_truncated();
         }
-        self.complete(&mut response, Rcode::NoError)
+        self.complete_response(&mut response, Rcode::NoError)
     }
 
     /// Resolves a target within this zone. A service that is not served resolves to nothing.
@@ -87,7 +87,7 @@ impl Dns {
     }
 
     /// Waits up to [`LOOKUP_TIMEOUT`] until a service and its CNAME targets are cached.
-    pub(super) async fn wait_until_cached(&self, label: &Label) {
+    pub(super) async fn wait_until_cached(&self, label: &ServiceLabels) {
         let wait = async {
             self.cache.wait_resolved(label).await;
             for target in self.cache.with_state(label, |state| self.target_services(state)) {
@@ -98,10 +98,10 @@ impl Dns {
         with_timeout(LOOKUP_TIMEOUT, wait).await;
     }
 
-    fn target_services(&self, state: &NameState) -> Vec<Label> {
+    fn target_services(&self, state: &NameState) -> Vec<ServiceLabels> {
         let NameState::Service(records) = state else { return Vec::new() };
         let count = if records.has_only_host_names() { ALIAS_TARGETS_MAX } else { 0 };
-        let servers = records.servers.rotated(0).take(count);
+        let servers = records.servers.weighted_rotation(0).take(count);
         let labels = servers.filter_map(|server| match self.resolve(&server.target) {
             NameKind::Service(service) => Some(service.label),
             _ => None,

@@ -8,8 +8,8 @@ use super::limits::{
     ABSENT_CACHE_MS, EVICTION_PROBES_MAX, FAILED_CACHE_MS, IDLE_REFRESHES_MAX,
     INLINE_PARSE_BYTES_MAX, LOG_INTERVAL_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
 };
-use super::records::Records;
-use super::zone::Label;
+use super::records::ServiceRecords;
+use super::zone::ServiceLabels;
 use ahash::RandomState;
 use futures_lite::future;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -35,7 +35,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub enum NameState {
     Pending,
-    Service(Records),
+    Service(ServiceRecords),
     /// No service; `has_children` if there are names below it.
     Absent {
         has_children: bool,
@@ -47,7 +47,7 @@ pub enum NameState {
 }
 
 struct Entry {
-    label: Label,
+    label: ServiceLabels,
     state: NameState,
     /// When a result that is not watched expires, in monotonic ms.
     until_ms: u64,
@@ -59,15 +59,15 @@ struct Entry {
 }
 
 #[derive(Default)]
-struct Names {
+struct NameTable {
     entries: Slab<Entry>,
     by_key: HashMap<Box<[u8]>, u32, RandomState>,
-    /// Clock hand: the index at which the next eviction scan resumes.
+    /// The index at which the next eviction scan resumes (CLOCK algorithm).
     eviction_cursor: u32,
 }
 
 pub struct NameCache {
-    names: RefCell<Names>,
+    names: RefCell<NameTable>,
     settings: Arc<DnsSettings>,
     shard_client: ShardClient,
     epoch: Epoch,
@@ -100,7 +100,11 @@ impl NameCache {
 
     /// Calls `read` with the state of a name. An uncached name starts a lookup and is
     /// [`NameState::Pending`], or [`NameState::Failed`] if the cache is full.
-    pub fn with_state<T>(self: &Rc<Self>, label: &Label, read: impl FnOnce(&NameState) -> T) -> T {
+    pub fn with_state<T>(
+        self: &Rc<Self>,
+        label: &ServiceLabels,
+        read: impl FnOnce(&NameState) -> T,
+    ) -> T {
         let mut names = self.names.borrow_mut();
         if let Some(at) = names.by_key.get(label.key()).copied() {
             let entry = &mut names.entries[at];
@@ -117,7 +121,7 @@ impl NameCache {
         let (cache, label) = (Rc::clone(self), *label);
         let index = Rc::new(Cell::new(0));
         let task_index = Rc::clone(&index);
-        let task = spawn(async move { cache.maintain(task_index.get(), label).await });
+        let task = spawn(async move { cache.maintain_entry(task_index.get(), label).await });
         let (state, until_ms, waiters) = (NameState::Pending, u64::MAX, Vec::new());
         let at = names.entries.insert(Entry {
             label,
@@ -134,7 +138,7 @@ impl NameCache {
     }
 
     /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
-    pub async fn wait_resolved(&self, label: &Label) {
+    pub async fn wait_resolved(&self, label: &ServiceLabels) {
         let resolved = poll_fn(|cx| {
             let mut names = self.names.borrow_mut();
             let at = names.by_key.get(label.key()).copied();
@@ -151,12 +155,12 @@ impl NameCache {
     }
 
     /// Looks up a cache entry's name, watches its service, and refreshes it until it is idle.
-    async fn maintain(&self, index: u32, label: Label) {
+    async fn maintain_entry(&self, index: u32, label: ServiceLabels) {
         // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
         loop {
-            let state = match self.find(&label).await {
-                Ok(Lookup::One(key)) => {
+            let state = match self.find_services(&label).await {
+                Ok(ServiceLookup::One(key)) => {
                     let same = last.as_ref().filter(|(same, _)| *same == key);
                     let after = same.map_or(0, |(_, revision)| *revision);
                     match self.watch(index, &key, after).await {
@@ -170,8 +174,8 @@ impl NameCache {
                         None => NameState::Failed,
                     }
                 }
-                Ok(Lookup::None { has_children }) => NameState::Absent { has_children },
-                Ok(Lookup::Ambiguous(keys)) => {
+                Ok(ServiceLookup::None { has_children }) => NameState::Absent { has_children },
+                Ok(ServiceLookup::Ambiguous(keys)) => {
                     self.log_collision(&keys);
                     NameState::Ambiguous
                 }
@@ -179,40 +183,39 @@ impl NameCache {
             };
             let is_failed = matches!(state, NameState::Failed);
             if is_failed && last.is_some() {
-                // Keeps serving the last known records.
+                // Keep serving the last known records until the next lookup.
                 sleep(Duration::from_millis(ABSENT_CACHE_MS)).await;
                 continue;
             }
             let ms = if is_failed { FAILED_CACHE_MS } else { ABSENT_CACHE_MS };
-            return self.set(index, state, self.now_ms() + ms);
+            return self.set_state(index, state, self.now_ms() + ms);
         }
     }
 
-    /// The services that a name maps to.
-    async fn find(&self, label: &Label) -> Result<Lookup, ()> {
+    async fn find_services(&self, label: &ServiceLabels) -> Result<ServiceLookup, ()> {
         let Some([service, group, namespace]) = label.parts() else {
-            return Ok(Lookup::None { has_children: false });
+            return Ok(ServiceLookup::None { has_children: false });
         };
         let mut found = self.matching_services([namespace, group, service]).await?;
         match found.len() {
             0 => {}
-            1 => return Ok(Lookup::One(found.remove(0))),
-            _ => return Ok(Lookup::Ambiguous(found)),
+            1 => return Ok(ServiceLookup::One(found.remove(0))),
+            _ => return Ok(ServiceLookup::Ambiguous(found)),
         }
         // In a short name, the last label may be the group or the namespace of other names.
         let parents = match label.label_count {
             1 => [
                 Some([namespace, service, ""]),
-                self.settings.namespace(service).map(|it| [it, "", ""]),
+                self.settings.served_namespace(service).map(|it| [it, "", ""]),
             ],
-            2 => [self.settings.namespace(group).map(|it| [it, service, ""]), None],
+            2 => [self.settings.served_namespace(group).map(|it| [it, service, ""]), None],
             _ => [None, None],
         };
         let mut has_children = false;
         for name in parents.into_iter().flatten() {
             has_children = has_children || !self.matching_services(name).await?.is_empty();
         }
-        Ok(Lookup::None { has_children })
+        Ok(ServiceLookup::None { has_children })
     }
 
     async fn matching_services(
@@ -252,14 +255,14 @@ impl NameCache {
                 Some(CallResult::View(view)) => {
                     after = view.revision;
                     let records = parse_records(view).await?;
-                    self.set(at, NameState::Service(records), u64::MAX);
+                    self.set_state(at, NameState::Service(records), u64::MAX);
                 }
                 Some(_) => return None,
             }
         }
     }
 
-    fn set(&self, at: u32, state: NameState, until_ms: u64) {
+    fn set_state(&self, at: u32, state: NameState, until_ms: u64) {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return };
         (entry.state, entry.until_ms) = (state, until_ms);
@@ -293,13 +296,13 @@ impl NameCache {
     }
 }
 
-enum Lookup {
+enum ServiceLookup {
     None { has_children: bool },
     One(ServiceKey),
     Ambiguous(Vec<ServiceKey>),
 }
 
-impl Names {
+impl NameTable {
     fn remove(&mut self, at: u32) {
         if let Some(entry) = self.entries.remove(at) {
             self.by_key.remove(entry.label.key());
@@ -330,12 +333,12 @@ impl Names {
     }
 }
 
-/// Parses a view into DNS records. `None` if it is malformed, which should never happen.
-async fn parse_records(view: Arc<View>) -> Option<Records> {
+/// Parses a service's instance list into DNS records. `None` if it is malformed, which is a bug.
+async fn parse_records(view: Arc<View>) -> Option<ServiceRecords> {
     let (list, revision) = (view.body(&Filter::all()), view.revision);
     let read = match list.len() <= INLINE_PARSE_BYTES_MAX {
-        true => Records::parse(&list, revision),
-        false => run_blocking(move || Records::parse(&list, revision)).await,
+        true => ServiceRecords::parse(&list, revision),
+        false => run_blocking(move || ServiceRecords::parse(&list, revision)).await,
     };
     read.inspect_err(|error| tracing::error!(target: "nacre::dns::known", %error, "failed to parse an instance list")).ok()
 }

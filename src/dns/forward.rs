@@ -29,8 +29,8 @@ pub async fn resolve(
     let (upstreams, timeout) = (&dns.settings.upstreams, dns.settings.upstream_timeout);
     for (index, upstream) in upstreams.iter().enumerate() {
         let result = match transport {
-            Transport::Udp => with_timeout(timeout, over_udp(*upstream, &request, out)).await,
-            Transport::Tcp => with_timeout(timeout, over_tcp(*upstream, &request, out)).await,
+            Transport::Udp => with_timeout(timeout, query_over_udp(*upstream, &request, out)).await,
+            Transport::Tcp => with_timeout(timeout, query_over_tcp(*upstream, &request, out)).await,
         };
         if let Some(Ok(length)) = result {
             let has_failed =
@@ -47,7 +47,11 @@ pub async fn resolve(
     let Ok(query) = message::parse(query) else { return 0 };
     let length = out.len();
     let mut response = ResponseWriter::new(&query, out, length.min(PLAIN_BYTES_MAX));
-    response.recursion_available(true).reason(NO_UPSTREAM).code(Rcode::ServFail).finish()
+    response
+        .set_recursion_available(true)
+        .with_extended_error(NO_UPSTREAM)
+        .with_rcode(Rcode::ServFail)
+        .finish()
 }
 
 fn is_response_to(request: &[u8], response: &[u8]) -> bool {
@@ -60,12 +64,12 @@ fn is_response_to(request: &[u8], response: &[u8]) -> bool {
     is_response && response[..2] == request[..2] && (is_same || has_no_question)
 }
 
-fn check_descriptors() -> io::Result<()> {
+fn check_free_descriptors() -> io::Result<()> {
     if open_files::admit_outbound() { Ok(()) } else { Err(ErrorKind::QuotaExceeded.into()) }
 }
 
-async fn over_udp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::Result<usize> {
-    check_descriptors()?;
+async fn query_over_udp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::Result<usize> {
+    check_free_descriptors()?;
     let any: IpAddr = match to {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -92,8 +96,8 @@ async fn over_udp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::Result<
     }
 }
 
-async fn over_tcp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::Result<usize> {
-    check_descriptors()?;
+async fn query_over_tcp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::Result<usize> {
+    check_free_descriptors()?;
     let stream = connect(to).await?;
     let mut message = (request.len() as u16).to_be_bytes().to_vec();
     message.extend_from_slice(request);

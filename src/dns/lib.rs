@@ -38,7 +38,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use zone::NameKind;
-pub use zone::{Label, Zone};
+pub use zone::{ServiceLabels, Zone};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DnsSettings {
@@ -52,15 +52,14 @@ pub struct DnsSettings {
     /// The servers that resolve names outside the zone.
     pub upstreams: Vec<SocketAddr>,
     pub upstream_timeout: Duration,
-    /// The TTL of service records; `None`: it depends on how recently the service changed.
+    /// The TTL of service records. If `None`, it is derived from the time since the last change.
     pub ttl_s: Option<u32>,
     /// This node's address, for the zone's NS record.
     pub own_ip: IpAddr,
 }
 
 impl DnsSettings {
-    /// The namespace that a label maps to, if it is served.
-    fn namespace<'a>(&'a self, label: &'a str) -> Option<&'a str> {
+    fn served_namespace<'a>(&'a self, label: &'a str) -> Option<&'a str> {
         match &self.namespaces {
             None => Some(label),
             Some(served) => {
@@ -82,7 +81,7 @@ pub enum Step {
     Respond(usize),
     Ignore,
     /// The name is not cached yet: wait for it, then retry.
-    Wait(Label),
+    Wait(ServiceLabels),
     /// Forward the query upstream. The value is the offset of its EDNS payload size.
     Forward(Option<usize>),
 }
@@ -189,8 +188,10 @@ impl Dns {
             Ok(query) => query,
             Err(ParseError::Ignore) => return Step::Ignore,
             Err(ParseError::Respond(head, code, edns)) => {
-                return self
-                    .complete(ResponseWriter::header_only(head, edns, out).code(code), code);
+                return self.complete_response(
+                    ResponseWriter::header_only(head, edns, out).with_rcode(code),
+                    code,
+                );
             }
         };
         let offered = query.edns.map_or(PLAIN_BYTES_MAX, |edns| usize::from(edns.bytes_max));
@@ -200,16 +201,17 @@ impl Dns {
         };
         let mut response = ResponseWriter::new(&query, out, bytes_max);
         let has_upstreams = !self.settings.upstreams.is_empty();
-        response.recursion_available(has_upstreams);
+        response.set_recursion_available(has_upstreams);
         if !is_served {
             // Over UDP the response is never longer than the query, whose source may be spoofed.
             return match transport {
-                Transport::Udp => self.complete(&mut response, Rcode::Refused),
+                Transport::Udp => self.complete_response(&mut response, Rcode::Refused),
                 Transport::Tcp => self.reject(response, Rcode::Refused, PROHIBITED),
             };
         }
         if query.edns.is_some_and(|edns| edns.version > 0) {
-            return self.complete(response.code(Rcode::BadVersion), Rcode::BadVersion);
+            return self
+                .complete_response(response.with_rcode(Rcode::BadVersion), Rcode::BadVersion);
         }
         let target = self.settings.zone.classify(&query.name);
         if target == NameKind::OutsideZone {
@@ -221,12 +223,12 @@ impl Dns {
         if ![CLASS_IN, TYPE_ANY].contains(&query.class) {
             return self.reject(response, Rcode::Refused, NOT_AUTHORITATIVE);
         }
-        response.authoritative();
+        response.set_authoritative();
         self.respond_in_zone(&query, target, response, (transport, has_waited))
     }
 
-    /// A permit for a deferred query. `None` if there are too many.
-    fn defer(self: &Rc<Self>) -> Option<DeferPermit> {
+    /// Takes a permit for a query that must wait. `None` if too many are waiting.
+    fn try_defer(self: &Rc<Self>) -> Option<DeferPermit> {
         if self.deferred.get() >= DEFERRED_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
             return None;
@@ -236,7 +238,6 @@ impl Dns {
     }
 }
 
-/// The permit of a deferred query; released on drop.
 struct DeferPermit(Rc<Dns>);
 
 impl Drop for DeferPermit {

@@ -1,4 +1,4 @@
-//! The limits of DNS. Per-core limits apply to each core separately.
+//! The limits of the DNS server. Per-core limits apply to each core separately.
 
 use std::time::Duration;
 

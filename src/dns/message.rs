@@ -34,7 +34,6 @@ pub struct Name {
 }
 
 impl Name {
-    /// Reads an uncompressed name.
     pub fn from_wire(wire: &[u8]) -> Option<Self> {
         Reader { bytes: wire, at: 0 }.name()
     }
@@ -44,13 +43,11 @@ impl Name {
         &self.bytes[..usize::from(self.len)]
     }
 
-    /// Iterates over the labels, excluding the root label.
     pub fn labels(&self) -> impl Iterator<Item = &[u8]> {
         labels(self.wire())
     }
 }
 
-/// The labels of a valid name in wire format.
 pub fn labels(mut wire: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (length, rest) = wire.split_first().filter(|(length, _)| **length > 0)?;
@@ -175,7 +172,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the additional section. It may have one OPT record, whose name must be the root.
-    fn edns(&mut self, records: u16) -> Option<Option<Edns>> {
+    fn read_edns(&mut self, records: u16) -> Option<Option<Edns>> {
         let mut found = None;
         for _ in 0..records {
             let is_root = self.bytes.get(self.at) == Some(&0);
@@ -219,7 +216,7 @@ pub fn parse(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
         return Err(error(Rcode::FormErr));
     };
     let question = &bytes[HEADER_BYTES..reader.at];
-    let edns = reader.edns(additional).ok_or_else(|| error(Rcode::FormErr))?;
+    let edns = reader.read_edns(additional).ok_or_else(|| error(Rcode::FormErr))?;
     Ok(Query { header, question, name, kind, class, edns })
 }
 

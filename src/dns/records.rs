@@ -10,7 +10,7 @@ const WEIGHT_SCALE: f64 = 100.0;
 
 /// The records of a service: its healthy instances with a weight above 0.
 #[derive(Debug, Default, PartialEq)]
-pub struct Records {
+pub struct ServiceRecords {
     /// The service's revision, which is the time of its last change in Unix ms.
     pub changed_ms: u64,
     pub v4: WeightedItems<[u8; 4]>,
@@ -82,7 +82,7 @@ impl<T> WeightedItems<T> {
     }
 
     /// All items, rotated so that the first, which most clients use, is a weighted random choice.
-    pub fn rotated(&self, random: u64) -> impl Iterator<Item = &T> {
+    pub fn weighted_rotation(&self, random: u64) -> impl Iterator<Item = &T> {
         let sum = self.0.last().map_or(1, |(sum, _)| *sum);
         let chosen = random % sum;
         let first = self.0.partition_point(|(sum, _)| *sum <= chosen);
@@ -93,13 +93,13 @@ impl<T> WeightedItems<T> {
 
 /// The needed fields of an instance list in Nacos' format.
 #[derive(Deserialize)]
-struct List<'a> {
+struct InstanceList<'a> {
     #[serde(borrow)]
-    hosts: Vec<Host<'a>>,
+    hosts: Vec<InstanceJson<'a>>,
 }
 
 #[derive(Deserialize)]
-struct Host<'a> {
+struct InstanceJson<'a> {
     #[serde(borrow, default)]
     ip: Cow<'a, str>,
     port: i64,
@@ -107,11 +107,11 @@ struct Host<'a> {
     healthy: bool,
 }
 
-impl Records {
+impl ServiceRecords {
     /// Reads the list of a service's enabled instances.
     pub fn parse(list: &[u8], changed_ms: u64) -> Result<Self, serde_json::Error> {
-        let List { hosts } = serde_json::from_slice(list)?;
-        let hosts: Vec<Host<'_>> =
+        let InstanceList { hosts } = serde_json::from_slice(list)?;
+        let hosts: Vec<InstanceJson<'_>> =
             hosts.into_iter().filter(|host| host.healthy && host.weight > 0.0).collect();
         let max_weight = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
         // All weights are scaled by the same factor, to preserve their ratios.
@@ -125,7 +125,7 @@ impl Records {
                 Some(IpAddr::V6(ip)) => v6.push((u64::from(weight), ip.octets())),
                 None => {}
             }
-            let target = ip.map(Target::Address).or_else(|| host_name(&host.ip));
+            let target = ip.map(Target::Address).or_else(|| parse_host_name(&host.ip));
             if let (Some(target), Ok(port)) = (target, u16::try_from(host.port)) {
                 servers.push((u64::from(weight), SrvRecord { target, port, weight }));
             }
@@ -145,7 +145,7 @@ impl Records {
 
 /// Parses an instance address as a host name. Rejects strings of only digits and dots, such as
 /// `127.000.0.010`, which are malformed IP addresses.
-fn host_name(text: &str) -> Option<Target> {
+fn parse_host_name(text: &str) -> Option<Target> {
     let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     encode_name(text).filter(|_| !is_numeric).map(|wire| Target::Host(wire.into()))
 }
@@ -161,14 +161,14 @@ mod tests {
         )
     }
 
-    fn read(hosts: &[String]) -> Records {
+    fn parse_records(hosts: &[String]) -> ServiceRecords {
         let list = format!(r#"{{"name":"s","hosts":[{}],"lastRefTime":7}}"#, hosts.join(","));
-        Records::parse(list.as_bytes(), 7).expect("a list")
+        ServiceRecords::parse(list.as_bytes(), 7).expect("a list")
     }
 
     #[test]
     fn only_healthy_instances_with_weight_have_records() {
-        let records = read(&[
+        let records = parse_records(&[
             host("10.0.0.1", 80, 1.0, true),
             host("10.0.0.1", 81, 1.0, true),
             host("10.0.0.2", 80, 0.0, true),
@@ -179,19 +179,20 @@ mod tests {
             host("no host", 80, 1.0, true),
             host("127.000.0.010", 80, 1.0, true),
         ]);
-        let all: Vec<_> = records.v4.rotated(0).collect();
+        let all: Vec<_> = records.v4.weighted_rotation(0).collect();
         assert_eq!(all, [&[10, 0, 0, 1]], "an address is there once");
-        assert_eq!(records.v6.rotated(0).count(), 1);
-        assert_eq!(records.servers.rotated(0).count(), 5);
-        assert!(read(&[host("10.0.0.1", 80, 1.0, false)]).is_empty());
-        assert!(read(&[]).is_empty() && !records.is_empty());
+        assert_eq!(records.v6.weighted_rotation(0).count(), 1);
+        assert_eq!(records.servers.weighted_rotation(0).count(), 5);
+        assert!(parse_records(&[host("10.0.0.1", 80, 1.0, false)]).is_empty());
+        assert!(parse_records(&[]).is_empty() && !records.is_empty());
     }
 
     #[test]
     fn first_record_is_chosen_by_weight() {
-        let records = read(&[host("10.0.0.1", 80, 3.0, true), host("10.0.0.2", 80, 1.0, true)]);
+        let records =
+            parse_records(&[host("10.0.0.1", 80, 3.0, true), host("10.0.0.2", 80, 1.0, true)]);
         let heavy = (0..400).filter(|random| {
-            let all: Vec<_> = records.v4.rotated(*random).collect();
+            let all: Vec<_> = records.v4.weighted_rotation(*random).collect();
             assert_eq!(all.len(), 2);
             *all[0] == [10, 0, 0, 1]
         });
@@ -207,9 +208,12 @@ mod tests {
         ] {
             let hosts =
                 [host("10.0.0.1", 1, weights[0], true), host("10.0.0.2", 2, weights[1], true)];
-            let records = read(&hosts);
-            let mut found: Vec<_> =
-                records.servers.rotated(0).map(|server| (server.port, server.weight)).collect();
+            let records = parse_records(&hosts);
+            let mut found: Vec<_> = records
+                .servers
+                .weighted_rotation(0)
+                .map(|server| (server.port, server.weight))
+                .collect();
             found.sort_unstable();
             assert_eq!(found, [(1, expected[0]), (2, expected[1])]);
         }

@@ -79,27 +79,27 @@ impl<'a> ResponseWriter<'a> {
         Self { out, len: HEADER_BYTES, end, flags, edns, code: Rcode::NoError, reason: None }
     }
 
-    pub fn authoritative(&mut self) -> &mut Self {
+    pub fn set_authoritative(&mut self) -> &mut Self {
         self.flags |= AUTHORITATIVE;
         self
     }
 
-    pub fn recursion_available(&mut self, is_available: bool) -> &mut Self {
+    pub fn set_recursion_available(&mut self, is_available: bool) -> &mut Self {
         self.flags |= if is_available { RECURSION_AVAILABLE } else { 0 };
         self
     }
 
-    pub fn truncated(&mut self) -> &mut Self {
+    pub fn set_truncated(&mut self) -> &mut Self {
         self.flags |= TRUNCATED;
         self
     }
 
-    pub fn code(&mut self, code: Rcode) -> &mut Self {
+    pub fn with_rcode(&mut self, code: Rcode) -> &mut Self {
         self.code = code;
         self
     }
 
-    pub fn reason(&mut self, reason: ExtendedError) -> &mut Self {
+    pub fn with_extended_error(&mut self, reason: ExtendedError) -> &mut Self {
         self.reason = Some(reason);
         self
     }
@@ -113,7 +113,6 @@ impl<'a> ResponseWriter<'a> {
         self.flags & TRUNCATED != 0
     }
 
-    /// The current length: where the next record begins.
     pub fn len(&self) -> usize {
         self.len
     }
@@ -143,7 +142,7 @@ impl<'a> ResponseWriter<'a> {
             return false;
         }
         let length = (at - start - 12) as u16;
-        out[start..][..2].copy_from_slice(&pointer(name_at));
+        out[start..][..2].copy_from_slice(&compression_pointer(name_at));
         out[start + 2..][..2].copy_from_slice(&kind.to_be_bytes());
         out[start + 4..][..2].copy_from_slice(&CLASS_IN.to_be_bytes());
         out[start + 6..][..4].copy_from_slice(&ttl_s.to_be_bytes());
@@ -194,7 +193,7 @@ impl<'a> ResponseWriter<'a> {
 }
 
 /// A compression pointer to the name at this offset (RFC 1035 4.1.4).
-pub fn pointer(at: usize) -> [u8; 2] {
+pub fn compression_pointer(at: usize) -> [u8; 2] {
     (0xc000 | at as u16).to_be_bytes()
 }
 
@@ -214,7 +213,7 @@ mod tests {
         assert!(response.record(Section::Answer, 12, (TYPE_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }));
-        response.authoritative().reason(AMBIGUOUS);
+        response.set_authoritative().with_extended_error(AMBIGUOUS);
         let length = response.finish();
         let expected = [
             &b"\x12\x34\x85\0\0\x01\0\x01\0\0\0\x01\x01s\x05nacos\0\0\x01\0\x01"[..],
@@ -234,7 +233,7 @@ mod tests {
         }) {
             count += 1;
         }
-        response.truncated().reason(AMBIGUOUS).code(Rcode::BadVersion);
+        response.set_truncated().with_extended_error(AMBIGUOUS).with_rcode(Rcode::BadVersion);
         let length = response.finish();
         assert_eq!((count, length), (1, 25 + 16 + OPT_BYTES));
         assert_eq!(out[..12], *b"\x12\x34\x83\0\0\x01\0\x01\0\0\0\x01");

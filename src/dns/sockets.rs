@@ -33,10 +33,10 @@ impl Sockets {
         let mut sockets = Self::default();
         for address in addresses {
             let failed = |source| ListenError { address: *address, source };
-            let udp = socket(*address, SocketType::DGRAM, true).map_err(failed)?;
+            let udp = bind_socket(*address, SocketType::DGRAM, true).map_err(failed)?;
             // Best effort: with the smaller default buffer, long bursts lose some queries.
             let _ = sockopt::set_socket_recv_buffer_size(&udp, RECEIVE_BUFFER_BYTES);
-            let tcp = socket(*address, SocketType::STREAM, true).map_err(failed)?;
+            let tcp = bind_socket(*address, SocketType::STREAM, true).map_err(failed)?;
             listen(&tcp, BACKLOG).map_err(|error| failed(error.into()))?;
             sockets.udp.push(udp.into());
             sockets.tcp.push(tcp.into());
@@ -69,10 +69,10 @@ fn log_error(result: io::Result<()>) {
 /// Fails if another program has bound the UDP port; the cores' sockets might otherwise share it.
 /// The TCP port reservation already excludes other nacre nodes.
 pub fn check_udp_free(address: SocketAddr) -> io::Result<()> {
-    socket(address, SocketType::DGRAM, false).map(drop)
+    bind_socket(address, SocketType::DGRAM, false).map(drop)
 }
 
-fn socket(address: SocketAddr, kind: SocketType, is_shared: bool) -> io::Result<OwnedFd> {
+fn bind_socket(address: SocketAddr, kind: SocketType, is_shared: bool) -> io::Result<OwnedFd> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(family, kind, flags, None)?;

@@ -94,7 +94,7 @@ async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> i
     let aborted = || io::Error::from(ErrorKind::ConnectionAborted);
     let mut step = dns.respond((query, from), Transport::Tcp, false, out);
     if let Step::Wait(_) | Step::Forward(_) = step {
-        let _waiting = dns.defer().ok_or_else(aborted)?;
+        let _waiting = dns.try_defer().ok_or_else(aborted)?;
         match step {
             Step::Forward(edns_at) => {
                 return Ok(forward::resolve(dns, (query, from, edns_at), Transport::Tcp, out).await);

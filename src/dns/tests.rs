@@ -15,7 +15,7 @@ use std::time::Duration;
 
 const LOCALHOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-fn settings() -> DnsSettings {
+fn test_settings() -> DnsSettings {
     DnsSettings {
         listen: vec!["127.0.0.1:53".parse().unwrap()],
         zone: Zone::parse("nacos").unwrap(),
@@ -28,7 +28,7 @@ fn settings() -> DnsSettings {
     }
 }
 
-fn dns(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
+fn dns_with_client(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
     let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
@@ -37,7 +37,7 @@ fn dns(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     (dns, shard_client)
 }
 
-fn query(name: &str, kind: u16) -> Vec<u8> {
+fn encode_query(name: &str, kind: u16) -> Vec<u8> {
     let mut bytes = b"\0\x07\x01\0\0\x01\0\0\0\0\0\0".to_vec();
     for label in name.split('.').filter(|label| !label.is_empty()) {
         bytes.push(label.len() as u8);
@@ -48,7 +48,7 @@ fn query(name: &str, kind: u16) -> Vec<u8> {
 }
 
 /// The UDP response. `Err` holds the name that needs a lookup, or `None` if the query is dropped.
-fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<Label>>> {
+fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<ServiceLabels>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
         Step::Respond(length) => Ok(out[..length].to_vec()),
@@ -64,23 +64,23 @@ fn rcode_and_answers(response: &[u8]) -> (u8, u8) {
 
 #[test]
 fn serves_ns_soa_and_address_records_of_the_zone() {
-    let (dns, _) = dns(settings());
-    let ns = respond_udp(&dns, &query("nacos", TYPE_NS), "127.0.0.1").unwrap();
+    let (dns, _) = dns_with_client(test_settings());
+    let ns = respond_udp(&dns, &encode_query("nacos", TYPE_NS), "127.0.0.1").unwrap();
     let head = b"\0\x07\x85\0\0\x01\0\x01\0\0\0\0\x05nacos\0\0\x02\0\x01";
     let record = b"\xc0\x0c\0\x02\0\x01\0\0\0\x1e\0\x0c\x03127\x010\x010\x011\xc0\x0c";
     assert_eq!(ns, [&head[..], record].concat());
-    let address = respond_udp(&dns, &query("127.0.0.1.nacos", TYPE_A), "127.0.0.1").unwrap();
+    let address = respond_udp(&dns, &encode_query("127.0.0.1.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert!(address.ends_with(&[0, 4, 127, 0, 0, 1]));
-    let soa = respond_udp(&dns, &query("nacos", TYPE_SOA), "127.0.0.1").unwrap();
+    let soa = respond_udp(&dns, &encode_query("nacos", TYPE_SOA), "127.0.0.1").unwrap();
     assert_eq!(rcode_and_answers(&soa), (0, 1));
-    let none = respond_udp(&dns, &query("a.b.c.d.e.nacos", TYPE_A), "127.0.0.1").unwrap();
+    let none = respond_udp(&dns, &encode_query("a.b.c.d.e.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert_eq!((rcode_and_answers(&none), none[9]), ((3, 0), 1), "and an SOA record");
 }
 
 #[test]
 fn disallowed_clients_get_short_rate_limited_refusals() {
-    let (dns, _) = dns(settings());
-    let mut request = query("nacos", TYPE_SOA);
+    let (dns, _) = dns_with_client(test_settings());
+    let mut request = encode_query("nacos", TYPE_SOA);
     request[11] = 1;
     request.extend_from_slice(b"\0\0\x29\x04\xd0\0\0\0\0\0\0");
     for (from, code) in [("10.1.2.3", 0), ("::ffff:10.1.2.3", 0), ("::1", 0), ("192.0.2.1", 5)] {
@@ -106,12 +106,12 @@ fn disallowed_clients_get_short_rate_limited_refusals() {
 fn only_listed_namespaces_are_served() {
     let served = Some(vec!["Space_1".to_owned()]);
     run(async {
-        let (dns, _) = dns(DnsSettings { namespaces: served, ..settings() });
-        let asked = respond_udp(&dns, &query("a.b.space_1.nacos", TYPE_A), "127.0.0.1");
+        let (dns, _) = dns_with_client(DnsSettings { namespaces: served, ..test_settings() });
+        let asked = respond_udp(&dns, &encode_query("a.b.space_1.nacos", TYPE_A), "127.0.0.1");
         let Err(Some(label)) = asked else { panic!("{asked:?}") };
         assert_eq!(label.parts().unwrap(), ["a", "b", "Space_1"]);
         for name in ["a.b.other.nacos", "a.nacos"] {
-            let answer = respond_udp(&dns, &query(name, TYPE_A), "127.0.0.1").unwrap();
+            let answer = respond_udp(&dns, &encode_query(name, TYPE_A), "127.0.0.1").unwrap();
             assert_eq!(rcode_and_answers(&answer).0, 5, "{name}");
         }
     })
@@ -123,8 +123,8 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
     readiness.impair(Impairment::IncompleteView, true);
     readiness.set_replacement(message::reset::ServerAddr::from_member("127.0.0.1:8848"));
-    let dns = Rc::into_inner(dns(settings()).0).unwrap().with_readiness(readiness);
-    let response = respond_udp(&dns, &query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
+    let dns = Rc::into_inner(dns_with_client(test_settings()).0).unwrap().with_readiness(readiness);
+    let response = respond_udp(&dns, &encode_query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert_eq!(rcode_and_answers(&response), (2, 0));
 }
 
@@ -144,12 +144,12 @@ async fn mock_shard(shard_client: ShardClient, calls: Rc<Cell<usize>>) {
 #[test]
 fn absent_names_are_evicted_when_the_cache_is_full() {
     let result = run(async {
-        let (dns, shard_client) = dns(settings());
+        let (dns, shard_client) = dns_with_client(test_settings());
         let asked = Rc::new(Cell::new(0));
         let shard = spawn(mock_shard(shard_client, Rc::clone(&asked)));
         let mut last = 0;
         for number in 0..NAMES_MAX + 100 {
-            let query = query(&format!("s{number}.g.n.nacos"), TYPE_AAAA);
+            let query = encode_query(&format!("s{number}.g.n.nacos"), TYPE_AAAA);
             let asked = respond_udp(&dns, &query, "127.0.0.1");
             let Err(Some(label)) = asked else { panic!("{number}: {asked:?}") };
             if number % 64 == 0 {
@@ -172,7 +172,7 @@ proptest! {
         is_dns in any::<bool>(),
     ) {
         run(async {
-            let (dns, _) = dns(settings());
+            let (dns, _) = dns_with_client(test_settings());
             let mut bytes = bytes.clone();
             if is_dns && bytes.len() > 12 {
                 bytes[2..12].copy_from_slice(b"\x01\0\0\x01\0\0\0\0\0\0");

@@ -39,7 +39,7 @@ fn respond_deferred(
     step: Step,
 ) {
     // Drops the query if too many are deferred: clients retry.
-    let Some(permit) = dns.defer() else { return };
+    let Some(permit) = dns.try_defer() else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {
         let mut out = [0; DATAGRAM_BYTES_MAX];

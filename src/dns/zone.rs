@@ -32,7 +32,6 @@ pub struct Zone {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NameKind {
     OutsideZone,
-    /// The zone itself.
     Apex,
     Service(ServiceQuery),
     Address(IpAddr),
@@ -42,7 +41,7 @@ pub enum NameKind {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ServiceQuery {
-    pub label: Label,
+    pub label: ServiceLabels,
     /// The name has an SRV prefix, so it has only SRV records.
     pub srv_only: bool,
     /// Whether the name could be the parent of a name that encodes an IP address.
@@ -51,14 +50,14 @@ pub struct ServiceQuery {
 
 /// The labels of a service, its group and its namespace in one string: the cache key.
 #[derive(Debug, Clone, Copy)]
-pub struct Label {
+pub struct ServiceLabels {
     bytes: [u8; 3 * (LABEL_BYTES_MAX + 1)],
     len: u8,
     /// Number of labels in the query name before the defaults were applied: 1 to 3.
     pub label_count: u8,
 }
 
-impl Label {
+impl ServiceLabels {
     fn new(parts: [&[u8]; 3], label_count: u8) -> Self {
         let mut label = Self { bytes: [0; 3 * (LABEL_BYTES_MAX + 1)], len: 0, label_count };
         label.push(b'0' + label_count);
@@ -66,8 +65,8 @@ impl Label {
             if at > 0 {
                 label.push(b'.');
             }
-            // Namespace ids are compared as they are, in lower case. The other parts keep their
-            // underscores, because in a short name they may be a namespace.
+            // Namespace ids are compared as they are, in lower case. The other labels keep their
+            // underscores, because in a short name they may denote a namespace.
             let byte = |byte: &u8| if at < 2 && *byte != b'_' { label_byte(*byte) } else { *byte };
             part.iter().for_each(|raw| label.push(byte(raw)));
         }
@@ -99,13 +98,13 @@ impl Label {
     }
 }
 
-impl PartialEq for Label {
+impl PartialEq for ServiceLabels {
     fn eq(&self, other: &Self) -> bool {
         self.key() == other.key()
     }
 }
 
-impl Eq for Label {}
+impl Eq for ServiceLabels {}
 
 impl Zone {
     /// Reads a domain such as `nacos` or `nacos.example.com`.
@@ -164,7 +163,7 @@ impl Zone {
                     namespace.unwrap_or(&self.defaults[1]),
                 ];
                 NameKind::Service(ServiceQuery {
-                    label: Label::new(parts, labels.len() as u8),
+                    label: ServiceLabels::new(parts, labels.len() as u8),
                     srv_only: skipped > 0,
                     has_addresses_below: labels.iter().all(|label| parse_octet(label).is_some())
                         || labels.iter().all(|label| ipv6_word(label).is_some()),

@@ -1,14 +1,12 @@
-//! Responses for the names in the zone.
-
 use super::cache::NameState;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
 use super::message::{Query, Rcode};
-use super::records::{Records, SrvRecord, Target, WeightedItems};
+use super::records::{ServiceRecords, SrvRecord, Target, WeightedItems};
 use super::response_writer::{
     AMBIGUOUS, BUSY, ExtendedError, INCOMPLETE, NOT_READY, NOT_SERVED, ResponseWriter, Section,
-    TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, pointer,
+    TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, compression_pointer,
 };
-use super::zone::{Label, NameKind, ServiceQuery, write_address};
+use super::zone::{NameKind, ServiceLabels, ServiceQuery, write_address};
 use super::{Dns, Step, Transport};
 use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
@@ -39,7 +37,7 @@ pub(super) fn write_ip(
 }
 
 impl Dns {
-    pub(super) fn complete(&self, response: &mut ResponseWriter<'_>, code: Rcode) -> Step {
+    pub(super) fn complete_response(&self, response: &mut ResponseWriter<'_>, code: Rcode) -> Step {
         self.metrics.inc(match code {
             Rcode::NoError => Counter::DnsFound,
             Rcode::NxDomain => Counter::DnsNoName,
@@ -48,7 +46,7 @@ impl Dns {
             Rcode::FormErr | Rcode::BadVersion => Counter::DnsMalformed,
             Rcode::NotImp => Counter::DnsNotImplemented,
         });
-        Step::Respond(response.code(code).finish())
+        Step::Respond(response.with_rcode(code).finish())
     }
 
     /// A response with only an error code and an extended error.
@@ -58,7 +56,7 @@ impl Dns {
         code: Rcode,
         reason: ExtendedError,
     ) -> Step {
-        self.complete(response.reason(reason), code)
+        self.complete_response(response.with_extended_error(reason), code)
     }
 
     pub(super) fn respond_in_zone(
@@ -107,7 +105,7 @@ impl Dns {
                     NameState::Service(records)
                         if may_be_alias && records.has_only_host_names() =>
                     {
-                        Continue((self.alias(records), response))
+                        Continue((self.choose_cname(records), response))
                     }
                     state => {
                         Break(self.respond_service(query, service, state, response, transport))
@@ -115,7 +113,7 @@ impl Dns {
                 });
                 match flow {
                     Break(step) => step,
-                    Continue((alias, response)) => self.respond_alias(
+                    Continue((alias, response)) => self.respond_with_cname(
                         query,
                         (label, &alias),
                         response,
@@ -123,23 +121,23 @@ impl Dns {
                     ),
                 }
             }
-            NameKind::Invalid | NameKind::OutsideZone => self.nxdomain(query, response),
+            NameKind::Invalid | NameKind::OutsideZone => self.respond_nxdomain(query, response),
         }
     }
 
     /// The label with its namespace spelled as configured; `None` if the namespace is not served.
-    pub(super) fn served_label(&self, label: &Label) -> Option<Label> {
+    pub(super) fn served_label(&self, label: &ServiceLabels) -> Option<ServiceLabels> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
         }
         let [.., namespace] = label.parts()?;
-        self.settings.namespace(namespace).map(|namespace| label.with_namespace(namespace))
+        self.settings.served_namespace(namespace).map(|namespace| label.with_namespace(namespace))
     }
 
     /// Whether the name has the form `namespace` or `group.namespace` for a served namespace.
-    fn ends_with_namespace(&self, label: &Label) -> bool {
+    fn ends_with_namespace(&self, label: &ServiceLabels) -> bool {
         let last = label.parts().map(|parts| parts[usize::from(label.label_count) - 1]);
-        last.is_some_and(|last| self.settings.namespace(last).is_some())
+        last.is_some_and(|last| self.settings.served_namespace(last).is_some())
     }
 
     fn respond_service(
@@ -162,7 +160,7 @@ impl Dns {
             NameState::Absent { has_children } if *has_children || service.has_addresses_below => {
                 self.finish(query, response, transport, NEGATIVE_TTL_S)
             }
-            NameState::Absent { .. } => self.nxdomain(query, response),
+            NameState::Absent { .. } => self.respond_nxdomain(query, response),
             NameState::Service(records) if records.is_empty() && self.is_warming_up() => {
                 self.reject(response, Rcode::ServFail, NOT_READY)
             }
@@ -172,7 +170,7 @@ impl Dns {
                 let all_fit = match kind {
                     TYPE_A => self.write_ips(&mut response, &records.v4, ttl_s),
                     TYPE_AAAA => self.write_ips(&mut response, &records.v6, ttl_s),
-                    TYPE_SRV => self.write_servers(&mut response, &records.servers, ttl_s),
+                    TYPE_SRV => self.write_srv_records(&mut response, &records.servers, ttl_s),
                     // An ANY query may be answered with a single record type (RFC 8482).
                     TYPE_ANY if records.v4.is_empty() => {
                         self.write_ips(&mut response, &records.v6, ttl_s)
@@ -182,7 +180,7 @@ impl Dns {
                 };
                 if !all_fit && transport == Transport::Udp {
                     self.metrics.inc(Counter::DnsTruncated);
-                    response.truncated();
+                    response.set_truncated();
                 }
                 self.finish(query, response, transport, ttl_s.min(NEGATIVE_TTL_S))
             }
@@ -191,7 +189,7 @@ impl Dns {
 
     /// Returns the configured TTL, or else a tenth of the time since the service changed, so that
     /// volatile services are cached briefly.
-    pub(super) fn ttl_s(&self, records: &Records) -> u32 {
+    pub(super) fn ttl_s(&self, records: &ServiceRecords) -> u32 {
         if let Some(ttl_s) = self.settings.ttl_s {
             return ttl_s;
         }
@@ -206,12 +204,12 @@ impl Dns {
         ips: &WeightedItems<[u8; N]>,
         ttl_s: u32,
     ) -> bool {
-        let mut ips = ips.rotated(self.random());
+        let mut ips = ips.weighted_rotation(self.random());
         ips.all(|ip| write_ip(response, Section::Answer, QNAME_OFFSET, ttl_s, ip))
     }
 
     /// Writes SRV records, and as many of their targets' addresses as fit.
-    fn write_servers(
+    fn write_srv_records(
         &self,
         response: &mut ResponseWriter<'_>,
         servers: &WeightedItems<SrvRecord>,
@@ -227,9 +225,10 @@ impl Dns {
                 target.write(&self.settings.zone, push);
             })
         };
-        let count = servers.rotated(random).take_while(|server| fits(server, response)).count();
+        let count =
+            servers.weighted_rotation(random).take_while(|server| fits(server, response)).count();
         let (mut at, mut last) = (start, None);
-        for SrvRecord { target, .. } in servers.rotated(random).take(count) {
+        for SrvRecord { target, .. } in servers.weighted_rotation(random).take(count) {
             let mut bytes = 0;
             target.write(&self.settings.zone, |_| bytes += 1);
             let target_at = at + TARGET_OFFSET;
@@ -265,12 +264,12 @@ impl Dns {
         if response.is_empty() && !(transport == Transport::Udp && response.is_truncated()) {
             self.write_soa(query, &mut response, Section::Authority, ttl_s);
         }
-        self.complete(&mut response, Rcode::NoError)
+        self.complete_response(&mut response, Rcode::NoError)
     }
 
-    fn nxdomain(&self, query: &Query<'_>, mut response: ResponseWriter<'_>) -> Step {
+    fn respond_nxdomain(&self, query: &Query<'_>, mut response: ResponseWriter<'_>) -> Step {
         self.write_soa(query, &mut response, Section::Authority, NEGATIVE_TTL_S);
-        self.complete(&mut response, Rcode::NxDomain)
+        self.complete_response(&mut response, Rcode::NxDomain)
     }
 
     fn zone_offset(&self, query: &Query<'_>) -> usize {
@@ -281,7 +280,7 @@ impl Dns {
         let zone_at = self.zone_offset(query);
         response.record(Section::Answer, zone_at, (TYPE_NS, TTL_MAX_S), |push| {
             write_address(self.settings.own_ip, &mut *push);
-            push_all(push, &pointer(zone_at));
+            push_all(push, &compression_pointer(zone_at));
         });
     }
 
@@ -298,9 +297,9 @@ impl Dns {
         let serial = (self.epoch.unix_ms() / 1_000) as u32;
         response.record(section, zone_at, (TYPE_SOA, ttl_s), |push| {
             write_address(self.settings.own_ip, &mut *push);
-            push_all(push, &pointer(zone_at));
+            push_all(push, &compression_pointer(zone_at));
             push_all(push, b"\x0ahostmaster");
-            push_all(push, &pointer(zone_at));
+            push_all(push, &compression_pointer(zone_at));
             for number in [serial, REFRESH_S, RETRY_S, EXPIRE_S, ttl_s.min(NEGATIVE_TTL_S)] {
                 push_all(push, &number.to_be_bytes());
             }
