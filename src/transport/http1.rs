@@ -29,7 +29,7 @@ pub use hyper::{Method, StatusCode, header};
 
 pub type Request = hyper::Request<hyper::body::Incoming>;
 
-/// The two addresses of the connection that a request came on, and the deadline of its response.
+/// The peer and local addresses of a request's connection, and the deadline of its response.
 #[derive(Debug, Clone)]
 pub struct ConnectionInfo {
     pub peer: std::net::SocketAddr,

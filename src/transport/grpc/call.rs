@@ -7,7 +7,6 @@ use crate::upload::Upload;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// One request, one response.
     #[default]
     Unary,
     /// Any number of messages in both directions.
@@ -16,13 +15,12 @@ pub enum Kind {
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
-    /// The ID that the service assigned to the method.
     pub id: u8,
     pub kind: Kind,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum CallStage {
     /// The call is complete or is not gRPC. Further input is dropped.
     #[default]
     Done,
@@ -35,11 +33,9 @@ pub enum Stage {
 /// An incomplete message, beginning with its prefix.
 #[derive(Debug, Default)]
 pub struct PartialMessage {
-    /// The received bytes of prefix and message.
     pub bytes: Vec<u8>,
     /// The length of prefix and message; 0 until the prefix is complete.
     pub total_bytes: usize,
-    /// Time at which the first byte of the message was received.
     pub started_ms: u32,
     pub(crate) upload: Upload,
 }
@@ -48,12 +44,11 @@ pub struct PartialMessage {
 #[derive(Debug, Default)]
 pub struct Call {
     pub partial: Option<Box<PartialMessage>>,
-    /// Time at which the request headers were received.
     pub started_ms: u32,
     /// The client's timeout, in milliseconds after `started_ms`; 0 means none.
     pub timeout_ms: u32,
     pub method: Method,
-    pub stage: Stage,
+    pub stage: CallStage,
     pub encoding: Encoding,
     /// True once the first message of a bidirectional stream has been received.
     pub received_first: bool,
@@ -62,7 +57,7 @@ pub struct Call {
 impl Call {
     /// True for an open bidirectional stream after its first message: it may idle indefinitely.
     pub fn is_idle_stream(&self) -> bool {
-        self.stage == Stage::Reading && self.method.kind == Kind::Bidi && self.received_first
+        self.stage == CallStage::Reading && self.method.kind == Kind::Bidi && self.received_first
     }
 }
 
@@ -82,12 +77,11 @@ pub enum RequestKind<'a> {
     },
     /// A POST that is not gRPC. Rejected with HTTP 415.
     NotGrpc,
-    /// An unknown compression.
     BadEncoding,
     BadTimeout,
 }
 
-/// Parses a request head. About ten short comparisons, no copy.
+/// Classifies a request by its headers, with about ten short comparisons and no copy.
 pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
     let (method, path) = (head.method(atoms), head.path(atoms));
     if method != b"POST" {

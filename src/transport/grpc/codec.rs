@@ -8,7 +8,6 @@ use crate::upload::Upload;
 /// Per-core gRPC call counters; not atomic, because only one core uses them.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Counters {
-    /// Messages passed to the service.
     pub messages: u64,
     pub unknown_methods: u64,
     /// Messages over the size limit, compressed or inflated.
@@ -20,7 +19,7 @@ pub struct Counters {
     pub encodings_unknown: u64,
     /// Calls that missed the client's deadline, or whose request did not end in time.
     pub deadlines_exceeded: u64,
-    /// Requests that are neither gRPC nor for a plain path: answered 404, 405 or 415.
+    /// Non-gRPC requests for an unknown path, rejected with 404, 405 or 415.
     pub not_grpc: u64,
     pub plain: u64,
 }
@@ -30,7 +29,6 @@ pub struct Codec {
     pub http2: http2::Core,
     pub counters: Counters,
     pub(super) limits: Limits,
-    /// The current time of the caller's clock.
     pub(super) now_ms: u64,
     /// Request bytes buffered on this core.
     pub(super) body_bytes: usize,
@@ -63,8 +61,8 @@ impl Codec {
         }
     }
 
-    /// Sets the current time, as `receive` and `check` do. Call it before sending without
-    /// receiving.
+    /// Sets the current time. `receive` and `check` do so too; call this before sending without
+    /// them.
     pub fn set_now(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
         self.http2.now_ms = now_ms as u32;

@@ -8,7 +8,6 @@ use flate2::read::GzDecoder;
 pub enum Encoding {
     #[default]
     Identity,
-    /// Messages whose compressed flag is set use gzip.
     Gzip,
 }
 
@@ -24,7 +23,6 @@ impl Encoding {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InflateError {
-    /// The input is not valid gzip.
     Corrupt,
     TooLarge,
 }
@@ -46,7 +44,7 @@ mod tests {
 
     use super::*;
 
-    fn gzip(data: &[u8]) -> Vec<u8> {
+    fn gzip_compress(data: &[u8]) -> Vec<u8> {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
         encoder.write_all(data).unwrap();
         encoder.finish().unwrap()
@@ -55,9 +53,9 @@ mod tests {
     #[test]
     fn inflation_stops_at_the_size_limit() {
         let mut out = Vec::new();
-        assert_eq!(inflate(&gzip(&[7; 1_000]), 1_000, &mut out), Ok(()));
+        assert_eq!(inflate(&gzip_compress(&[7; 1_000]), 1_000, &mut out), Ok(()));
         assert_eq!(out, [7; 1_000]);
-        let bomb = gzip(&vec![0; 10_000_000]);
+        let bomb = gzip_compress(&vec![0; 10_000_000]);
         assert!(bomb.len() < 20_000);
         assert_eq!(inflate(&bomb, 1_000, &mut out), Err(InflateError::TooLarge));
         assert_eq!(out.len(), 1_001);
@@ -66,7 +64,7 @@ mod tests {
     #[test]
     fn corrupt_input_is_an_error() {
         let mut out = Vec::new();
-        let good = gzip(b"hello hello hello");
+        let good = gzip_compress(b"hello hello hello");
         for cut in 0..good.len() {
             assert_eq!(inflate(&good[..cut], 100, &mut out), Err(InflateError::Corrupt), "{cut}");
         }

@@ -10,7 +10,7 @@ mod deadline;
 mod intake;
 mod response;
 
-use super::call::{self, Call, Kind, Method, RequestKind, Stage};
+use super::call::{self, Call, CallStage, Kind, Method, RequestKind};
 use super::codec::Codec;
 use super::status::Status;
 use crate::http2::hpack::encode;
@@ -114,11 +114,11 @@ impl Connection {
                 Event::Reset { stream, call } => self.on_reset(stream, call, codec, service),
             }
         }
-        let unfinished = self.http2.unfinished() > usize::from(self.idle_streams);
+        let unfinished = self.http2.unfinished_requests() > usize::from(self.idle_streams);
         if unfinished || self.body_bytes > 0 {
             self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
-        Ok(Progress { incomplete: unfinished || self.http2.is_waiting() })
+        Ok(Progress { incomplete: unfinished || self.http2.has_partial_input() })
     }
 
     fn start_call(
@@ -136,7 +136,7 @@ impl Connection {
         match route_request(codec, service) {
             Routing::Call { method, encoding, timeout_ms } => {
                 if let Some(stream) = self.http2.streams_mut().get_mut(stream) {
-                    let stage = Stage::Reading;
+                    let stage = CallStage::Reading;
                     let base = Call { started_ms, timeout_ms, method, stage, ..Call::default() };
                     stream.call = Call { encoding, ..base };
                 }
@@ -171,7 +171,7 @@ impl Connection {
         if call.is_idle_stream() {
             self.idle_streams -= 1;
         }
-        if call.stage != Stage::Done {
+        if call.stage != CallStage::Done {
             service.reset(stream, call.method);
         }
     }
@@ -196,17 +196,17 @@ impl Connection {
         self.http2.go_away(debug, out);
     }
 
-    pub fn streams_of(&self, method: Method) -> Vec<u32> {
+    pub fn streams_of_method(&self, method: Method) -> Vec<u32> {
         let streams = self.http2.streams().iter();
         let open = streams
-            .filter(|stream| stream.call.method == method && stream.call.stage != Stage::Done);
+            .filter(|stream| stream.call.method == method && stream.call.stage != CallStage::Done);
         open.map(|stream| stream.id).collect()
     }
 
     /// Resets every bidirectional stream with CANCEL, as Nacos does when it stops.
     pub fn reset_bidi(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
         let bidi = |stream: &&http2::stream::Stream<Call>| {
-            stream.call.method.kind == Kind::Bidi && stream.call.stage != Stage::Done
+            stream.call.method.kind == Kind::Bidi && stream.call.stage != CallStage::Done
         };
         let ids: Vec<u32> =
             self.http2.streams().iter().filter(bidi).map(|stream| stream.id).collect();
@@ -228,7 +228,7 @@ impl Connection {
         if call.is_idle_stream() {
             self.idle_streams -= 1;
         }
-        (call.stage != Stage::Done).then_some(call.method)
+        (call.stage != CallStage::Done).then_some(call.method)
     }
 
     /// Response bytes that wait for flow control or a slow socket. Push less when this grows.

@@ -26,7 +26,7 @@ pub const INFLATED_BYTES_KEPT: usize = 65_536;
 const _: () = assert!(CONNECTION_BODY_BYTES_MAX > MESSAGE_BYTES_MAX);
 const _: () = assert!(CORE_BODY_BYTES_MAX >= CONNECTION_BODY_BYTES_MAX);
 
-/// A path that answers plain `GET`, for health checks of load balancers and protocol testers.
+/// A path that serves plain HTTP `GET`, for load balancer health checks and protocol testers.
 #[derive(Debug, Clone)]
 pub struct PlainPath {
     pub path: Vec<u8>,
@@ -41,7 +41,7 @@ pub struct Limits {
     pub connection_body_bytes_max: usize,
     pub core_body_bytes_max: usize,
     pub request_ms: u32,
-    /// Paths answered without gRPC.
+    /// Paths that are served as plain HTTP.
     pub plain_paths: Vec<PlainPath>,
 }
 

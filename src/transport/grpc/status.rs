@@ -1,5 +1,3 @@
-//! Status codes and their encoding.
-
 use super::limits::STATUS_TEXT_BYTES_MAX;
 use crate::http2::hpack::encode;
 
@@ -20,7 +18,6 @@ pub enum Status {
     OutOfRange = 11,
     /// Unknown method or compression.
     Unimplemented = 12,
-    /// An internal error, often invalid framing.
     Internal = 13,
     Unavailable = 14,
     DataLoss = 15,
@@ -42,12 +39,12 @@ impl Status {
 pub fn write(block: &mut Vec<u8>, status: Status, text: &str) {
     encode::literal(block, b"grpc-status", status.text().as_bytes());
     if !text.is_empty() {
-        encode::literal(block, b"grpc-message", &percent_encoded(text));
+        encode::literal(block, b"grpc-message", &percent_encode(text));
     }
 }
 
 /// Encodes text for `grpc-message`: printable ASCII except `%` stays, other bytes become `%XX`.
-fn percent_encoded(text: &str) -> Vec<u8> {
+fn percent_encode(text: &str) -> Vec<u8> {
     let mut end = text.len().min(STATUS_TEXT_BYTES_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -74,15 +71,15 @@ mod tests {
 
     #[test]
     fn messages_are_percent_encoded() {
-        assert_eq!(percent_encoded("plain: 1 < 2"), b"plain: 1 < 2");
-        assert_eq!(percent_encoded("50%\n"), b"50%25%0A");
-        assert_eq!(percent_encoded("é"), b"%C3%A9");
-        assert_eq!(percent_encoded(" x "), b"%20x%20");
+        assert_eq!(percent_encode("plain: 1 < 2"), b"plain: 1 < 2");
+        assert_eq!(percent_encode("50%\n"), b"50%25%0A");
+        assert_eq!(percent_encode("é"), b"%C3%A9");
+        assert_eq!(percent_encode(" x "), b"%20x%20");
     }
 
     #[test]
     fn long_messages_are_truncated_at_char_boundary() {
         let text = "x".repeat(STATUS_TEXT_BYTES_MAX - 1) + "éé";
-        assert_eq!(percent_encoded(&text).len(), STATUS_TEXT_BYTES_MAX - 1);
+        assert_eq!(percent_encode(&text).len(), STATUS_TEXT_BYTES_MAX - 1);
     }
 }

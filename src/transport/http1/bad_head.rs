@@ -24,7 +24,7 @@ const HEAD_END: &[u8] = b"\r\n\r\n";
 const NO_HTTP_2: &str = "this port serves HTTP/1.1, not HTTP/2";
 
 /// Sends the error text and waits until the client has read it. `None` if a response is already
-/// under way or the client is gone.
+/// being sent or the client has disconnected.
 pub(super) fn send_error<S>(
     parts: Parts<Stream, S>,
     error: &hyper::Error,
@@ -40,14 +40,14 @@ pub(super) fn send_error<S>(
         }
         None => return None,
     };
-    Some(Box::pin(write_and_drain(stream, with_text(&head, &text))))
+    Some(Box::pin(write_and_drain(stream, attach_error_body(&head, &text))))
 }
 
 /// Adds `text` as the body of a response that has only a head.
-fn with_text(head: &[u8], text: &str) -> Vec<u8> {
+fn attach_error_body(head: &[u8], text: &str) -> Vec<u8> {
     let mut response = Vec::with_capacity(head.len() + text.len() + 128);
     let is_kept = |line: &&[u8]| !line.is_empty() && !line.starts_with(b"content-length:");
-    for line in lines(head).filter(is_kept) {
+    for line in head_lines(head).filter(is_kept) {
         response.extend_from_slice(line);
         response.extend_from_slice(b"\r\n");
     }
@@ -99,8 +99,8 @@ async fn with_deadline<T>(
     .await
 }
 
-/// Builds the error text for a rejected head. `received` ends with `unread`, unless other
-/// connections have received data since.
+/// Builds the error text for a rejected request head. `unread` is a suffix of `received`, unless
+/// another connection has since overwritten the shared buffer.
 fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Error) -> String {
     match response.get("HTTP/1.1 ".len()..).and_then(|rest| rest.first_chunk()) {
         Some(b"414") => {
@@ -132,8 +132,8 @@ fn last_head(consumed: &[u8]) -> Option<&[u8]> {
 
 /// Describes the error in a head that hyper consumed: an invalid target or body length.
 fn diagnose_parsed(head: &[u8]) -> Option<String> {
-    let mut lines = lines(head);
-    let (_, target, version) = request_line(lines.next()?)?;
+    let mut lines = head_lines(head);
+    let (_, target, version) = split_request_line(lines.next()?)?;
     if let Some(reason) = diagnose_target(target) {
         return Some(reason);
     }
@@ -162,12 +162,12 @@ fn diagnose_parsed(head: &[u8]) -> Option<String> {
 /// Describes the error in a head that hyper could not parse.
 fn diagnose_unparsed(head: &[u8]) -> Option<String> {
     const TLS_HANDSHAKE: u8 = 0x16;
-    let mut lines = lines(head);
+    let mut lines = head_lines(head);
     let first = lines.next()?;
     if first.first() == Some(&TLS_HANDSHAKE) {
         return Some("this port serves HTTP without TLS".to_owned());
     }
-    let Some((method, target, version)) = request_line(first) else {
+    let Some((method, target, version)) = split_request_line(first) else {
         return Some("malformed request line: expected METHOD /path HTTP/1.1".to_owned());
     };
     if method.is_empty() || !method.iter().all(|byte| is_token(*byte)) {
@@ -180,30 +180,30 @@ fn diagnose_unparsed(head: &[u8]) -> Option<String> {
         return Some(reason);
     }
     if !matches!(version, b"1.0" | b"1.1") {
-        return Some(format!("this port serves HTTP/1.1, not HTTP/{}", quoted(version)));
+        return Some(format!("this port serves HTTP/1.1, not HTTP/{}", quote_name(version)));
     }
     lines.take_while(|line| !line.is_empty()).find_map(|line| match split_header(line) {
         _ if line.starts_with(b" ") || line.starts_with(b"\t") => {
             Some("folded header lines are not supported".to_owned())
         }
-        None => Some(format!("header line {} has no colon", quoted(line))),
+        None => Some(format!("header line {} has no colon", quote_name(line))),
         Some((name, _)) if name.is_empty() || !name.iter().all(|byte| is_token(*byte)) => {
-            Some(format!("invalid header name {}", quoted(name)))
+            Some(format!("invalid header name {}", quote_name(name)))
         }
         Some((name, value)) => {
             let is_control = |byte: &u8| byte.is_ascii_control() && *byte != b'\t';
             let is_wrong = value.iter().any(is_control);
-            is_wrong.then(|| format!("header {} has a control character", quoted(name)))
+            is_wrong.then(|| format!("header {} has a control character", quote_name(name)))
         }
     })
 }
 
-fn lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
+fn head_lines(head: &[u8]) -> impl Iterator<Item = &[u8]> {
     head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line))
 }
 
 /// Splits a request line into method, target (even with unescaped spaces) and version.
-fn request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
+fn split_request_line(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     const VERSION: &[u8] = b" HTTP/";
     let space = line.iter().position(|byte| *byte == b' ')?;
     let version = line.windows(VERSION.len()).rposition(|window| window == VERSION)?;
@@ -232,7 +232,7 @@ fn diagnose_target(target: &[u8]) -> Option<String> {
     let location = match target[..at].iter().rposition(|byte| matches!(byte, b'?' | b'&')) {
         Some(before) if at > query => {
             let name = target[before + 1..at].split(|byte| *byte == b'=').next();
-            format!("query parameter {}", quoted(name.unwrap_or_default()))
+            format!("query parameter {}", quote_name(name.unwrap_or_default()))
         }
         _ => "the URI path".to_owned(),
     };
@@ -256,7 +256,7 @@ fn is_token(byte: u8) -> bool {
 }
 
 /// Truncates, quotes and escapes a name so that it fits on one line.
-fn quoted(name: &[u8]) -> String {
+fn quote_name(name: &[u8]) -> String {
     let name: String = String::from_utf8_lossy(name).chars().take(ECHO_CHARS_MAX).collect();
     format!("'{}'", name.escape_debug())
 }

@@ -32,13 +32,13 @@ impl BodyBudget {
     }
 
     /// Total size of the bodies that are currently buffered.
-    pub fn used(&self) -> usize {
+    pub fn used_bytes(&self) -> usize {
         self.total - self.left.get()
     }
 
     /// Reserves `bytes` more for a body that then totals `body_bytes`. False if over budget.
     fn reserve(&self, bytes: usize, body_bytes: usize) -> bool {
-        let fits = self.used() + bytes <= upload::usable_budget(self.total, body_bytes);
+        let fits = self.used_bytes() + bytes <= upload::usable_budget(self.total, body_bytes);
         if fits {
             self.left.set(self.left.get() - bytes);
         }
@@ -82,8 +82,8 @@ where
 {
     let mut buffered = BufferedBody { bytes: Bytes::new(), reserved: 0, budget: budget.clone() };
     let reserved = &mut buffered.reserved;
-    let bytes = collect(body, bytes_max, |bytes| {
-        let admitted = heap::admit_request(budget.used() + bytes, *reserved + bytes)
+    let bytes = collect_chunks(body, bytes_max, |bytes| {
+        let admitted = heap::admit_request(budget.used_bytes() + bytes, *reserved + bytes)
             && budget.reserve(bytes, *reserved + bytes);
         *reserved += if admitted { bytes } else { return false };
         true
@@ -98,10 +98,10 @@ pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
 {
-    collect(body, bytes_max, |_| true).await
+    collect_chunks(body, bytes_max, |_| true).await
 }
 
-async fn collect<B>(
+async fn collect_chunks<B>(
     mut body: B,
     bytes_max: usize,
     mut admit: impl FnMut(usize) -> bool,
@@ -146,9 +146,9 @@ mod tests {
     use std::collections::VecDeque;
     use std::task::{Context, Poll};
 
-    struct Chunks(VecDeque<Result<&'static [u8], ()>>);
+    struct MockBody(VecDeque<Result<&'static [u8], ()>>);
 
-    impl Body for Chunks {
+    impl Body for MockBody {
         type Data = Bytes;
         type Error = ();
 
@@ -163,8 +163,8 @@ mod tests {
 
     #[test]
     fn chunks_are_joined_up_to_the_limit() {
-        type Case = (&'static [&'static [u8]], usize, Result<&'static [u8], BodyError>);
-        let cases: &[Case] = &[
+        type TestCase = (&'static [&'static [u8]], usize, Result<&'static [u8], BodyError>);
+        let cases: &[TestCase] = &[
             (&[], 0, Ok(b"")),
             (&[b"abc"], 3, Ok(b"abc")),
             (&[b"ab", b"", b"c", b"d"], 4, Ok(b"abcd")),
@@ -172,7 +172,7 @@ mod tests {
             (&[b"a", b"b", b"c"], 2, Err(BodyError::TooLong)),
         ];
         for (chunks, max, expected) in cases {
-            let body = Chunks(chunks.iter().map(|chunk| Ok(*chunk)).collect());
+            let body = MockBody(chunks.iter().map(|chunk| Ok(*chunk)).collect());
             let read = block_on(read(body, *max));
             assert_eq!(read.as_deref(), expected.as_deref(), "{chunks:?} {max}");
         }
@@ -181,20 +181,20 @@ mod tests {
     #[test]
     fn bodies_share_a_budget_and_release_it() {
         let budget = BodyBudget::new(5);
-        let body = |chunks: &[&'static [u8]]| Chunks(chunks.iter().map(|it| Ok(*it)).collect());
+        let body = |chunks: &[&'static [u8]]| MockBody(chunks.iter().map(|it| Ok(*it)).collect());
         let first = block_on(read_budgeted(body(&[b"abc"]), 9, &budget)).unwrap();
         assert_eq!(&first.bytes()[..], b"abc");
         let second = block_on(read_budgeted(body(&[b"d", b"ef"]), 9, &budget));
         assert_eq!(second.map(|_| ()), Err(BodyError::OverBudget));
-        assert_eq!(budget.used(), 3, "what was refused is given back");
+        assert_eq!(budget.used_bytes(), 3, "what was refused is given back");
         drop(first);
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[test]
     fn part_of_the_budget_is_reserved_for_small_bodies() {
         let budget = BodyBudget::new(25_000);
-        let read = |bytes| block_on(read_budgeted(Chunks([Ok(bytes)].into()), 25_000, &budget));
+        let read = |bytes| block_on(read_budgeted(MockBody([Ok(bytes)].into()), 25_000, &budget));
         let _large = read(&[7; 20_000]).unwrap();
         assert_eq!(read(&[7; 5_000]).map(drop), Err(BodyError::OverBudget));
         assert_eq!(read(&[7; 4_000]).map(drop), Ok(()));
@@ -202,13 +202,13 @@ mod tests {
 
     #[test]
     fn body_stream_error_is_reported() {
-        let body = Chunks([Ok(&b"a"[..]), Err(())].into());
+        let body = MockBody([Ok(&b"a"[..]), Err(())].into());
         assert_eq!(block_on(read(body, 9)), Err(BodyError::Incomplete));
     }
 
     #[test]
     fn oversized_declared_length_is_rejected_unread() {
-        let body = crate::http1::reply::Content::new("abc");
+        let body = crate::http1::reply::ResponseBody::new("abc");
         assert_eq!(block_on(read(body, 2)), Err(BodyError::TooLong));
     }
 }

@@ -1,22 +1,22 @@
 //! Responses that take long to complete, such as those to long polls.
 //!
 //! hyper holds 16 KiB of buffers per connection. While a deferred response is pending, the server
-//! drops hyper's state and keeps only the socket. It then gives a new hyper connection a stand-in
-//! request, and responds to that, so hyper still does all parsing and encoding.
+//! drops hyper's state and keeps only the socket. It then feeds a synthetic request to a new hyper
+//! connection and responds to that, so hyper still does all parsing and encoding.
 
 use super::Request;
 use hyper::{Method, Version, header};
 
-/// What happens to a connection after a deferred response.
+/// Whether a connection stays open after a deferred response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Persistence {
+pub(super) enum KeepAliveMode {
     KeepAlive,
     Close,
 }
 
-impl Persistence {
-    /// `None` if hyper might respond to this request differently than to a stand-in. The connection
-    /// then keeps its state while it waits.
+impl KeepAliveMode {
+    /// `None` if hyper might encode the response to this request differently than that to a
+    /// synthetic one. The connection then keeps hyper's state while it waits.
     pub fn from_request(request: &Request) -> Option<Self> {
         let headers = request.headers();
         if request.version() != Version::HTTP_11
@@ -33,7 +33,7 @@ impl Persistence {
         }
     }
 
-    pub fn stand_in_request(self) -> &'static [u8] {
+    pub fn synthetic_request(self) -> &'static [u8] {
         match self {
             Self::KeepAlive => b"POST / HTTP/1.1\r\n\r\n",
             Self::Close => b"POST / HTTP/1.1\r\nconnection: close\r\n\r\n",

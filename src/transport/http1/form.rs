@@ -14,7 +14,7 @@ pub const PARAMETERS_MAX: usize = 1_024;
 /// Maximum parts per multipart body; more are rejected with 400.
 pub const PARTS_MAX: usize = 64;
 
-/// Bytes that are decoded in one slice: about a tenth of a millisecond.
+/// Bytes that are decoded between two yields, which takes about 0.1 ms.
 pub const SLICE_BYTES: usize = 64 << 10;
 
 /// Maximum number of characters of a parameter's name that are echoed to the client.
@@ -31,7 +31,6 @@ pub struct DecodeError {
 enum ErrorKind {
     /// A `%` that is not followed by two hex digits.
     Escape,
-    /// A byte that is invalid UTF-8.
     Utf8(u8),
     Nul,
 }
@@ -54,9 +53,7 @@ impl fmt::Display for DecodeError {
 /// An error in a request's parameters. Respond with 400 and the `Display` text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FormError {
-    /// The value of the named parameter is invalid.
     Value(String, DecodeError),
-    /// The name of the parameter at this position is invalid.
     Name(usize, DecodeError),
     TooManyParameters,
     TooManyParts,
@@ -95,7 +92,7 @@ impl<'a> Form<'a> {
     /// Adds the pairs of a query or of a urlencoded body.
     pub fn add(&mut self, text: &'a [u8]) -> Result<(), FormError> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = split_at_first(b'=', pair);
+            let (name, value) = split_once_at(b'=', pair);
             let name = decode(name).map_err(|error| FormError::Name(self.0.len() + 1, error))?;
             let value = decode(value).map_err(|error| FormError::in_value(&name, error))?;
             self.push(name, value)?;
@@ -109,9 +106,9 @@ impl<'a> Form<'a> {
             cooperate().await;
             let separators = text.iter().take(SLICE_BYTES).take_while(|byte| **byte == b'&');
             let pair;
-            (pair, text) = split_at_first(b'&', &text[separators.count()..]);
+            (pair, text) = split_once_at(b'&', &text[separators.count()..]);
             if !pair.is_empty() {
-                let (name, value) = split_at_first(b'=', pair);
+                let (name, value) = split_once_at(b'=', pair);
                 let name = decode_in_slices(name).await;
                 let name = name.map_err(|error| FormError::Name(self.0.len() + 1, error))?;
                 let value = decode_in_slices(value).await;
@@ -164,7 +161,7 @@ async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> 
     validate_text(bytes)
 }
 
-fn split_at_first(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
+fn split_once_at(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
     memchr(separator, text).map_or((text, &[]), |at| (&text[..at], &text[at + 1..]))
 }
 
@@ -189,7 +186,6 @@ fn locate_error(text: &[u8]) -> DecodeError {
     DecodeError { kind, at: char_count(&text[..nul.unwrap_or(end)]) + 1 }
 }
 
-/// Number of characters, if the bytes are UTF-8.
 fn char_count(text: &[u8]) -> usize {
     text.iter().filter(|byte| **byte & 0xC0 != 0x80).count()
 }
@@ -236,13 +232,12 @@ fn validate_text(bytes: Vec<u8>) -> Result<Cow<'static, str>, DecodeError> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Part {
+pub struct MultipartPart {
     pub name: String,
     pub file_name: Option<String>,
     pub content: Bytes,
 }
 
-/// The boundary of a `multipart/form-data` content type.
 pub fn boundary(content_type: &str) -> Option<&str> {
     let (kind, rest) = content_type.split_once(';')?;
     if !kind.trim().eq_ignore_ascii_case("multipart/form-data") {
@@ -258,15 +253,15 @@ pub fn boundary(content_type: &str) -> Option<&str> {
 /// Splits a multipart body into its parts (RFC 7578), without copying their contents.
 ///
 /// # Errors
-/// A wrong structure, a part without a name, more than [`PARTS_MAX`] parts.
-pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, FormError> {
+/// The body is malformed, a part has no name, or there are more than [`PARTS_MAX`] parts.
+pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<MultipartPart>, FormError> {
     const NO_END: FormError = FormError::Multipart("no closing boundary");
     let opening = format!("--{boundary}");
     let between = format!("\r\n--{boundary}");
     let mut at = match body.starts_with(opening.as_bytes()) {
         true => opening.len(),
         false => {
-            let first = find(body, between.as_bytes(), 0);
+            let first = find_bytes(body, between.as_bytes(), 0);
             first.ok_or(FormError::Multipart("a boundary that does not match its Content-Type"))?
                 + between.len()
         }
@@ -276,8 +271,8 @@ pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, FormError> {
         if !body[at..].starts_with(b"\r\n") {
             return Err(FormError::Multipart("a boundary that is not followed by a line break"));
         }
-        let end = find(body, between.as_bytes(), at).ok_or(NO_END)?;
-        let head_end = find(body, b"\r\n\r\n", at).filter(|head_end| *head_end + 4 <= end);
+        let end = find_bytes(body, between.as_bytes(), at).ok_or(NO_END)?;
+        let head_end = find_bytes(body, b"\r\n\r\n", at).filter(|head_end| *head_end + 4 <= end);
         let head_end = head_end
             .ok_or(FormError::Multipart("a part without an empty line after its headers"))?;
         if parts.len() == PARTS_MAX {
@@ -288,13 +283,13 @@ pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<Part>, FormError> {
         let name = validate_unencoded(&name)
             .map_err(|error| FormError::Name(parts.len() + 1, error))?
             .to_owned();
-        parts.push(Part { name, file_name, content: body.slice(head_end + 4..end) });
+        parts.push(MultipartPart { name, file_name, content: body.slice(head_end + 4..end) });
         at = end + between.len();
     }
     Ok(parts)
 }
 
-fn find(body: &[u8], needle: &[u8], from: usize) -> Option<usize> {
+fn find_bytes(body: &[u8], needle: &[u8], from: usize) -> Option<usize> {
     memmem::find(&body[from..], needle).map(|at| from + at)
 }
 

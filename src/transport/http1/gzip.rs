@@ -1,7 +1,5 @@
-//! Compression of responses.
-
 use crate::http1::limits::GZIP_BYTES_MIN;
-use crate::http1::reply::{Content, Reply};
+use crate::http1::reply::{Reply, ResponseBody};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -17,20 +15,20 @@ const ONE_SHOT_BYTES_MAX: usize = 256 << 10;
 const STEP_BYTES: usize = 32 << 10;
 
 #[derive(Clone)]
-struct Compressible;
+struct CompressibleMarker;
 
 /// Marks a streamed response as compressible. Others, such as archives, are sent uncompressed.
 pub fn mark_compressible(mut reply: Reply) -> Reply {
-    reply.extensions_mut().insert(Compressible);
+    reply.extensions_mut().insert(CompressibleMarker);
     reply
 }
 
 /// Compresses a long response if `accept-encoding` allows gzip. Short ones are not worth it: a list
 /// of ten instances is 4 KiB, and compressing it would cost more than the rest of the request.
-pub fn compressed(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
+pub fn compress_if_accepted(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
     let length = reply.body().bytes().len();
     let is_streamed =
-        reply.body().is_streamed() && reply.extensions().get::<Compressible>().is_some();
+        reply.body().is_streamed() && reply.extensions().get::<CompressibleMarker>().is_some();
     if length < GZIP_BYTES_MIN && !is_streamed
         || !accept_encoding.is_some_and(allows_gzip)
         || reply.headers().contains_key(header::CONTENT_ENCODING)
@@ -39,12 +37,12 @@ pub fn compressed(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
     }
     if is_streamed || length > ONE_SHOT_BYTES_MAX {
         let chunks = std::mem::take(reply.body_mut()).into_stream();
-        *reply.body_mut() = Content::streamed(compress_chunks(chunks));
+        *reply.body_mut() = ResponseBody::streamed(compress_chunks(chunks));
         reply.headers_mut().remove(header::CONTENT_LENGTH);
     } else {
         let bytes = compress(reply.body().bytes());
         reply.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(bytes.len()));
-        *reply.body_mut() = Content::new(bytes);
+        *reply.body_mut() = ResponseBody::new(bytes);
     }
     let headers = reply.headers_mut();
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
@@ -53,7 +51,7 @@ pub fn compressed(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
 }
 
 pub fn compress(bytes: &[u8]) -> Vec<u8> {
-    let mut gzip = encoder();
+    let mut gzip = new_encoder();
     gzip.write_all(bytes).and_then(|()| gzip.finish()).expect("written to memory")
 }
 
@@ -65,14 +63,14 @@ pub fn allows_gzip(accept_encoding: &str) -> bool {
     })
 }
 
-fn encoder() -> GzEncoder<Vec<u8>> {
+fn new_encoder() -> GzEncoder<Vec<u8>> {
     GzEncoder::new(Vec::new(), Compression::fast())
 }
 
 fn compress_chunks(
     chunks: impl Stream<Item = io::Result<Bytes>> + Unpin,
 ) -> impl Stream<Item = io::Result<Bytes>> {
-    stream::try_unfold(Some((chunks, Bytes::new(), encoder())), |state| async {
+    stream::try_unfold(Some((chunks, Bytes::new(), new_encoder())), |state| async {
         let Some((mut chunks, mut input, mut gzip)) = state else { return Ok(None) };
         while gzip.get_ref().len() < STEP_BYTES {
             if input.is_empty() {
@@ -112,7 +110,7 @@ mod tests {
             (Some("gzip"), &numbers, true),
         ] {
             let (head, body) =
-                compressed(text(StatusCode::OK, bytes.to_vec()), accepts).into_parts();
+                compress_if_accepted(text(StatusCode::OK, bytes.to_vec()), accepts).into_parts();
             assert_eq!(
                 head.headers.contains_key(header::CONTENT_ENCODING),
                 expected,

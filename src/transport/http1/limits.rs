@@ -4,7 +4,8 @@
 /// A 1.x client holds one or two; gRPC clients, up to a million, use the other port.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
-/// Connections per core accepted even without memory budget, so probes and deletions still work.
+/// Connections per core that are accepted even if the memory budget is exhausted, so that probes
+/// and deletions still work.
 pub const UNCHECKED_CONNECTIONS: usize = 256;
 
 /// Maximum size of a request head. A larger one gets 431 and the connection is closed. Nacos has
@@ -50,14 +51,14 @@ const _: () = assert!(HEAD_BYTES_MAX <= HEAD_BYTES_CORE_MAX);
 // Every connection may have a typical head unfinished at the same time.
 const _: () = assert!(CONNECTIONS_MAX * USUAL_HEAD_BYTES <= HEAD_BYTES_CORE_MAX);
 
-/// Upper bound of the heads that real 1.x clients send.
+/// Upper bound of the request head size of real Nacos 1.x clients.
 const USUAL_HEAD_BYTES: usize = 1_024;
 
 /// Maximum buffered request bodies per core: twenty of the longest configs, plus one fifth reserved
 /// for small bodies. A request that would exceed it gets 503 and is counted.
 pub const BODY_BYTES_CORE_MAX: usize = 320 * 1024 * 1024;
 
-/// Minimum size of a response to be compressed: see `gzip::compressed`.
+/// Minimum size of a response to be compressed: see `gzip::compress_if_accepted`.
 pub const GZIP_BYTES_MIN: usize = 16 * 1024;
 
 /// Nice value of a core's helper thread: a tenth of the weight of the core's own thread.

@@ -65,7 +65,7 @@ impl Readiness {
         self.readable.set(self.peer_closed.get());
     }
 
-    pub(super) fn read_blocked(&self) {
+    pub(super) fn mark_read_blocked(&self) {
         self.readable.set(false);
         self.waits_to_read.set(true);
     }
@@ -76,7 +76,7 @@ impl Readiness {
         self.writable.get()
     }
 
-    pub(super) fn write_blocked(&self) {
+    pub(super) fn mark_write_blocked(&self) {
         self.writable.set(false);
         self.waits_to_write.set(true);
     }
@@ -91,7 +91,7 @@ mod tests {
         let readiness = Readiness::default();
         assert!(readiness.may_read() && readiness.may_write());
         assert!(!readiness.apply(EventFlags::IN | EventFlags::OUT), "nobody waits");
-        readiness.read_blocked();
+        readiness.mark_read_blocked();
         assert!(!readiness.may_read());
         assert!(!readiness.apply(EventFlags::OUT));
         assert!(readiness.apply(EventFlags::IN | EventFlags::OUT));
@@ -99,7 +99,7 @@ mod tests {
         assert!(!readiness.apply(EventFlags::IN), "told once");
         readiness.mark_drained();
         assert!(!readiness.may_read());
-        readiness.write_blocked();
+        readiness.mark_write_blocked();
         assert!(!readiness.may_write());
         assert!(readiness.apply(EventFlags::OUT));
         assert!(readiness.may_write());
@@ -109,7 +109,7 @@ mod tests {
     fn eof_is_detected_after_the_last_bytes() {
         for end in [EventFlags::RDHUP, EventFlags::HUP, EventFlags::ERR] {
             let readiness = Readiness::default();
-            readiness.read_blocked();
+            readiness.mark_read_blocked();
             assert!(readiness.apply(EventFlags::IN | end));
             readiness.mark_drained();
             assert!(readiness.may_read(), "no more word will come");

@@ -13,16 +13,16 @@ use std::task::{Context, Poll, ready};
 /// A body that is complete, or whose chunks are produced while it is sent. An error in a chunk
 /// closes the connection, so the client notices that the rest is missing.
 #[derive(Default)]
-pub struct Content {
+pub struct ResponseBody {
     full: Option<Bytes>,
     chunks: Option<Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>>,
     /// Set in the placeholder that [`deferred`] returns.
-    deferred: Option<Deferred>,
+    deferred: Option<DeferredReply>,
 }
 
-pub type Deferred = Pin<Box<dyn Future<Output = Reply>>>;
+pub type DeferredReply = Pin<Box<dyn Future<Output = Reply>>>;
 
-impl Content {
+impl ResponseBody {
     pub fn new(bytes: impl Into<Bytes>) -> Self {
         let bytes = bytes.into();
         Self { full: (!bytes.is_empty()).then_some(bytes), ..Self::default() }
@@ -43,13 +43,13 @@ impl Content {
 
     /// Drops `guard` when the complete body has been sent, compressed or abandoned.
     pub fn keep_until_sent(&mut self, guard: impl Send + 'static) {
-        struct Guarded<G>(Bytes, G);
-        impl<G> AsRef<[u8]> for Guarded<G> {
+        struct GuardedBytes<G>(Bytes, G);
+        impl<G> AsRef<[u8]> for GuardedBytes<G> {
             fn as_ref(&self) -> &[u8] {
                 &self.0
             }
         }
-        self.full = self.full.take().map(|bytes| Bytes::from_owner(Guarded(bytes, guard)));
+        self.full = self.full.take().map(|bytes| Bytes::from_owner(GuardedBytes(bytes, guard)));
     }
 
     /// The complete body; empty if it is streamed.
@@ -58,7 +58,7 @@ impl Content {
     }
 }
 
-impl fmt::Debug for Content {
+impl fmt::Debug for ResponseBody {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.chunks {
             Some(_) => out.write_str("pieces"),
@@ -67,7 +67,7 @@ impl fmt::Debug for Content {
     }
 }
 
-impl Body for Content {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = io::Error;
 
@@ -98,7 +98,7 @@ impl Body for Content {
     }
 }
 
-pub type Reply = Response<Content>;
+pub type Reply = Response<ResponseBody>;
 
 pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Reply {
     with_type(status, "text/plain;charset=UTF-8", body)
@@ -111,7 +111,7 @@ pub fn json(status: StatusCode, body: impl Into<Bytes>) -> Reply {
 /// Builds a response with the given content type. Sets `nosniff`, because the body may contain
 /// client input and browsers must not guess another type.
 pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
-    let body = Content::new(body);
+    let body = ResponseBody::new(body);
     let length = body.bytes().len();
     let mut reply = new_reply(status, content_type, body);
     reply.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from(length));
@@ -124,21 +124,21 @@ pub fn streamed(
     content_type: &'static str,
     chunks: impl Stream<Item = io::Result<Bytes>> + 'static,
 ) -> Reply {
-    new_reply(status, content_type, Content::streamed(chunks))
+    new_reply(status, content_type, ResponseBody::streamed(chunks))
 }
 
 /// A placeholder for a response that takes long. The connection frees its buffers while it waits.
 /// The handler must have read the whole request body, and `reply` must not be deferred again.
 pub fn deferred(reply: impl Future<Output = Reply> + 'static) -> Reply {
-    Response::new(Content { deferred: Some(Box::pin(reply)), ..Content::default() })
+    Response::new(ResponseBody { deferred: Some(Box::pin(reply)), ..ResponseBody::default() })
 }
 
 /// Takes the pending response out of a [`deferred`] placeholder; `None` for any other response.
-pub fn take_deferred(reply: &mut Reply) -> Option<Deferred> {
+pub fn take_deferred(reply: &mut Reply) -> Option<DeferredReply> {
     reply.body_mut().deferred.take()
 }
 
-fn new_reply(status: StatusCode, content_type: &'static str, body: Content) -> Reply {
+fn new_reply(status: StatusCode, content_type: &'static str, body: ResponseBody) -> Reply {
     let mut reply = Response::new(body);
     *reply.status_mut() = status;
     let headers = reply.headers_mut();

@@ -1,9 +1,9 @@
 //! Accepts, serves and closes the connections of one core.
 
-use crate::http1::deferred::Persistence;
+use crate::http1::deferred::KeepAliveMode;
 use crate::http1::limits::UNCHECKED_CONNECTIONS;
 use crate::http1::readiness::INTEREST;
-use crate::http1::reply::{self, Deferred, Reply};
+use crate::http1::reply::{self, DeferredReply, Reply};
 use crate::http1::stream::{Socket, Stream};
 use crate::http1::watch::{ConnectionPermit, ConnectionState, ConnectionTable, Liveness};
 use crate::http1::{ConnectionInfo, Request, bad_head, limits};
@@ -35,12 +35,9 @@ pub struct Counters {
     pub accepted: Cell<u64>,
     /// Connections closed immediately at the connection limit, or for lack of memory or fds.
     pub refused: Cell<u64>,
-    /// Failed `accept` calls.
     pub accept_errors: Cell<u64>,
     pub requests: Cell<u64>,
-    /// Connections closed because the request head timed out.
     pub slow_heads: Cell<u64>,
-    /// Connections closed because the handler timed out.
     pub slow_responses: Cell<u64>,
     /// Connections closed because they were idle or did not read a response.
     pub idle_closed: Cell<u64>,
@@ -94,7 +91,6 @@ impl Server {
         self.table.len()
     }
 
-    /// Bytes of unfinished request heads.
     pub fn head_bytes(&self) -> usize {
         self.table.head_bytes()
     }
@@ -117,14 +113,14 @@ impl Server {
     {
         listener.set_nonblocking(true)?;
         let listener = Pollable::new(listener)?;
-        let mut until = pin!(async { Accepted::Stop(until.await) });
+        let mut until = pin!(async { AcceptEvent::Stop(until.await) });
         let mut batch = 0;
         loop {
-            let accept = async { Accepted::Stream(accept(&listener, &mut batch).await) };
+            let accept = async { AcceptEvent::Stream(accept(&listener, &mut batch).await) };
             let stream = match future::or(until.as_mut(), accept).await {
-                Accepted::Stop(_) => return Ok(()),
-                Accepted::Stream(Ok(stream)) => stream,
-                Accepted::Stream(Err(error)) => {
+                AcceptEvent::Stop(_) => return Ok(()),
+                AcceptEvent::Stream(Ok(stream)) => stream,
+                AcceptEvent::Stream(Err(error)) => {
                     open_files::note_accept_error(error.raw_os_error());
                     increment(&self.counters().accept_errors);
                     executor::sleep(Duration::from_millis(limits::ACCEPT_RETRY_MS)).await;
@@ -196,7 +192,7 @@ impl Server {
     }
 }
 
-enum Accepted<S, T> {
+enum AcceptEvent<S, T> {
     Stop(S),
     Stream(T),
 }
@@ -242,28 +238,28 @@ where
         });
         let Some((reply, liveness)) = wait.await else { break };
         let is_open = liveness == Liveness::Open;
-        let persistence = if is_open { suspended.persistence } else { Persistence::Close };
+        let persistence = if is_open { suspended.persistence } else { KeepAliveMode::Close };
         (stream, completed) = (suspended.stream, Some(Box::new(reply)));
-        stream.prepend(persistence.stand_in_request());
+        stream.prepend(persistence.synthetic_request());
     }
     Ok(())
 }
 
 /// A connection that waits for a deferred response without hyper's state.
-struct Suspended {
+struct SuspendedConnection {
     stream: Stream,
-    reply: Deferred,
-    persistence: Persistence,
+    reply: DeferredReply,
+    persistence: KeepAliveMode,
 }
 
-/// Runs hyper until the connection ends or is suspended. `completed` is the response to a stand-in
-/// request at the start of the input.
+/// Runs hyper until the connection ends or is suspended. `completed` is the deferred response for
+/// the synthetic request at the start of the input.
 async fn serve_requests<F: Future<Output = Reply>>(
     stream: Stream,
     completed: Option<Box<Reply>>,
     counters: &Counters,
     handle: &impl Fn(Request) -> F,
-) -> Result<Option<Suspended>, hyper::Error> {
+) -> Result<Option<SuspendedConnection>, hyper::Error> {
     let watch = &Rc::clone(stream.state());
     let is_resumed = completed.is_some();
     let (completed, deferred) = (&Cell::new(completed), &Cell::new(None));
@@ -274,7 +270,7 @@ async fn serve_requests<F: Future<Output = Reply>>(
             watch.on_request();
         }
         async move {
-            let persistence = Persistence::from_request(&request);
+            let persistence = KeepAliveMode::from_request(&request);
             let mut reply = match completed {
                 Some(reply) => *reply,
                 None if has_valid_host(&request) => handle(request).await,
@@ -308,13 +304,13 @@ async fn serve_requests<F: Future<Output = Reply>>(
         Some(deferred) => Poll::Ready(Ok(Some(deferred))),
         None => Poll::Pending,
     });
-    let end = async { drive(&mut served, watch, is_resumed).await.map(|()| None) };
+    let end = async { drive_connection(&mut served, watch, is_resumed).await.map(|()| None) };
     match future::or(end, suspend).await {
         Ok(None) => Ok(None),
         Ok(Some((reply, persistence))) => {
             let http1::Parts { io: mut stream, read_buf: pipelined, .. } = served.into_parts();
             stream.prepend(&pipelined);
-            Ok(Some(Suspended { stream, reply, persistence }))
+            Ok(Some(SuspendedConnection { stream, reply, persistence }))
         }
         Err(error) => {
             if let Some(rejection) = bad_head::send_error(served.into_parts(), &error) {
@@ -333,7 +329,7 @@ fn has_valid_host(request: &Request) -> bool {
 }
 
 /// Polls the connection until it ends or its `ConnectionState` closes it.
-async fn drive<I, S, B>(
+async fn drive_connection<I, S, B>(
     connection: &mut http1::Connection<I, S>,
     watch: &ConnectionState,
     mut is_resumed: bool,
@@ -349,7 +345,8 @@ where
     let mut finishing = false;
     poll_fn(|cx| {
         let liveness = watch.liveness(cx.waker());
-        // A shutdown would discard the unread stand-in request, which closes the connection itself.
+        // A shutdown would discard the unread synthetic request, which closes the connection
+        // itself.
         finishing |= std::mem::take(&mut is_resumed) && liveness == Liveness::Finish;
         match liveness {
             Liveness::Expired => return Poll::Ready(Ok(())),

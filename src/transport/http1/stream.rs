@@ -48,7 +48,7 @@ impl Socket {
     }
 
     /// True if unsent TLS output must be flushed before a read can progress.
-    fn waits_to_send(&self) -> bool {
+    fn has_unsent_output(&self) -> bool {
         matches!(self, Self::Tls(tls) if tls.has_unsent())
     }
 }
@@ -103,9 +103,9 @@ impl Stream {
             let capacity = bytes_max.min(buffer.len());
             let count = match inner.read(&mut buffer[..capacity]) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    match inner.waits_to_send() {
-                        true => watch.readiness.write_blocked(),
-                        false => watch.readiness.read_blocked(),
+                    match inner.has_unsent_output() {
+                        true => watch.readiness.mark_write_blocked(),
+                        false => watch.readiness.mark_read_blocked(),
                     }
                     return Poll::Pending;
                 }
@@ -147,7 +147,7 @@ impl Stream {
         }
         match write(&mut self.inner) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                readiness.write_blocked();
+                readiness.mark_write_blocked();
                 Poll::Pending
             }
             written => Poll::Ready(written),
@@ -211,7 +211,7 @@ impl Write for Stream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.inner.waits_to_send() {
+        if self.inner.has_unsent_output() {
             ready!(self.poll_ready(Socket::flush))?;
         }
         // hyper flushes the stream only after it has written all its buffers.

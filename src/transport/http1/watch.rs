@@ -12,10 +12,8 @@ use std::task::Waker;
 
 /// The phase of a connection. Each phase has its own timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// Waiting for a request head, or reading it.
+enum ConnectionPhase {
     Head,
-    /// A handler is working on the request.
     Responding,
     /// Sending the response, or waiting for the next request.
     Idle,
@@ -25,16 +23,14 @@ enum Phase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Liveness {
     Open,
-    /// Finish the current response, then close.
     Finish,
-    /// Close now.
     Expired,
 }
 
 /// State of one connection: its deadline, its waker and the readiness of its socket.
 #[derive(Debug)]
 pub(super) struct ConnectionState {
-    phase: Cell<Phase>,
+    phase: Cell<ConnectionPhase>,
     seconds_left: Cell<u16>,
     /// If set, the response is cancelled when the client closes its side. Other responses are still
     /// sent, because `printf … | nc -N` closes its side right after the request.
@@ -50,7 +46,6 @@ pub(super) struct ConnectionState {
     id: u64,
 }
 
-/// All connections of one core.
 #[derive(Debug)]
 pub(super) struct ConnectionTable {
     connections_max: usize,
@@ -92,7 +87,7 @@ impl ConnectionTable {
         let id = self.next_id.get();
         self.next_id.set(id + 1);
         let watch = Rc::new(ConnectionState {
-            phase: Cell::new(Phase::Head),
+            phase: Cell::new(ConnectionPhase::Head),
             seconds_left: Cell::new(limits::HEAD_SECONDS),
             is_long_running: Cell::new(false),
             head_bytes: Cell::new(0),
@@ -122,9 +117,9 @@ impl ConnectionTable {
             watch.seconds_left.set(left.saturating_sub(1));
             if left == 0 && watch.liveness.get() != Liveness::Expired {
                 let counter = match watch.phase.get() {
-                    Phase::Head => &self.counters.slow_heads,
-                    Phase::Responding => &self.counters.slow_responses,
-                    Phase::Idle => &self.counters.idle_closed,
+                    ConnectionPhase::Head => &self.counters.slow_heads,
+                    ConnectionPhase::Responding => &self.counters.slow_responses,
+                    ConnectionPhase::Idle => &self.counters.idle_closed,
                 };
                 counter.set(counter.get() + 1);
                 watch.end(Liveness::Expired);
@@ -179,9 +174,9 @@ impl ConnectionState {
     /// Counts received bytes. False if the unfinished heads of the core exceed their budget.
     pub(super) fn on_received(&self, bytes: usize) -> bool {
         match self.phase.get() {
-            Phase::Responding => return true,
-            Phase::Idle => self.set_phase(Phase::Head, limits::HEAD_SECONDS),
-            Phase::Head => {}
+            ConnectionPhase::Responding => return true,
+            ConnectionPhase::Idle => self.set_phase(ConnectionPhase::Head, limits::HEAD_SECONDS),
+            ConnectionPhase::Head => {}
         }
         let total = self.table.head_bytes.get() + bytes;
         if total > limits::HEAD_BYTES_CORE_MAX {
@@ -214,7 +209,7 @@ impl ConnectionState {
     /// Starts the response timeout. Called when a complete request head is passed to the handler.
     pub(super) fn on_request(&self) {
         self.release_head();
-        self.set_phase(Phase::Responding, limits::RESPONSE_SECONDS);
+        self.set_phase(ConnectionPhase::Responding, limits::RESPONSE_SECONDS);
     }
 
     pub(super) fn deadline_extension(self: &Rc<Self>) -> DeadlineExtension {
@@ -223,16 +218,16 @@ impl ConnectionState {
 
     /// Starts the idle timeout. Called when the handler has returned a response.
     pub(super) fn on_response(&self) {
-        self.set_phase(Phase::Idle, limits::IDLE_SECONDS);
+        self.set_phase(ConnectionPhase::Idle, limits::IDLE_SECONDS);
     }
 
     /// Starts the short timeout within which the client can read the error for a rejected request.
     pub(super) fn on_rejection(&self) {
         self.release_head();
-        self.set_phase(Phase::Idle, limits::LINGER_SECONDS);
+        self.set_phase(ConnectionPhase::Idle, limits::LINGER_SECONDS);
     }
 
-    fn set_phase(&self, phase: Phase, seconds: u16) {
+    fn set_phase(&self, phase: ConnectionPhase, seconds: u16) {
         self.is_long_running.set(false);
         self.phase.set(phase);
         self.seconds_left.set(seconds);
@@ -252,7 +247,7 @@ impl DeadlineExtension {
     /// Extends the response deadline to at least `seconds` from now. From then on, the handler is
     /// dropped if the client closes its side of the connection.
     pub fn extend_to(&self, seconds: u16) {
-        if self.0.phase.get() == Phase::Responding {
+        if self.0.phase.get() == ConnectionPhase::Responding {
             let left = self.0.seconds_left.get();
             self.0.seconds_left.set(left.max(seconds));
             self.0.is_long_running.set(true);
@@ -262,7 +257,7 @@ impl DeadlineExtension {
 
     /// Restarts the client's read timeout after a chunk of a streamed response was sent.
     pub fn on_chunk_sent(&self) {
-        if self.0.phase.get() == Phase::Idle {
+        if self.0.phase.get() == ConnectionPhase::Idle {
             self.0.seconds_left.set(limits::IDLE_SECONDS);
         }
     }
@@ -293,7 +288,7 @@ mod tests {
         permit.state().liveness(Waker::noop())
     }
 
-    fn sweep(all: &ConnectionTable, seconds: u16) {
+    fn advance_seconds(all: &ConnectionTable, seconds: u16) {
         (0..seconds).for_each(|_| all.sweep());
     }
 
@@ -306,11 +301,11 @@ mod tests {
         answering.state().on_request();
         idle.state().on_request();
         idle.state().on_response();
-        sweep(&all, limits::HEAD_SECONDS);
+        advance_seconds(&all, limits::HEAD_SECONDS);
         assert_eq!(liveness(&head), Liveness::Open);
-        sweep(&all, 1);
+        advance_seconds(&all, 1);
         assert_eq!(liveness(&head), Liveness::Expired);
-        sweep(&all, limits::RESPONSE_SECONDS - limits::HEAD_SECONDS);
+        advance_seconds(&all, limits::RESPONSE_SECONDS - limits::HEAD_SECONDS);
         assert_eq!((liveness(&answering), liveness(&idle)), (Liveness::Expired, Liveness::Expired));
         let counters = &all.counters;
         let counted = [&counters.slow_heads, &counters.slow_responses, &counters.idle_closed];
@@ -326,11 +321,11 @@ mod tests {
         permit.state().on_request();
         deadline.extend_to(limits::RESPONSE_SECONDS + 10);
         deadline.extend_to(1);
-        sweep(&all, limits::RESPONSE_SECONDS + 10);
+        advance_seconds(&all, limits::RESPONSE_SECONDS + 10);
         assert_eq!(liveness(&permit), Liveness::Open);
         permit.state().on_response();
         deadline.extend_to(1_000);
-        sweep(&all, limits::IDLE_SECONDS + 1);
+        advance_seconds(&all, limits::IDLE_SECONDS + 1);
         assert_eq!(liveness(&permit), Liveness::Expired);
     }
 

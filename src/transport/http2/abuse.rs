@@ -1,13 +1,14 @@
 //! Rate limits for frames that are cheap to send but costly for the server to handle.
 //!
-//! One token bucket per class, refilled by time and by messages sent: honest clients send such
-//! frames in proportion to their calls, attackers do not. Sixteen bytes a connection.
+//! Each frame class has a token bucket that is refilled over time and by sent messages, because
+//! well-behaved clients send such frames in proportion to their calls. This costs 16 bytes per
+//! connection.
 
 use super::error::Reason;
 
 /// A category of frames that are cheap to send, and are therefore rate-limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Class {
+pub enum FrameClass {
     /// PING and SETTINGS: each requires an acknowledgement.
     Control,
     /// WINDOW_UPDATE, PRIORITY, GOAWAY, unknown frames and frames for closed streams.
@@ -28,8 +29,8 @@ struct Budget {
     reason: Reason,
 }
 
-/// Budgets, by [`Class`]. A BDP estimator pings once per round trip while data flows; a client may
-/// send two WINDOW_UPDATEs per frame, and cancels at most the stream limit when it gives up.
+/// The limits per [`FrameClass`]. A BDP estimator pings once per round trip while data flows. A
+/// client may send two WINDOW_UPDATEs per frame, and cancels at most all its open streams.
 const BUDGETS: [Budget; 5] = [
     Budget { burst: 1_000, per_second: 100, per_message: 2, reason: Reason::ControlFlood },
     Budget { burst: 10_000, per_second: 1_000, per_message: 8, reason: Reason::IdleFrameFlood },
@@ -54,7 +55,7 @@ impl FrameLimiter {
     }
 
     /// Takes one token. If there is none, returns the reason to close the connection.
-    pub fn spend(&mut self, class: Class, now_ms: u32) -> Result<(), Reason> {
+    pub fn take_token(&mut self, class: FrameClass, now_ms: u32) -> Result<(), Reason> {
         let elapsed = now_ms.wrapping_sub(self.refilled_ms);
         if elapsed >= REFILL_STEP_MS {
             self.refill(elapsed);
@@ -91,12 +92,12 @@ mod tests {
     #[test]
     fn allows_a_burst_and_refills_over_time() {
         let mut meter = FrameLimiter::new(7);
-        let spend = |meter: &mut FrameLimiter, now| meter.spend(Class::Control, now);
+        let spend = |meter: &mut FrameLimiter, now| meter.take_token(FrameClass::Control, now);
         for _ in 0..1_000 {
             assert_eq!(spend(&mut meter, 7), Ok(()));
         }
         assert_eq!(spend(&mut meter, 7), Err(Reason::ControlFlood));
-        assert_eq!(meter.spend(Class::Reset, 7), Ok(()), "classes do not share");
+        assert_eq!(meter.take_token(FrameClass::Reset, 7), Ok(()), "classes do not share");
         assert_eq!(spend(&mut meter, 106), Err(Reason::ControlFlood));
         for _ in 0..10 {
             assert_eq!(spend(&mut meter, 107), Ok(()));
@@ -109,14 +110,14 @@ mod tests {
     fn sent_messages_refill_pings_but_not_provoked_resets() {
         let mut meter = FrameLimiter::new(0);
         for _ in 0..100_000 {
-            assert_eq!(meter.spend(Class::Control, 0), Ok(()));
+            assert_eq!(meter.take_token(FrameClass::Control, 0), Ok(()));
             meter.on_message_sent();
         }
         let mut meter = FrameLimiter::new(0);
         let allowed = (0..100_000)
             .take_while(|_| {
                 meter.on_message_sent();
-                meter.spend(Class::Provoked, 0).is_ok()
+                meter.take_token(FrameClass::Provoked, 0).is_ok()
             })
             .count();
         assert_eq!(allowed, 1_000);

@@ -19,7 +19,7 @@ mod send;
 use partial::PartialInput;
 pub use send::{Body, SendResult};
 
-use super::abuse::{Class, FrameLimiter};
+use super::abuse::{FrameClass, FrameLimiter};
 use super::core::Core;
 use super::error::{Closed, ErrorCode, Reason};
 use super::flow::{ReceiveWindow, SendWindow};
@@ -31,7 +31,7 @@ use super::stream::{ClosedStreams, Stream, Streams};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event<'i, C> {
-    /// A valid request head, in [`Core::head`]. The stream is open, its call is `C::default()`.
+    /// A valid request head, stored in [`Core::head`]. The new stream's state is `C::default()`.
     Head {
         stream: u32,
         /// The request has no body.
@@ -42,20 +42,15 @@ pub enum Event<'i, C> {
         stream: u32,
         /// The bytes; empty if only the end was received.
         bytes: &'i [u8],
-        /// The request is complete.
         end: bool,
     },
     /// The stream ended early: reset by the peer, or by the server because of a peer's error.
-    Reset {
-        stream: u32,
-        /// The per-stream state of the layer above.
-        call: C,
-    },
+    Reset { stream: u32, call: C },
 }
 
 /// An incomplete DATA frame: its payload is passed on as it arrives.
 #[derive(Debug, Default, Clone, Copy)]
-struct OpenData {
+struct PartialDataFrame {
     stream: u32,
     left: u16,
     pad: u8,
@@ -64,11 +59,8 @@ struct OpenData {
 
 /// The payload's first byte, the padding length, has not arrived yet.
 const DATA_PAD_PENDING: u8 = 1;
-/// END_STREAM is set.
 const DATA_END: u8 = 2;
-/// The payload is discarded.
 const DATA_DISCARD: u8 = 4;
-/// A DATA frame is incomplete.
 const DATA_OPEN: u8 = 8;
 /// At least one chunk of the payload, possibly empty, has been delivered.
 const DATA_STARTED: u8 = 16;
@@ -85,13 +77,13 @@ const WAITING: u8 = 32;
 /// Output has been blocked since `stuck_ms`.
 const OUTPUT_BLOCKED: u8 = 64;
 
-/// One connection, on its home core. `C` is what the layer above stores with a stream.
+/// The server side of one HTTP/2 connection. `C` is the upper layer's per-stream state.
 pub struct Connection<C> {
     streams: Streams<C>,
     table: hpack::Table,
     encoder: hpack::Encoder,
     partial: Option<Box<PartialInput>>,
-    data: OpenData,
+    data: PartialDataFrame,
     limiter: FrameLimiter,
     closed_streams: ClosedStreams,
     send: SendWindow,
@@ -106,7 +98,6 @@ pub struct Connection<C> {
     pending_bytes: u32,
     /// Bytes flushed from `out` that the socket has not taken yet, as reported by the caller.
     backlog: u32,
-    /// Number of streams whose requests are incomplete.
     unfinished: u16,
     preface: u8,
     flags: u8,
@@ -119,7 +110,7 @@ impl<C: Default> Connection<C> {
             table: hpack::Table::default(),
             encoder: hpack::Encoder::default(),
             partial: None,
-            data: OpenData::default(),
+            data: PartialDataFrame::default(),
             limiter: FrameLimiter::new(now_ms),
             closed_streams: ClosedStreams::default(),
             send: SendWindow::new(limits::WINDOW_BYTES_INITIAL),
@@ -146,12 +137,12 @@ impl<C: Default> Connection<C> {
     }
 
     /// True if a frame or a header block is incomplete.
-    pub fn is_waiting(&self) -> bool {
+    pub fn has_partial_input(&self) -> bool {
         self.flags & WAITING != 0
     }
 
     /// Number of incomplete requests, including open bidirectional streams.
-    pub fn unfinished(&self) -> usize {
+    pub fn unfinished_requests(&self) -> usize {
         usize::from(self.unfinished)
     }
 
@@ -221,7 +212,7 @@ impl<C: Default> Connection<C> {
                 return Ok(Some(event));
             }
             if input.is_empty() {
-                self.update_waiting(core.now_ms);
+                self.update_partial_input_timer(core.now_ms);
                 return Ok(None);
             }
             let event = match self.partial.as_ref().is_some_and(|p| !p.frame.is_empty()) {
@@ -260,14 +251,14 @@ impl<C: Default> Connection<C> {
         let total = HEAD_BYTES + frame.bytes;
         if frame.kind == Kind::Data {
             *input = &input[HEAD_BYTES..];
-            self.open_data(&frame, core, out)
+            self.begin_data_frame(&frame, core, out)
         } else if input.len() < total {
             self.buffer_partial(input);
             Ok(None)
         } else {
             let payload = &input[HEAD_BYTES..total];
             *input = &input[total..];
-            self.handle(&frame, payload, core, out)
+            self.handle_frame(&frame, payload, core, out)
         }
     }
 
@@ -287,7 +278,7 @@ impl<C: Default> Connection<C> {
         if block != 0 && !expected { Err(Reason::Protocol) } else { Ok(()) }
     }
 
-    fn handle<'i>(
+    fn handle_frame<'i>(
         &mut self,
         frame: &Frame,
         payload: &[u8],
@@ -306,12 +297,12 @@ impl<C: Default> Connection<C> {
             Kind::Settings => self.on_settings(frame, payload, core, out).map(|()| None),
             Kind::Ping => self.on_ping(frame, payload, core, out).map(|()| None),
             Kind::GoAway => self.on_go_away(frame, payload, core).map(|()| None),
-            Kind::Unknown => self.limiter.spend(Class::Idle, core.now_ms).map(|()| None),
+            Kind::Unknown => self.limiter.take_token(FrameClass::Idle, core.now_ms).map(|()| None),
             Kind::PushPromise | Kind::Data => Err(Reason::Protocol),
         }
     }
 
-    fn update_waiting(&mut self, now_ms: u32) {
+    fn update_partial_input_timer(&mut self, now_ms: u32) {
         let waiting = self.partial.is_some() || self.data.flags & DATA_OPEN != 0;
         if !waiting {
             self.flags &= !WAITING;
@@ -340,7 +331,7 @@ impl<C: Default> Connection<C> {
         frame::write_reset(out, id, code);
         core.counters.streams_reset_by_us += 1;
         let call = self.remove(id, true, core);
-        self.limiter.spend(Class::Provoked, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Provoked, core.now_ms)?;
         Ok(call.map(|call| Event::Reset { stream: id, call }))
     }
 

@@ -10,7 +10,6 @@ use nacre_runtime::heap;
 pub struct Core {
     pub limits: Limits,
     pub counters: Counters,
-    /// Interned header fields.
     pub atoms: Atoms,
     /// The head or trailers of the last returned event.
     pub head: Head,
@@ -26,7 +25,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// `head` and `done` are the header fields and the trailers of successful responses.
+    /// Creates the state. `head` and `done` are the headers and trailers of successful responses.
     pub fn new(limits: Limits, head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
         Self {
             limits: limits.clamped(),

@@ -6,12 +6,10 @@ use super::error::Reason;
 pub struct Counters {
     /// Connections closed by the server, by [`Reason`]; read with [`Counters::closed`].
     closed: [u64; Reason::ALL.len()],
-    /// Streams opened by clients and accepted.
     pub streams_opened: u64,
     /// Streams refused: too many were open, or the connection is closing.
     pub streams_refused: u64,
     pub streams_reset_by_peer: u64,
-    /// Streams reset by the server because of a client's error.
     pub streams_reset_by_us: u64,
     /// Requests rejected with 431.
     pub header_lists_too_large: u64,

@@ -3,25 +3,18 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum ErrorCode {
-    /// Graceful end.
     NoError = 0x0,
-    /// A protocol violation without a more specific code.
     Protocol = 0x1,
     Internal = 0x2,
-    /// The flow-control window was exceeded.
     FlowControl = 0x3,
-    /// SETTINGS were not acknowledged in time.
     SettingsTimeout = 0x4,
-    /// A frame for a stream that is closed.
     StreamClosed = 0x5,
     FrameSize = 0x6,
     /// Refused before any processing; the request may be repeated.
     RefusedStream = 0x7,
-    /// The stream is no longer needed.
     Cancel = 0x8,
     /// The HPACK state is out of sync with the peer.
     Compression = 0x9,
-    /// The peer causes too much load.
     EnhanceYourCalm = 0xb,
 }
 
@@ -32,7 +25,7 @@ macro_rules! reasons {
         pub enum Reason { $($(#[$doc])* $variant,)* }
 
         impl Reason {
-            /// Every reason, in the order of [`Counters::closed`](super::Counters::closed).
+            /// All close reasons, in the order of [`Counters::closed`](super::Counters::closed).
             pub const ALL: &'static [Reason] = &[$(Reason::$variant,)*];
 
             /// The name in metrics, logs and the debug data of GOAWAY.
@@ -48,20 +41,15 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// The first bytes are not HTTP/2.
     BadPreface = "bad_preface", Protocol;
-    /// No preface or SETTINGS arrived in time.
     PrefaceTimeout = "preface_timeout", Protocol;
-    /// A rule of RFC 9113 was broken.
     Protocol = "protocol_error", Protocol;
     FrameSize = "frame_size_error", FrameSize;
-    /// More DATA than the window, or a window beyond 2^31-1.
+    /// The peer exceeded the flow-control window, or raised a window above 2^31-1.
     FlowControl = "flow_control_error", FlowControl;
-    /// A header block cannot be decoded.
     Compression = "compression_error", Compression;
     /// A frame after the peer's own END_STREAM or RST_STREAM.
     StreamClosed = "stream_closed", StreamClosed;
-    /// A header block over its byte limit.
     HeaderBlockTooLarge = "header_block_too_large", EnhanceYourCalm;
     /// A header block in too many frames.
     ContinuationFlood = "continuation_flood", EnhanceYourCalm;
@@ -71,7 +59,6 @@ reasons! {
     AtomsFull = "atoms_full", EnhanceYourCalm;
     /// A frame or header block stayed incomplete for too long.
     FrameTimeout = "frame_timeout", EnhanceYourCalm;
-    /// The server's SETTINGS were not acknowledged.
     SettingsTimeout = "settings_timeout", SettingsTimeout;
     /// Too many PING and SETTINGS frames.
     ControlFlood = "control_flood", EnhanceYourCalm;
@@ -81,7 +68,6 @@ reasons! {
     ResetFlood = "reset_flood", EnhanceYourCalm;
     /// Too many streams that the server had to reset (CVE-2025-8671).
     ProvokedResets = "provoked_resets", EnhanceYourCalm;
-    /// Too many empty DATA frames.
     EmptyDataFlood = "empty_data_flood", EnhanceYourCalm;
     /// The client sends requests while too many responses are unread.
     Unread = "answers_unread", EnhanceYourCalm;
@@ -89,7 +75,6 @@ reasons! {
     HeldTooMuch = "held_too_much", EnhanceYourCalm;
     /// Output has been pending for too long.
     TooSlow = "too_slow", EnhanceYourCalm;
-    /// A keep-alive PING was not acknowledged.
     KeepAlive = "keep_alive_timeout", NoError;
 }
 

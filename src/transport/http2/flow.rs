@@ -12,7 +12,6 @@ impl SendWindow {
         Self(bytes as i32)
     }
 
-    /// Bytes that may be sent now.
     pub fn available(self) -> usize {
         self.0.max(0) as usize
     }
@@ -52,7 +51,7 @@ impl ReceiveWindow {
     }
 
     /// Returns the increment for a WINDOW_UPDATE once half of the window is used.
-    pub fn credit(&mut self, window: u32) -> Option<u32> {
+    pub fn take_window_update(&mut self, window: u32) -> Option<u32> {
         (self.0 >= window / 2).then(|| std::mem::take(&mut self.0))
     }
 }
@@ -62,13 +61,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_credit_is_returned_at_half_the_window() {
+    fn window_update_is_sent_after_half_the_window() {
         let mut window = ReceiveWindow::default();
         assert!(window.take(49, 100));
-        assert_eq!(window.credit(100), None);
+        assert_eq!(window.take_window_update(100), None);
         assert!(window.take(51, 100), "the window to its last byte");
         assert!(!window.take(1, 100), "and not one more");
-        assert_eq!(window.credit(100), Some(100));
+        assert_eq!(window.take_window_update(100), Some(100));
         assert!(window.take(100, 100));
     }
 

@@ -8,11 +8,8 @@ pub const HEAD_BYTES: usize = 9;
 /// The maximum payload in both directions; the protocol's initial value, never raised.
 pub const FRAME_BYTES_MAX: usize = 16_384;
 
-/// The last frame of the stream.
 pub const END_STREAM: u8 = 0x1;
-/// Acknowledges a SETTINGS or PING frame.
 pub const ACK: u8 = 0x1;
-/// The last frame of the header block.
 pub const END_HEADERS: u8 = 0x4;
 /// The payload begins with a padding length.
 pub const PADDED: u8 = 0x8;
@@ -22,24 +19,17 @@ pub const PRIORITY_FLAG: u8 = 0x20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// Body bytes, flow-controlled.
     Data = 0x0,
-    /// Opens a stream or ends it with trailers.
     Headers = 0x1,
     /// Deprecated, but some clients still send it.
     Priority = 0x2,
-    /// Terminates a stream immediately.
     RstStream = 0x3,
     Settings = 0x4,
     /// Sent only by servers, so receiving it is a protocol error.
     PushPromise = 0x5,
-    /// Measures round trips and checks liveness.
     Ping = 0x6,
-    /// The sender accepts no new streams.
     GoAway = 0x7,
-    /// Credit for DATA.
     WindowUpdate = 0x8,
-    /// Continues a header block.
     Continuation = 0x9,
     /// Any other type; ignored.
     Unknown = 0xff,
@@ -65,11 +55,11 @@ impl Kind {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
-    /// Bytes of payload.
+    /// The payload length.
     pub bytes: usize,
     pub kind: Kind,
     pub flags: u8,
-    /// Stream, 0 for the connection.
+    /// The stream ID; 0 for the connection itself.
     pub stream: u32,
 }
 
@@ -90,7 +80,7 @@ impl Frame {
     }
 }
 
-pub fn head(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES] {
+pub fn encode_header(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES] {
     debug_assert!(bytes <= FRAME_BYTES_MAX);
     let [_, length @ ..] = (bytes as u32).to_be_bytes();
     let id = stream.to_be_bytes();
@@ -98,7 +88,7 @@ pub fn head(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES
 }
 
 pub fn write_head(out: &mut Vec<u8>, bytes: usize, kind: Kind, flags: u8, stream: u32) {
-    out.extend_from_slice(&head(bytes, kind, flags, stream));
+    out.extend_from_slice(&encode_header(bytes, kind, flags, stream));
 }
 
 pub fn write_window_update(out: &mut Vec<u8>, stream: u32, increment: u32) {
@@ -131,7 +121,7 @@ mod tests {
 
     #[test]
     fn frame_header_round_trips() {
-        let bytes = head(16_384, Kind::Data, END_STREAM | PADDED, 0x7fff_ffff);
+        let bytes = encode_header(16_384, Kind::Data, END_STREAM | PADDED, 0x7fff_ffff);
         let frame = Frame::parse(&bytes).unwrap();
         assert_eq!((frame.bytes, frame.kind, frame.stream), (16_384, Kind::Data, 0x7fff_ffff));
         assert!(frame.has(PADDED) && !frame.has(END_HEADERS));

@@ -73,7 +73,7 @@ pub struct Limits {
 
 /// The highest value that a connection's stream counter can hold.
 const STREAMS_CEILING: u32 = 65_535;
-/// 12 days: the longest duration that a wrapping 32-bit clock can distinguish from the past.
+/// The maximum timeout, 12 days: a wrapping 32-bit clock cannot tell a later time from the past.
 const TIME_MS_CEILING: u32 = 1 << 30;
 
 impl Limits {

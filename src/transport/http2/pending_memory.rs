@@ -6,7 +6,7 @@ use std::collections::hash_map::Entry;
 use ahash::RandomState;
 use bytes::Bytes;
 
-/// Capacity that the table keeps when it is empty.
+/// Capacity that the reference count map retains when it is empty.
 const CAPACITY_MIN: usize = 64;
 
 /// A chunk of pending output. It counts in full until its last byte is sent.

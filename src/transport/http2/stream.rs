@@ -17,32 +17,26 @@ const SHRINK_THRESHOLD: usize = 16;
 /// The value of `length_left` for a stream without `content-length`.
 pub const LENGTH_UNKNOWN: u32 = u32::MAX;
 
-/// The peer has ended its side.
 pub const REMOTE_CLOSED: u8 = 1;
-/// The server has ended its side.
 pub const LOCAL_CLOSED: u8 = 2;
 /// The end of the response is queued behind pending DATA.
 pub const END_QUEUED: u8 = 4;
-/// The response HEADERS were sent.
 pub const HEAD_SENT: u8 = 8;
 
 #[derive(Debug, Clone, Copy)]
 pub enum End<'a> {
     Open,
-    /// The stream ends with END_STREAM on the last frame.
     Stream,
-    /// The stream ends with these trailers.
     Trailers(super::hpack::Block<'a>),
 }
 
 #[derive(Debug)]
 pub enum PendingEnd {
-    /// The response has not ended yet.
     Open,
     /// END_STREAM on the last DATA frame.
     Stream,
     OkTrailers,
-    /// Other trailers, encoded.
+    /// Custom trailers, already HPACK-encoded.
     Plain(Box<[u8]>),
 }
 
@@ -50,7 +44,6 @@ pub enum PendingEnd {
 #[derive(Debug)]
 pub struct PendingOutput {
     pub chunks: VecDeque<Chunk>,
-    /// Unsent bytes of all chunks.
     pub bytes: usize,
     pub end: PendingEnd,
 }
@@ -60,7 +53,6 @@ pub struct PendingOutput {
 pub struct Stream<C> {
     pub id: u32,
     pub send: SendWindow,
-    /// Bytes received since the last WINDOW_UPDATE.
     pub receive: ReceiveWindow,
     /// The rest of the announced `content-length`, or [`LENGTH_UNKNOWN`].
     pub length_left: u32,
@@ -205,7 +197,7 @@ impl ClosedStreams {
 mod tests {
     use super::*;
 
-    fn stream(id: u32) -> Stream<()> {
+    fn new_stream(id: u32) -> Stream<()> {
         Stream {
             id,
             send: SendWindow::new(0),
@@ -221,7 +213,7 @@ mod tests {
     fn remaining_streams_are_found_after_removals() {
         let mut streams = Streams::default();
         for id in (1..200).step_by(2) {
-            streams.open(stream(id));
+            streams.open(new_stream(id));
         }
         for id in (1..200).step_by(4) {
             let position = streams.position(id).unwrap();
@@ -237,7 +229,7 @@ mod tests {
     fn capacity_is_released_after_a_burst() {
         let mut streams = Streams::default();
         for id in 0..256 {
-            streams.open(stream(id));
+            streams.open(new_stream(id));
         }
         while streams.len() > 1 {
             streams.remove(streams.len() - 1);

@@ -31,7 +31,6 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses `scheme://host:port/path?query`.
     pub fn parse(text: &str) -> Result<Self, UrlError> {
         if text.contains(|it: char| it.is_ascii_whitespace() || it.is_control()) {
             return Err(UrlError::Whitespace);

@@ -75,7 +75,6 @@ pub struct Options<'a> {
 /// Performs the I/O of a connection until it closes. Calls make progress only while it is polled.
 pub type Connection = BoxedLocal<Result<(), CallError>>;
 
-/// Starts calls on one connection.
 #[derive(Debug)]
 pub struct Client {
     sender: SendRequest<Bytes>,
@@ -87,7 +86,6 @@ pub struct Client {
 }
 
 impl Client {
-    /// Starts HTTP/2 on an open stream.
     pub async fn handshake(
         stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
         options: Options<'_>,
@@ -112,7 +110,6 @@ impl Client {
         Ok((client, async { Ok(connection.await?) }.boxed_local()))
     }
 
-    /// The bytes of response bodies that all calls have received.
     pub fn received_bytes(&self) -> u64 {
         self.received_bytes.get()
     }
@@ -170,7 +167,7 @@ pub async fn call_once(
 ) -> Result<Bytes, CallError> {
     let (client, connection) = Client::handshake(stream, options).await?;
     let drive = async {
-        // The call receives the connection's error too.
+        // The error can be ignored here, because the call fails with it too.
         let _ = connection.await;
         future::pending().await
     };
@@ -189,7 +186,6 @@ pub struct Responses {
 }
 
 impl Responses {
-    /// The only message of a unary call.
     pub async fn single(mut self) -> Result<Bytes, CallError> {
         while self.receive().await? {
             if self.buffer.len() > self.bytes_max {
@@ -223,7 +219,7 @@ impl Responses {
         if length > self.bytes_max {
             return Err(CallError::TooLarge(self.bytes_max));
         }
-        // The message takes the buffer, so that an idle stream does not keep its capacity.
+        // Move the buffer into the message, so that an idle stream does not retain its capacity.
         let Some(rest) = rest.get(length..).map(<[u8]>::to_vec) else { return Ok(None) };
         let buffer = Bytes::from(std::mem::replace(&mut self.buffer, rest));
         Ok(Some(buffer.slice(PREFIX_BYTES..PREFIX_BYTES + length)))

@@ -49,13 +49,13 @@ pub fn single_use(
     io_timeout: Duration,
     exchange_timeout: Duration,
 ) -> Agent {
-    single_use_restricted(trust, io_timeout, exchange_timeout, |_| true)
+    restricted_single_use_agent(trust, io_timeout, exchange_timeout, |_| true)
 }
 
 /// Like [`single_use`], for user-supplied URLs: connects only to addresses accepted by
 /// `is_allowed`. The check applies to the resolved addresses that the connection then uses. If none
 /// is allowed, the request fails with [`ErrorKind::PermissionDenied`].
-pub fn single_use_restricted(
+pub fn restricted_single_use_agent(
     trust: Option<&Trust>,
     io_timeout: Duration,
     exchange_timeout: Duration,
@@ -124,7 +124,7 @@ struct DeadlineTransport<T> {
 }
 
 impl<T> DeadlineTransport<T> {
-    fn limit(&self, mut timeout: NextTimeout) -> Result<NextTimeout, Error> {
+    fn clamp_timeout(&self, mut timeout: NextTimeout) -> Result<NextTimeout, Error> {
         let left = self.deadline.saturating_duration_since(now());
         if left.is_zero() {
             return Err(Error::Timeout(Timeout::Global));
@@ -142,12 +142,12 @@ impl<T: Transport> Transport for DeadlineTransport<T> {
     }
 
     fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> Result<(), Error> {
-        let timeout = self.limit(timeout)?;
+        let timeout = self.clamp_timeout(timeout)?;
         self.inner.transmit_output(amount, timeout)
     }
 
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
-        let timeout = self.limit(timeout)?;
+        let timeout = self.clamp_timeout(timeout)?;
         self.inner.await_input(timeout).map_err(|error| match error {
             // `ureq` would treat a reset as the end of a body that has no declared length.
             Error::Io(error) if error.kind() == ErrorKind::ConnectionReset => {
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_slow_peer_cannot_extend_the_deadline() {
-        // Endless informational responses, and the start of a long TLS record.
+        // The peer trickles endless 1xx responses, or the start of a long TLS record.
         let interim = b"HTTP/1.1 102 Processing\r\n\r\n";
         for (scheme, start, repeated) in
             [("http", &b""[..], &interim[..]), ("https", b"\x16\x03\x03\x40\x00", b"\0")]

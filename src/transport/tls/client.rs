@@ -19,7 +19,7 @@ pub enum VerifyMode {
 }
 
 pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
-    config(None)
+    build_config(None)
 }
 
 /// Encrypts and verifies the server's certificate. A certificate that is itself a trust root passes
@@ -33,10 +33,10 @@ pub fn verified_config(
     roots.add_parsable_certificates(cas.iter().cloned());
     let provider = Arc::new(ring::default_provider());
     let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
-    config(Some(Policy { mode, cas, webpki }))
+    build_config(Some(VerifyPolicy { mode, cas, webpki }))
 }
 
-fn config(policy: Option<Policy>) -> Result<Arc<ClientConfig>, ConfigError> {
+fn build_config(policy: Option<VerifyPolicy>) -> Result<Arc<ClientConfig>, ConfigError> {
     let provider = Arc::new(ring::default_provider());
     let schemes = provider.signature_verification_algorithms.supported_schemes();
     let mut config = ClientConfig::builder_with_provider(provider)
@@ -49,7 +49,7 @@ fn config(policy: Option<Policy>) -> Result<Arc<ClientConfig>, ConfigError> {
 }
 
 #[derive(Debug)]
-struct Policy {
+struct VerifyPolicy {
     mode: VerifyMode,
     cas: Vec<CertificateDer<'static>>,
     webpki: Arc<WebPkiServerVerifier>,
@@ -58,7 +58,7 @@ struct Policy {
 /// Verifies the server's certificate by `policy`; accepts any certificate without one.
 #[derive(Debug)]
 struct CertVerifier {
-    policy: Option<Policy>,
+    policy: Option<VerifyPolicy>,
     schemes: Vec<SignatureScheme>,
 }
 

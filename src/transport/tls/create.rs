@@ -29,7 +29,7 @@ pub struct GeneratedCert {
 
 /// Generates the CA, a server certificate for `names`, and a client certificate.
 pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
-    let mut ca = params(&[], "nacre test authority", since_1970)?;
+    let mut ca = certificate_params(&[], "nacre test authority", since_1970)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let ca_key = KeyPair::generate_for(KEY_ALGORITHM)?;
@@ -37,7 +37,7 @@ pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 
     let root = to_pem("authority", &certificate, &ca_key);
     let issuer = Issuer::new(ca, ca_key);
     let signed = |name, names, common_name, purpose| {
-        let mut request = params(names, common_name, since_1970)?;
+        let mut request = certificate_params(names, common_name, since_1970)?;
         request.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         request.extended_key_usages = vec![purpose];
         request.use_authority_key_identifier_extension = true;
@@ -49,7 +49,7 @@ pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 
     Ok([root, server?, client?])
 }
 
-fn params(
+fn certificate_params(
     names: &[String],
     common_name: &str,
     since_1970: Duration,

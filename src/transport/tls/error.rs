@@ -1,5 +1,3 @@
-//! Errors in certificates, keys and TLS settings.
-
 use rustls::pki_types::pem;
 use rustls::server::VerifierBuilderError;
 

@@ -17,11 +17,11 @@ const X509_V1_MESSAGE: &str = "X.509 version 1 client certificates are not suppo
 pub struct HandshakeStats {
     /// The port's name in metrics and logs.
     pub port: &'static str,
-    counts: Arc<Counts>,
+    counts: Arc<HandshakeCounts>,
 }
 
 #[derive(Debug)]
-struct Counts {
+struct HandshakeCounts {
     succeeded: AtomicU64,
     failed: AtomicU64,
     since: Instant,
@@ -31,7 +31,7 @@ struct Counts {
 
 impl HandshakeStats {
     pub fn new(port: &'static str) -> Self {
-        let counts = Counts {
+        let counts = HandshakeCounts {
             succeeded: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             since: now(),
@@ -51,7 +51,7 @@ impl HandshakeStats {
 
     /// Counts a failed handshake, and logs the reason unless another was logged recently.
     pub fn record_failure(&self, peer: impl Display, reason: impl Display) {
-        let Counts { failed, since, muted_until_ms, .. } = &*self.counts;
+        let HandshakeCounts { failed, since, muted_until_ms, .. } = &*self.counts;
         let count = failed.fetch_add(1, Ordering::Relaxed) + 1;
         let now_ms = now().duration_since(*since).as_millis() as u64;
         if now_ms >= muted_until_ms.load(Ordering::Relaxed) {

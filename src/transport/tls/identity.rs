@@ -16,7 +16,7 @@ use rustls::sign::CertifiedKey;
 /// The magic number of a Java key store (JKS).
 const JKS_MAGIC: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
 
-/// The SEQUENCE tag.
+/// The first byte of a DER file: the ASN.1 SEQUENCE tag.
 const DER_FIRST_BYTE: u8 = 0x30;
 
 #[derive(Debug)]
@@ -26,13 +26,12 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Combines a chain with the private key of a PEM or DER file.
     pub fn from_files(
         chain: Vec<CertificateDer<'static>>,
         key: &[u8],
         password: &str,
     ) -> Result<Self, ConfigError> {
-        private_key(key, password).map(|key| Self { chain, key })
+        parse_private_key(key, password).map(|key| Self { chain, key })
     }
 
     /// Loads the key with the alias `name` from a PKCS #12 store, or the first if `name` is empty.
@@ -40,7 +39,7 @@ impl Identity {
     /// # Errors
     /// The store is not PKCS #12, the password is wrong, or there is no such key.
     pub fn from_store(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
-        let store = open(store, password)?;
+        let store = open_key_store(store, password)?;
         let entry = match name {
             "" => store.private_key_chain().map(|(_, chain)| chain),
             name => store.entries().find_map(|(alias, entry)| match entry {
@@ -120,7 +119,7 @@ pub fn load_trust_store(
     store: &[u8],
     password: &str,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
-    let store = open(store, password)?;
+    let store = open_key_store(store, password)?;
     let trusted = store.entries().filter_map(|(_, entry)| match entry {
         KeyStoreEntry::Certificate(cert) => Some(CertificateDer::from(cert.as_der().to_vec())),
         _ => None,
@@ -132,7 +131,7 @@ pub fn load_trust_store(
     Ok(trusted)
 }
 
-fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
+fn open_key_store(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
     if store.starts_with(&JKS_MAGIC) {
         return Err(ConfigError::JksStore);
     }
@@ -144,7 +143,7 @@ fn open(store: &[u8], password: &str) -> Result<KeyStore, ConfigError> {
         .map_err(ConfigError::StoreDecryption)
 }
 
-fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
+fn parse_private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
     if bytes.first() == Some(&DER_FIRST_BYTE) {
         return match PrivateKeyDer::try_from(bytes.to_vec()) {
             Ok(key) => Ok(key),
@@ -156,7 +155,9 @@ fn private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, C
         return Err(ConfigError::LegacyKey);
     }
     match pem_section(&text, "ENCRYPTED PRIVATE KEY") {
-        Some(der) => decrypt_key(&der.ok_or_else(|| damaged_key("invalid Base64"))?, password),
+        Some(der) => {
+            decrypt_key(&der.ok_or_else(|| corrupt_key_error("invalid Base64"))?, password)
+        }
         None => PrivateKeyDer::from_pem_slice(text.as_bytes())
             .map_err(|error| ConfigError::NoKey(error.into())),
     }
@@ -167,7 +168,7 @@ fn decrypt_key(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, Con
         // The parser fails on an algorithm that it does not know, although the structure is valid.
         match Vec::<AnyRef<'_>>::from_der(der) {
             Ok(fields) if fields.len() == 2 => ConfigError::LegacyKey,
-            _ => damaged_key(error),
+            _ => corrupt_key_error(error),
         }
     })?;
     if password.is_empty() {
@@ -182,7 +183,7 @@ fn decrypt_key(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, Con
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
 }
 
-fn damaged_key(reason: impl ToString) -> ConfigError {
+fn corrupt_key_error(reason: impl ToString) -> ConfigError {
     ConfigError::DamagedKey(reason.to_string())
 }
 

@@ -1,5 +1,3 @@
-//! State shared by all TLS connections of a port.
-
 use crate::tls::handshakes::HandshakeStats;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;

@@ -15,7 +15,6 @@ use rustls::{
 };
 use std::sync::Arc;
 
-/// Whether clients must present certificates.
 #[derive(Debug)]
 pub enum ClientAuth {
     Disabled,
@@ -48,7 +47,7 @@ impl ServerOptions<'_> {
         let verifier: Arc<dyn ClientCertVerifier> = match self.clients {
             ClientAuth::Disabled => WebPkiClientVerifier::no_client_auth(),
             ClientAuth::RequireAny => {
-                Arc::new(AnyCertificate(provider.signature_verification_algorithms))
+                Arc::new(AnyCertificateVerifier(provider.signature_verification_algorithms))
             }
             ClientAuth::Optional(trusted) => client_verifier(trusted, &provider, true)?,
             ClientAuth::Required(trusted) => client_verifier(trusted, &provider, false)?,
@@ -118,9 +117,9 @@ fn client_verifier(
 
 /// Accepts any client certificate if the client holds its private key.
 #[derive(Debug)]
-struct AnyCertificate(WebPkiSupportedAlgorithms);
+struct AnyCertificateVerifier(WebPkiSupportedAlgorithms);
 
-impl ClientCertVerifier for AnyCertificate {
+impl ClientCertVerifier for AnyCertificateVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

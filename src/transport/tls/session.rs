@@ -19,22 +19,21 @@ const RECORD_BYTES_MAX: usize = 16 * 1_024;
 const OVERHEAD_BYTES: usize = 64;
 
 pub struct Session {
-    layer: Layer,
+    layer: TlsLayer,
     /// An incomplete record, or bytes saved for a later [`Self::receive`].
     buffered: Vec<u8>,
-    stage: Stage,
+    stage: HandshakeStage,
 }
 
-enum Layer {
-    /// Every handshake, and all of TLS 1.2.
+enum TlsLayer {
+    /// rustls handles every handshake, and TLS 1.2 sessions throughout.
     Rustls(Box<UnbufferedServerConnection>),
     Records(Records),
-    /// Rejected or closed.
     Closed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum HandshakeStage {
     /// Nothing has been sent to the client yet.
     New,
     Handshake,
@@ -47,24 +46,24 @@ pub struct ReceiveStatus {
     pub has_opened: bool,
     /// The client has closed its side.
     pub has_ended: bool,
-    /// A partial record is buffered.
     pub is_incomplete: bool,
 }
 
 impl Session {
-    /// `config` must come from [`ServerOptions::config`](super::ServerOptions::config).
+    /// Starts a session. `config` must come from
+    /// [`ServerOptions::config`](super::ServerOptions::config).
     pub fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
-        let layer = Layer::Rustls(Box::new(UnbufferedServerConnection::new(config)?));
-        Ok(Self { layer, buffered: Vec::new(), stage: Stage::New })
+        let layer = TlsLayer::Rustls(Box::new(UnbufferedServerConnection::new(config)?));
+        Ok(Self { layer, buffered: Vec::new(), stage: HandshakeStage::New })
     }
 
     /// Whether the server has responded to the client.
     pub fn has_started(&self) -> bool {
-        self.stage != Stage::New
+        self.stage != HandshakeStage::New
     }
 
     pub fn is_open(&self) -> bool {
-        self.stage == Stage::Open && !matches!(self.layer, Layer::Closed)
+        self.stage == HandshakeStage::Open && !matches!(self.layer, TlsLayer::Closed)
     }
 
     /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if over the limit.
@@ -91,15 +90,15 @@ impl Session {
         let mut received = ReceiveStatus::default();
         let (was_open, out_len) = (self.is_open(), out.len());
         let consumed = match &mut self.layer {
-            Layer::Rustls(tls) => process(tls, &mut input, plain, out, &mut received),
-            Layer::Records(records) => records.receive(&mut input, plain, out, &mut received),
-            Layer::Closed => Err(Error::HandshakeNotComplete),
+            TlsLayer::Rustls(tls) => process_records(tls, &mut input, plain, out, &mut received),
+            TlsLayer::Records(records) => records.receive(&mut input, plain, out, &mut received),
+            TlsLayer::Closed => Err(Error::HandshakeNotComplete),
         };
-        let consumed = consumed.inspect_err(|_| self.layer = Layer::Closed)?;
+        let consumed = consumed.inspect_err(|_| self.layer = TlsLayer::Closed)?;
         if received.has_opened {
-            self.stage = Stage::Open;
-        } else if self.stage == Stage::New && out.len() > out_len {
-            self.stage = Stage::Handshake;
+            self.stage = HandshakeStage::Open;
+        } else if self.stage == HandshakeStage::New && out.len() > out_len {
+            self.stage = HandshakeStage::Handshake;
         }
         if consumed < input.len() {
             input.drain(..consumed);
@@ -117,50 +116,51 @@ impl Session {
             return;
         }
         match &mut self.layer {
-            Layer::Records(records) => {
+            TlsLayer::Records(records) => {
                 if records.seal(out, start).is_err() {
-                    self.layer = Layer::Closed;
+                    self.layer = TlsLayer::Closed;
                 }
             }
-            Layer::Rustls(tls) if self.stage == Stage::Open => {
+            TlsLayer::Rustls(tls) if self.stage == HandshakeStage::Open => {
                 let plain = out.split_off(start);
                 let records = plain.len() / RECORD_BYTES_MAX + 1;
                 let capacity = plain.len() + records * OVERHEAD_BYTES;
-                let is_sent = write(tls, &mut self.buffered, out, capacity, |traffic, to| {
-                    traffic.encrypt(&plain, to)
-                });
+                let is_sent =
+                    write_records(tls, &mut self.buffered, out, capacity, |traffic, to| {
+                        traffic.encrypt(&plain, to)
+                    });
                 // Only a write flushes a key update that rustls has queued.
                 let is_drained = is_sent && self.buffered.is_empty() && !tls.is_handshaking();
                 if is_drained && tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
                     self.release_rustls();
                 }
             }
-            Layer::Rustls(_) | Layer::Closed => out.truncate(start),
+            TlsLayer::Rustls(_) | TlsLayer::Closed => out.truncate(start),
         }
     }
 
     fn release_rustls(&mut self) {
-        if let Layer::Rustls(tls) = std::mem::replace(&mut self.layer, Layer::Closed) {
-            self.layer = Records::new(*tls).map_or(Layer::Closed, Layer::Records);
+        if let TlsLayer::Rustls(tls) = std::mem::replace(&mut self.layer, TlsLayer::Closed) {
+            self.layer = Records::new(*tls).map_or(TlsLayer::Closed, TlsLayer::Records);
         }
     }
 
     /// Sends `close_notify`. Later calls have no effect.
     pub fn end(&mut self, out: &mut Vec<u8>) {
-        match std::mem::replace(&mut self.layer, Layer::Closed) {
-            Layer::Records(mut records) => records.close(out),
-            Layer::Rustls(mut tls) if self.stage == Stage::Open => {
-                write(&mut tls, &mut self.buffered, out, OVERHEAD_BYTES, |traffic, to| {
+        match std::mem::replace(&mut self.layer, TlsLayer::Closed) {
+            TlsLayer::Records(mut records) => records.close(out),
+            TlsLayer::Rustls(mut tls) if self.stage == HandshakeStage::Open => {
+                write_records(&mut tls, &mut self.buffered, out, OVERHEAD_BYTES, |traffic, to| {
                     traffic.queue_close_notify(to)
                 });
             }
-            Layer::Rustls(_) | Layer::Closed => {}
+            TlsLayer::Rustls(_) | TlsLayer::Closed => {}
         }
     }
 }
 
 /// Processes the TLS records in `input` and returns the number of bytes consumed.
-fn process(
+fn process_records(
     tls: &mut UnbufferedServerConnection,
     input: &mut [u8],
     plain: &mut Vec<u8>,
@@ -181,7 +181,7 @@ fn process(
                 false
             }
             Ok(ConnectionState::EncodeTlsData(mut data)) => {
-                encode(&mut data, out);
+                encode_tls_data(&mut data, out);
                 false
             }
             Ok(ConnectionState::TransmitTlsData(data)) => {
@@ -198,12 +198,11 @@ fn process(
             }
             Ok(_) => true,
             Err(error) => {
-                // Send the alert to the client.
                 let rest = &mut input[consumed + discard..];
                 if let Ok(ConnectionState::EncodeTlsData(mut data)) =
                     tls.process_tls_records(rest).state
                 {
-                    encode(&mut data, out);
+                    encode_tls_data(&mut data, out);
                 }
                 return Err(error);
             }
@@ -215,13 +214,13 @@ fn process(
     }
 }
 
-/// Returns whether `write` has succeeded.
-fn write(
+/// Appends the records that `write` encrypts to `out`. Returns false on failure.
+fn write_records(
     tls: &mut UnbufferedServerConnection,
     buffered: &mut [u8],
     out: &mut Vec<u8>,
     mut capacity: usize,
-    write: impl Fn(&mut WriteTraffic<'_, Data>, &mut [u8]) -> Result<usize, EncryptError>,
+    write: impl Fn(&mut WriteTraffic<'_, EncodeState>, &mut [u8]) -> Result<usize, EncryptError>,
 ) -> bool {
     loop {
         // The buffered bytes are not a complete record, so this only queries the state.
@@ -238,16 +237,16 @@ fn write(
                     written => return written.is_ok(),
                 }
             }
-            Ok(ConnectionState::EncodeTlsData(mut data)) => encode(&mut data, out),
+            Ok(ConnectionState::EncodeTlsData(mut data)) => encode_tls_data(&mut data, out),
             Ok(ConnectionState::TransmitTlsData(data)) => data.done(),
             _ => return false,
         }
     }
 }
 
-type Data = rustls::server::ServerConnectionData;
+type EncodeState = rustls::server::ServerConnectionData;
 
-fn encode(data: &mut EncodeTlsData<'_, Data>, out: &mut Vec<u8>) {
+fn encode_tls_data(data: &mut EncodeTlsData<'_, EncodeState>, out: &mut Vec<u8>) {
     let start = out.len();
     loop {
         match data.encode(&mut out[start..]) {

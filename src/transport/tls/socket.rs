@@ -16,11 +16,11 @@ const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: clo
 pub struct Socket {
     stream: StreamOwned<ServerConnection, TcpStream>,
     port: Arc<Port>,
-    stage: Stage,
+    stage: HandshakeStage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum HandshakeStage {
     /// No bytes have been received yet.
     New,
     Handshake,
@@ -32,17 +32,19 @@ enum Stage {
 impl Socket {
     pub fn new(tcp: TcpStream, port: Arc<Port>) -> io::Result<Self> {
         let tls = ServerConnection::new(port.config()).map_err(io::Error::other)?;
-        Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: Stage::New })
+        Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: HandshakeStage::New })
     }
 
     pub fn has_unsent(&self) -> bool {
         self.stream.conn.wants_write()
     }
 
+    /// Reads decrypted bytes.
+    ///
     /// # Errors
     /// `WouldBlock`, or the client was rejected or has disconnected.
     pub fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        if self.stage == Stage::New {
+        if self.stage == HandshakeStage::New {
             self.reject_plaintext()?;
         }
         let read = match self.stream.read(bytes) {
@@ -54,11 +56,11 @@ impl Socket {
             Ok(_) => true,
             Err(error) => error.kind() == ErrorKind::WouldBlock,
         };
-        if self.stage == Stage::Handshake {
+        if self.stage == HandshakeStage::Handshake {
             if !is_healthy {
                 self.reject(read.as_ref().err());
             } else if !self.stream.conn.is_handshaking() {
-                self.stage = Stage::Open;
+                self.stage = HandshakeStage::Open;
                 self.port.handshakes.record_success();
             }
         }
@@ -69,7 +71,7 @@ impl Socket {
     fn reject_plaintext(&mut self) -> io::Result<()> {
         let mut first = [0];
         let count = self.stream.sock.peek(&mut first)?;
-        self.stage = Stage::Handshake;
+        self.stage = HandshakeStage::Handshake;
         if count == 0 || !first[0].is_ascii_uppercase() {
             return Ok(());
         }
@@ -82,7 +84,7 @@ impl Socket {
     }
 
     fn reject(&mut self, reason: Option<&io::Error>) {
-        self.stage = Stage::Failed;
+        self.stage = HandshakeStage::Failed;
         let peer = self.stream.sock.peer_addr().map_or("unknown".to_owned(), |at| at.to_string());
         let reason = reason.map_or(String::new(), ToString::to_string);
         self.port.handshakes.record_failure(peer, reason);

@@ -13,8 +13,8 @@ enum StreamDeadline {
 }
 
 impl Connection {
-    /// The earliest time, on the clock of `receive`, at which [`Connection::check`] may have
-    /// something to do. May be too early, never too late. `None` if there is no deadline.
+    /// The earliest time, on the clock passed to `receive`, at which [`Connection::check`] may have
+    /// work. It may be early, but never late. `None` if there is no deadline.
     pub fn next_check(&self, codec: &Codec) -> Option<u64> {
         let now = codec.now_ms;
         let absolute = |due: u32| {
@@ -121,18 +121,20 @@ fn next_deadline(stream: &Stream<Call>, now: u32, request_ms: u32) -> StreamDead
     // An open stream may stay idle indefinitely, but not within a message.
     let unfinished_since = match &call.partial {
         _ if ended => None,
-        _ if unary || call.stage == Stage::Done => Some(call.started_ms),
+        _ if unary || call.stage == CallStage::Done => Some(call.started_ms),
         partial => partial.as_ref().map(|partial| partial.started_ms),
     };
     let request_left = unfinished_since.map(|at| request_ms.saturating_sub(now.wrapping_sub(at)));
     match call.stage {
-        Stage::Done if request_left == Some(0) => StreamDeadline::Lingering,
-        Stage::Reading if request_left == Some(0) => StreamDeadline::Expired,
-        Stage::Reading | Stage::Serving if call.timeout_ms > 0 && age >= call.timeout_ms => {
+        CallStage::Done if request_left == Some(0) => StreamDeadline::Lingering,
+        CallStage::Reading if request_left == Some(0) => StreamDeadline::Expired,
+        CallStage::Reading | CallStage::Serving
+            if call.timeout_ms > 0 && age >= call.timeout_ms =>
+        {
             StreamDeadline::Expired
         }
         _ => {
-            let timeout = call.timeout_ms > 0 && call.stage != Stage::Done;
+            let timeout = call.timeout_ms > 0 && call.stage != CallStage::Done;
             let timeout_left = timeout.then(|| call.timeout_ms - age);
             let soonest = timeout_left.into_iter().chain(request_left).min();
             soonest.map_or(StreamDeadline::Never, |left| StreamDeadline::At(now.wrapping_add(left)))

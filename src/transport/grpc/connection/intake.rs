@@ -48,7 +48,7 @@ impl Rejection {
         }
     }
 
-    fn count(self, codec: &mut Codec) {
+    fn record_in_counters(self, codec: &mut Codec) {
         let counters = &mut codec.counters;
         match self {
             Self::TooLarge(_) | Self::InflatedTooLarge => counters.messages_too_large += 1,
@@ -69,7 +69,7 @@ impl Connection {
         service: &mut impl Service,
     ) {
         let Some(open) = self.http2.streams_mut().get_mut(stream) else { return };
-        if open.call.stage != Stage::Reading {
+        if open.call.stage != CallStage::Reading {
             return;
         }
         let mut reader = MessageReader {
@@ -82,7 +82,7 @@ impl Connection {
         };
         let result = reader.feed(bytes, end);
         if let Err(rejection) = result {
-            rejection.count(codec);
+            rejection.record_in_counters(codec);
             let (status, text) = rejection.status(codec.limits.message_bytes_max);
             let method = open.call.method;
             self.fail(stream, status, &text, codec, out);
@@ -110,19 +110,19 @@ impl<S: Service> MessageReader<'_, S> {
                 Some(_) => None,
             };
             let Some((prefix, bytes)) = complete else {
-                rest = self.buffer(rest)?;
+                rest = self.buffer_partial_message(rest)?;
                 continue;
             };
             let (message, tail) = rest.split_at(bytes);
             if self.call.method.kind == Kind::Unary && !(end && tail.is_empty()) {
                 // Wait for the end of the request, which some clients send a moment later.
-                rest = self.buffer(rest)?;
+                rest = self.buffer_partial_message(rest)?;
                 continue;
             }
             rest = tail;
             self.deliver(prefix, &message[PREFIX_BYTES..])?;
         }
-        if end { self.end() } else { Ok(()) }
+        if end { self.finish_request() } else { Ok(()) }
     }
 
     /// The prefix and total length of the complete message that `rest` starts with, if any.
@@ -145,7 +145,7 @@ impl<S: Service> MessageReader<'_, S> {
     }
 
     /// Appends to the incomplete message. Returns the rest of the input.
-    fn buffer<'r>(&mut self, rest: &'r [u8]) -> Result<&'r [u8], Rejection> {
+    fn buffer_partial_message<'r>(&mut self, rest: &'r [u8]) -> Result<&'r [u8], Rejection> {
         if self.call.partial.is_none() {
             self.call.partial = Some(self.codec.take_buffer());
         }
@@ -241,16 +241,16 @@ impl<S: Service> MessageReader<'_, S> {
     fn mark_delivered(&mut self) {
         self.codec.counters.messages += 1;
         if self.call.method.kind == Kind::Unary {
-            self.call.stage = Stage::Serving;
+            self.call.stage = CallStage::Serving;
         } else if !self.call.received_first {
             self.call.received_first = true;
             *self.idle_streams += 1;
         }
     }
 
-    fn end(&mut self) -> Result<(), Rejection> {
+    fn finish_request(&mut self) -> Result<(), Rejection> {
         if self.call.method.kind == Kind::Unary {
-            if self.call.stage == Stage::Serving || self.deliver_buffered()? {
+            if self.call.stage == CallStage::Serving || self.deliver_buffered()? {
                 return Ok(());
             }
             let none = self.call.partial.is_none();
@@ -262,7 +262,7 @@ impl<S: Service> MessageReader<'_, S> {
         if self.call.is_idle_stream() {
             *self.idle_streams -= 1;
         }
-        self.call.stage = Stage::Serving;
+        self.call.stage = CallStage::Serving;
         self.service.half_closed(self.stream, self.call.method);
         Ok(())
     }

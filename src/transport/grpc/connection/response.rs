@@ -1,5 +1,3 @@
-//! Responses: replies, pushes, failures, and plain HTTP.
-
 use super::*;
 use crate::grpc::message::{Message, Prefix};
 use crate::grpc::status;
@@ -46,7 +44,6 @@ impl Connection {
         self.http2.send(stream, head, body, end, &mut codec.http2, out)
     }
 
-    /// Sends a message on a bidirectional stream.
     pub fn push(
         &mut self,
         stream: u32,
@@ -131,7 +128,7 @@ impl Connection {
         if open.call.is_idle_stream() {
             self.idle_streams -= 1;
         }
-        open.call.stage = Stage::Done;
+        open.call.stage = CallStage::Done;
         if let Some(partial) = open.call.partial.take() {
             self.body_bytes -= partial.bytes.len() as u32;
             codec.body_bytes -= partial.bytes.len();

@@ -53,7 +53,7 @@ impl TestServer {
             address_out.send(listener.local_addr().unwrap()).unwrap();
             let server = Server::with_limit(limit);
             let stopped = run_commands(server.clone(), commands_in, reports_out);
-            server.serve(listener, stopped, handler).await.unwrap();
+            server.serve(listener, stopped, handle_test_request).await.unwrap();
             IS_STOPPING.set(true);
             server.close().await;
             assert_eq!(server.connections(), 0);
@@ -74,7 +74,6 @@ impl TestServer {
         self.reports.recv().unwrap()
     }
 
-    /// Polls the report until it satisfies the condition.
     fn wait_for_report(&self, expected: impl Fn(&Report) -> bool) -> Report {
         loop {
             let report = self.report();
@@ -119,10 +118,10 @@ async fn run_commands(server: Server, commands: Receiver<Command>, reports: Sync
     }
 }
 
-async fn handler(info: ConnectionInfo, request: Request) -> Reply {
+async fn handle_test_request(info: ConnectionInfo, request: Request) -> Reply {
     match request.uri().path() {
         "/large" => reply::text(StatusCode::OK, vec![b'x'; 300_000]),
-        "/poll" => deferred::poll(info, request).await,
+        "/poll" => deferred::echo_deferred(info, request).await,
         "/slow" => {
             executor::sleep(Duration::from_millis(300)).await;
             reply::text(StatusCode::OK, "slow")

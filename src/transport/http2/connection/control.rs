@@ -2,7 +2,6 @@
 
 use super::*;
 
-/// The stream that a priority depends on.
 pub(super) fn stream_dependency(priority: &[u8; 5]) -> u32 {
     u32::from_be_bytes([priority[0], priority[1], priority[2], priority[3]]) & 0x7fff_ffff
 }
@@ -18,7 +17,7 @@ impl<C: Default> Connection<C> {
         if frame.stream != 0 {
             return Err(Reason::Protocol);
         }
-        self.limiter.spend(Class::Control, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Control, core.now_ms)?;
         if frame.has(frame::ACK) {
             if !payload.is_empty() {
                 return Err(Reason::FrameSize);
@@ -40,7 +39,7 @@ impl<C: Default> Connection<C> {
                 }
             }
         }
-        self.check_unread(out)?;
+        self.check_unread_output(out)?;
         frame::write_head(out, 0, Kind::Settings, frame::ACK, 0);
         if settings.initial_window.is_some() {
             self.flush_pending(core, out);
@@ -61,20 +60,19 @@ impl<C: Default> Connection<C> {
         if payload.len() != 8 {
             return Err(Reason::FrameSize);
         }
-        self.limiter.spend(Class::Control, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Control, core.now_ms)?;
         if frame.has(frame::ACK) {
             return Ok(());
         }
-        self.check_unread(out)?;
+        self.check_unread_output(out)?;
         frame::write_ping(out, frame::ACK, payload);
         Ok(())
     }
 
     /// Fails if the client has left too much output unread. Acknowledgements and HEADERS are not
-    /// flow-controlled, so such a client must not trigger more of them. The backlog is not counted:
-    /// it was checked while it was in `out`, and a client that pings during a download may have
-    /// both full of DATA.
-    pub(super) fn check_unread(&self, out: &[u8]) -> Result<(), Reason> {
+    /// flow-controlled, so such a client must not trigger more of them. The socket backlog is
+    /// excluded: it was checked while in `out`, and during a download DATA may fill both.
+    pub(super) fn check_unread_output(&self, out: &[u8]) -> Result<(), Reason> {
         let bound = limits::OUT_BYTES_MAX + limits::OUT_CONTROL_BYTES_MAX;
         if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }
     }
@@ -88,7 +86,7 @@ impl<C: Default> Connection<C> {
     ) -> Result<Option<Event<'i, C>>, Reason> {
         let Ok(bytes) = <[u8; 4]>::try_from(payload) else { return Err(Reason::FrameSize) };
         let increment = i64::from(u32::from_be_bytes(bytes) & 0x7fff_ffff);
-        self.limiter.spend(Class::Idle, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Idle, core.now_ms)?;
         if frame.stream == 0 {
             if increment == 0 {
                 return Err(Reason::Protocol);
@@ -127,7 +125,7 @@ impl<C: Default> Connection<C> {
         }
         self.check_not_idle(frame.stream)?;
         core.counters.streams_reset_by_peer += 1;
-        self.limiter.spend(Class::Reset, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Reset, core.now_ms)?;
         let call = self.remove(frame.stream, false, core);
         Ok(call.map(|call| Event::Reset { stream: frame.stream, call }))
     }
@@ -142,7 +140,7 @@ impl<C: Default> Connection<C> {
         if frame.stream == 0 {
             return Err(Reason::Protocol);
         }
-        self.limiter.spend(Class::Idle, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Idle, core.now_ms)?;
         let Ok(priority) = <[u8; 5]>::try_from(payload) else {
             return self.reset_on_error(frame.stream, ErrorCode::FrameSize, core, out);
         };
@@ -165,7 +163,7 @@ impl<C: Default> Connection<C> {
             return Err(Reason::FrameSize);
         }
         // Nothing to do: the client opens no more streams, and closes when its calls are done.
-        self.limiter.spend(Class::Idle, core.now_ms)
+        self.limiter.take_token(FrameClass::Idle, core.now_ms)
     }
 
     /// A frame for a stream that was never opened is a connection error (RFC 9113, 5.1).

@@ -5,7 +5,7 @@ use crate::http2::stream::{ClosedBy, LENGTH_UNKNOWN, REMOTE_CLOSED};
 
 impl<C: Default> Connection<C> {
     /// Validates the header of a DATA frame. [`Connection::read_data`] handles the payload.
-    pub(super) fn open_data<'i>(
+    pub(super) fn begin_data_frame<'i>(
         &mut self,
         frame: &Frame,
         core: &mut Core,
@@ -18,7 +18,7 @@ impl<C: Default> Connection<C> {
         if !self.receive.take(frame.bytes, limits::CONNECTION_WINDOW_BYTES) {
             return Err(Reason::FlowControl);
         }
-        if let Some(credit) = self.receive.credit(limits::CONNECTION_WINDOW_BYTES) {
+        if let Some(credit) = self.receive.take_window_update(limits::CONNECTION_WINDOW_BYTES) {
             frame::write_window_update(out, 0, credit);
         }
         let padded = frame.has(frame::PADDED);
@@ -26,7 +26,7 @@ impl<C: Default> Connection<C> {
             return Err(Reason::FrameSize);
         }
         let end = frame.has(frame::END_STREAM);
-        self.data = OpenData {
+        self.data = PartialDataFrame {
             stream: id,
             left: frame.bytes as u16,
             pad: 0,
@@ -45,7 +45,8 @@ impl<C: Default> Connection<C> {
             self.data.flags |= DATA_DISCARD;
             return self.reset_on_error(id, ErrorCode::FlowControl, core, out);
         }
-        if !end && let Some(credit) = stream.receive.credit(limits::STREAM_WINDOW_BYTES) {
+        if !end && let Some(credit) = stream.receive.take_window_update(limits::STREAM_WINDOW_BYTES)
+        {
             frame::write_window_update(out, id, credit);
         }
         Ok(None)
@@ -58,10 +59,9 @@ impl<C: Default> Connection<C> {
         }
         self.data.flags |= DATA_DISCARD;
         core.counters.frames_late += 1;
-        self.limiter.spend(Class::Idle, core.now_ms)
+        self.limiter.take_token(FrameClass::Idle, core.now_ms)
     }
 
-    /// Delivers the available payload of the current DATA frame.
     pub(super) fn read_data<'i>(
         &mut self,
         input: &mut &'i [u8],
@@ -123,7 +123,7 @@ impl<C: Default> Connection<C> {
         let end_flag = self.data.flags & DATA_END != 0;
         let end = end_flag && self.data.left == 0;
         if frame_bytes == Some(0) && !end {
-            self.limiter.spend(Class::EmptyData, core.now_ms)?;
+            self.limiter.take_token(FrameClass::EmptyData, core.now_ms)?;
             return Ok(None);
         }
         let Some(stream) = self.streams.get_mut(id) else {

@@ -51,7 +51,7 @@ impl<C: Default> Connection<C> {
         } else if self.flags & OUTPUT_BLOCKED != 0 && passed(self.stuck_ms, limits.stall_ms) {
             Reason::TooSlow
         } else {
-            return self.keep_alive(core, out);
+            return self.check_keep_alive(core, out);
         };
         Err(self.close(reason, core, out))
     }
@@ -65,7 +65,7 @@ impl<C: Default> Connection<C> {
             && self.send.available() > 0
     }
 
-    fn keep_alive(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
+    fn check_keep_alive(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
         let interval = core.limits.keep_alive_ms;
         let idle_ms = core.now_ms.wrapping_sub(self.last_input_ms);
         if interval == 0 || idle_ms < interval {

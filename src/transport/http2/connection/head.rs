@@ -89,7 +89,7 @@ impl<C: Default> Connection<C> {
             return self.on_closed_stream_headers(id, core).map(|()| None);
         }
         self.last_stream = id;
-        self.check_unread(out)?;
+        self.check_unread_output(out)?;
         let full = self.streams.len() >= core.limits.streams_max as usize;
         if full || self.flags & GOING_AWAY != 0 {
             core.counters.streams_refused += 1;
@@ -109,14 +109,13 @@ impl<C: Default> Connection<C> {
         if end && length.is_some_and(|bytes| bytes != 0) {
             return self.reset_on_error(id, ErrorCode::Protocol, core, out);
         }
-        self.open(id, end, length_left, core);
+        self.open_stream(id, end, length_left, core);
         if error == Some(HeadError::TooLarge) {
             return self.reject_large_head(id, end, core, out);
         }
         Ok(Some(Event::Head { stream: id, end }))
     }
 
-    /// Decodes a block into [`Core::head`].
     fn decode(&mut self, block: &[u8], core: &mut Core) -> Result<(), Reason> {
         let Core { atoms, strings, head, block_cache: cache, .. } = core;
         cache.clear();
@@ -131,7 +130,7 @@ impl<C: Default> Connection<C> {
         Ok(())
     }
 
-    fn open(&mut self, id: u32, end: bool, length_left: u32, core: &mut Core) {
+    fn open_stream(&mut self, id: u32, end: bool, length_left: u32, core: &mut Core) {
         core.counters.streams_opened += 1;
         if !end {
             self.unfinished += 1;
@@ -162,7 +161,7 @@ impl<C: Default> Connection<C> {
         if !end {
             return self.reset_on_error(id, ErrorCode::NoError, core, out);
         }
-        self.limiter.spend(Class::Provoked, core.now_ms)?;
+        self.limiter.take_token(FrameClass::Provoked, core.now_ms)?;
         Ok(None)
     }
 
@@ -191,14 +190,13 @@ impl<C: Default> Connection<C> {
         Ok(Some(Event::Data { stream: id, bytes: &[], end: true }))
     }
 
-    /// Handles a header block for a closed stream.
     fn on_closed_stream_headers(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         match self.closed_streams.find(id) {
             ClosedBy::Peer => Err(Reason::StreamClosed),
             ClosedBy::Unknown => Err(Reason::Protocol),
             ClosedBy::Local => {
                 core.counters.frames_late += 1;
-                self.limiter.spend(Class::Idle, core.now_ms)
+                self.limiter.take_token(FrameClass::Idle, core.now_ms)
             }
         }
     }

@@ -29,19 +29,19 @@ impl<C: Default> Connection<C> {
             Some(partial) => std::mem::take(&mut partial.frame),
             None => Vec::new(),
         };
-        fill(&mut buffer, HEAD_BYTES, input);
+        fill_buffer(&mut buffer, HEAD_BYTES, input);
         if let Some(frame) = Frame::parse(&buffer) {
             if buffer.len() == HEAD_BYTES {
                 self.check_frame(&frame)?;
             }
             if frame.kind == Kind::Data {
                 self.drop_partial();
-                return self.open_data(&frame, core, out);
+                return self.begin_data_frame(&frame, core, out);
             }
-            fill(&mut buffer, HEAD_BYTES + frame.bytes, input);
+            fill_buffer(&mut buffer, HEAD_BYTES + frame.bytes, input);
             if buffer.len() == HEAD_BYTES + frame.bytes {
                 self.drop_partial();
-                return self.handle(&frame, &buffer[HEAD_BYTES..], core, out);
+                return self.handle_frame(&frame, &buffer[HEAD_BYTES..], core, out);
             }
         }
         self.partial.get_or_insert_default().frame = buffer;
@@ -57,7 +57,7 @@ impl<C: Default> Connection<C> {
 }
 
 /// Moves bytes from `input` until `buffer` has `len` bytes, or the input ends.
-fn fill(buffer: &mut Vec<u8>, len: usize, input: &mut &[u8]) {
+fn fill_buffer(buffer: &mut Vec<u8>, len: usize, input: &mut &[u8]) {
     let bytes = len.saturating_sub(buffer.len()).min(input.len());
     buffer.extend_from_slice(&input[..bytes]);
     *input = &input[bytes..];

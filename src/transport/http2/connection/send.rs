@@ -20,11 +20,9 @@ const TRAILERS_BYTES: usize = 64;
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Body<'a> {
     pub prefix: &'a [u8],
-    /// Precedes the shared part.
     pub head: &'a [u8],
     /// Encoded once and sent to many clients.
     pub shared: Option<&'a Bytes>,
-    /// Follows the shared part.
     pub tail: &'a [u8],
 }
 
@@ -41,9 +39,7 @@ impl Body<'_> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendResult {
-    /// All output was written to `out`.
     Written,
-    /// Some output is queued until the peer can receive it.
     Queued,
     /// The stream does not exist, or its response has ended.
     Gone,
@@ -106,7 +102,6 @@ impl<C: Default> Connection<C> {
         SendResult::Written
     }
 
-    /// Sends a response that consists of HEADERS only.
     pub fn respond(
         &mut self,
         id: u32,
@@ -125,7 +120,6 @@ impl<C: Default> Connection<C> {
         SendResult::Written
     }
 
-    /// True if the response HEADERS of a stream were sent.
     pub fn has_responded(&self, id: u32) -> bool {
         self.streams.get(id).is_some_and(|stream| stream.has_flag(HEAD_SENT))
     }
@@ -266,9 +260,9 @@ impl<C: Default> Connection<C> {
         self.update_blocked_since(core.now_ms);
     }
 
-    /// Sets the number of unsent bytes besides those in `out`, and sends pending output if there is
-    /// capacity again. Call it after each flush of `out` while output is pending, and until it was
-    /// called with 0: a backlog that does not shrink closes the connection.
+    /// Sets the number of unsent bytes outside `out`, and sends pending output if there is capacity
+    /// again. Call it after each flush of `out` while output is pending and until the backlog is 0,
+    /// because a backlog that does not shrink closes the connection.
     pub fn set_backlog(&mut self, bytes: usize, core: &mut Core, out: &mut Vec<u8>) {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let fewer = bytes < self.backlog;

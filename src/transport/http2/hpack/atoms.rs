@@ -18,7 +18,7 @@ const NONE: u32 = u32::MAX;
 const FREE: u32 = u32::MAX;
 /// Atom IDs have 31 bits, because dynamic tables use the highest bit as a flag.
 const ATOMS_MAX: usize = (1 << 31) - 1;
-/// Buckets of an empty table. Doubled when there are as many atoms as buckets.
+/// Initial number of hash buckets. Doubled when there are as many atoms as buckets.
 const BUCKETS_MIN: usize = 64;
 /// Memory overhead per atom: the record, its share of the buckets, and allocator rounding.
 const ATOM_OVERHEAD_BYTES: usize = 56;
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_fields_share_one_atom_and_the_last_reference_frees_it() {
+    fn equal_fields_share_one_refcounted_atom() {
         let mut atoms = Atoms::new(10_000);
         let one = atoms.intern(b"te", b"trailers").unwrap();
         let two = atoms.intern(b"te", b"trailers").unwrap();

@@ -7,7 +7,6 @@
 use super::static_table;
 use super::table::Table;
 
-/// The longest block that is cached.
 const BLOCK_BYTES_MAX: usize = 16;
 
 /// The block that the current [`Head`](super::Head) was decoded from, if it has only indices.
@@ -38,7 +37,7 @@ impl BlockCache {
             return false;
         }
         block.iter().zip(&self.slots).all(|(byte, slot)| match dynamic_index(*byte) {
-            Some(index) => table.slot(index) == Some(*slot),
+            Some(index) => table.raw_slot(index) == Some(*slot),
             None => true,
         })
     }
@@ -53,7 +52,7 @@ impl BlockCache {
         for (position, byte) in block.iter().enumerate() {
             self.block[position] = *byte;
             self.slots[position] =
-                dynamic_index(*byte).and_then(|index| table.slot(index)).unwrap_or(0);
+                dynamic_index(*byte).and_then(|index| table.raw_slot(index)).unwrap_or(0);
         }
         self.bytes = block.len();
     }

@@ -11,9 +11,7 @@ use crate::http2::limits::HEADER_BOMB_BYTES;
 /// Why a block cannot be decoded. Closes the connection, by default with COMPRESSION_ERROR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HpackError {
-    /// The block ends inside a field, or an integer is too long.
     Truncated,
-    /// The index is in neither the static nor the dynamic table.
     BadIndex,
     /// Bad padding, or EOS inside a string.
     BadHuffman,

@@ -1,8 +1,8 @@
-//! Response header blocks: two presets that are used on every call, and plain ones.
+//! Encodes response header blocks: two presets that every call uses, and literal blocks.
 //!
 //! The peer's dynamic table holds at most the fields of two [`Preset`]s, in a known order. So the
-//! state of the encoder is one byte, and each block is a copy of prepared bytes. Nacos sends the
-//! same: 70 bytes of head and 15 of trailers on the first call, 4 and 1 on later ones.
+//! encoder's state is one byte, and each block is a copy of prepared bytes. As in Nacos, headers
+//! and trailers take 70 and 15 bytes on the first call, and 4 and 1 on later ones.
 
 use super::{integer, static_table};
 
@@ -13,9 +13,7 @@ const TABLE_BYTES_INITIAL: u32 = 4_096;
 
 #[derive(Debug, Clone, Copy)]
 pub enum Block<'a> {
-    /// The first preset: the headers of a successful response.
     OkHeaders,
-    /// The second preset: the trailers of a successful response.
     OkTrailers,
     /// An encoded block that neither uses nor changes the dynamic table.
     Plain(&'a [u8]),
@@ -128,7 +126,6 @@ enum PeerTable {
     Empty,
     /// The table holds the headers preset.
     Head,
-    /// The table holds both presets.
     Both,
     /// The table is too small for the presets, so only plain encodings are used.
     TooSmall,

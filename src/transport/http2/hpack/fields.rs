@@ -3,7 +3,7 @@
 use super::atoms::{AtomId, Atoms};
 use super::static_table;
 
-/// The kind of a field, as far as HTTP/2 needs it. Stored with each atom, so it is determined once.
+/// The classification of a header field for validation. Cached in each atom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldKind {
     Method,
@@ -12,9 +12,7 @@ pub enum FieldKind {
     Path,
     Authority,
     ContentLength,
-    /// Any other allowed field.
     Regular,
-    /// Not allowed in a request.
     Malformed,
 }
 
@@ -39,7 +37,6 @@ pub fn classify(name: &[u8], value: &[u8]) -> FieldKind {
     }
 }
 
-/// [`classify`] for the fields of the static table.
 fn static_kind(index: usize) -> FieldKind {
     match index {
         1 => FieldKind::Authority,
@@ -69,7 +66,7 @@ fn value_is_valid(value: &[u8]) -> bool {
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Source {
+enum FieldSource {
     Static(u8),
     Atom(AtomId),
     Scratch { start: u32, name_bytes: u16, value_bytes: u16 },
@@ -86,14 +83,14 @@ pub enum HeadError {
 /// The fields of the last decoded head or trailers on this core. Reused, so it needs no allocation.
 #[derive(Default)]
 pub struct Head {
-    fields: Vec<Source>,
+    fields: Vec<FieldSource>,
     scratch: Vec<u8>,
     list_bytes: usize,
     list_bytes_max: usize,
     malformed: bool,
     regular_seen: bool,
-    method: Option<Source>,
-    path: Option<Source>,
+    method: Option<FieldSource>,
+    path: Option<FieldSource>,
     scheme: bool,
     authority: bool,
     content_length: Option<u64>,
@@ -131,18 +128,17 @@ impl Head {
         let (name, value) = static_table::ENTRIES[index - 1];
         if self.admit(name.len() + value.len()) {
             let kind = static_kind(index);
-            self.record(kind, Source::Static(index as u8 - 1));
+            self.record_field(kind, FieldSource::Static(index as u8 - 1));
             if kind == FieldKind::ContentLength {
                 self.set_content_length(value.as_bytes());
             }
         }
     }
 
-    /// Adds a field of the dynamic table.
     pub fn push_atom(&mut self, id: AtomId, atoms: &Atoms) {
         let (kind, bytes) = atoms.kind_and_bytes(id);
         if self.admit(bytes) {
-            self.record(kind, Source::Atom(id));
+            self.record_field(kind, FieldSource::Atom(id));
             if kind == FieldKind::ContentLength {
                 self.set_content_length(atoms.get(id).1);
             }
@@ -162,15 +158,15 @@ impl Head {
         let start = self.scratch.len() as u32;
         self.scratch.extend_from_slice(name);
         self.scratch.extend_from_slice(value);
-        let source = Source::Scratch { start, name_bytes, value_bytes };
+        let source = FieldSource::Scratch { start, name_bytes, value_bytes };
         let kind = classify(name, value);
-        self.record(kind, source);
+        self.record_field(kind, source);
         if kind == FieldKind::ContentLength {
             self.set_content_length(value);
         }
     }
 
-    fn record(&mut self, kind: FieldKind, source: Source) {
+    fn record_field(&mut self, kind: FieldKind, source: FieldSource) {
         let is_first = match kind {
             FieldKind::Method => self.method.replace(source).is_none(),
             FieldKind::Path => self.path.replace(source).is_none(),
@@ -211,7 +207,6 @@ impl Head {
         if self.malformed || !complete { Err(HeadError::Malformed) } else { Ok(()) }
     }
 
-    /// Checks trailers, which have no pseudo-fields.
     pub fn check_trailers(&self) -> Result<(), HeadError> {
         if self.list_bytes > self.list_bytes_max {
             return Err(HeadError::TooLarge);
@@ -237,17 +232,17 @@ impl Head {
         self.fields.iter().map(|source| self.resolve(*source, atoms))
     }
 
-    fn resolve<'a>(&'a self, source: Source, atoms: &'a Atoms) -> (&'a [u8], &'a [u8]) {
+    fn resolve<'a>(&'a self, source: FieldSource, atoms: &'a Atoms) -> (&'a [u8], &'a [u8]) {
         match source {
-            Source::Static(at) => {
+            FieldSource::Static(at) => {
                 let (name, value) = static_table::ENTRIES[usize::from(at)];
                 (name.as_bytes(), value.as_bytes())
             }
-            Source::Atom(id) => {
+            FieldSource::Atom(id) => {
                 let (name, value, _) = atoms.get(id);
                 (name, value)
             }
-            Source::Scratch { start, name_bytes, value_bytes } => {
+            FieldSource::Scratch { start, name_bytes, value_bytes } => {
                 let text = &self.scratch[start as usize..];
                 let (name, rest) = text.split_at(usize::from(name_bytes));
                 (name, &rest[..usize::from(value_bytes)])

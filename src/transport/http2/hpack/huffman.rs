@@ -28,14 +28,15 @@ const LENGTHS: [u8; 257] = [
 
 /// Bits of the longest code word, which is also that of EOS.
 const LENGTH_MAX: usize = 30;
-/// Bits used as index into [`Code::short`].
+/// Bits used as index into [`HuffmanTables::short`].
 const SHORT_BITS: u32 = 8;
 const EOS: u16 = 256;
 
-struct Code {
+struct HuffmanTables {
     /// Symbol and length of the code word that starts each byte; length 0 if over eight bits.
     short: [(u8, u8); 256],
-    /// For each length: the first code word, the number of words, and their offset in `symbols`.
+    /// For each code length: the first code word, the number of words, and their offset in
+    /// `symbols`.
     first: [u32; LENGTH_MAX + 1],
     count: [u32; LENGTH_MAX + 1],
     offset: [u16; LENGTH_MAX + 1],
@@ -45,10 +46,10 @@ struct Code {
     words: [u32; 257],
 }
 
-static CODE: Code = build();
+static CODE: HuffmanTables = build_tables();
 
-const fn build() -> Code {
-    let mut code = Code {
+const fn build_tables() -> HuffmanTables {
+    let mut code = HuffmanTables {
         short: [(0, 0); 256],
         first: [0; LENGTH_MAX + 1],
         count: [0; LENGTH_MAX + 1],
@@ -66,7 +67,7 @@ const fn build() -> Code {
                 code.symbols[placed] = symbol as u16;
                 code.words[symbol] = word;
                 if length <= SHORT_BITS as usize {
-                    fill_short(&mut code.short, symbol as u8, length, word);
+                    fill_short_codes(&mut code.short, symbol as u8, length, word);
                 }
                 word += 1;
                 placed += 1;
@@ -81,7 +82,7 @@ const fn build() -> Code {
     code
 }
 
-const fn fill_short(short: &mut [(u8, u8); 256], symbol: u8, length: usize, word: u32) {
+const fn fill_short_codes(short: &mut [(u8, u8); 256], symbol: u8, length: usize, word: u32) {
     let free_bits = SHORT_BITS as usize - length;
     let mut tail = 0;
     while tail < 1 << free_bits {
@@ -170,7 +171,7 @@ pub fn encode(text: &[u8], out: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    fn decoded(input: &[u8]) -> Option<Vec<u8>> {
+    fn decode_to_vec(input: &[u8]) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         decode(input, &mut out).map(|()| out)
     }
@@ -179,10 +180,10 @@ mod tests {
     fn decodes_rfc_examples() {
         // RFC 7541, C.4.1, C.4.3 and C.6.1.
         let host = [0xf1, 0xe3, 0xc2, 0xe5, 0xf2, 0x3a, 0x6b, 0xa0, 0xab, 0x90, 0xf4, 0xff];
-        assert_eq!(decoded(&host).as_deref(), Some(&b"www.example.com"[..]));
+        assert_eq!(decode_to_vec(&host).as_deref(), Some(&b"www.example.com"[..]));
         let value = [0x25, 0xa8, 0x49, 0xe9, 0x5b, 0xb8, 0xe8, 0xb4, 0xbf];
-        assert_eq!(decoded(&value).as_deref(), Some(&b"custom-value"[..]));
-        assert_eq!(decoded(&[0x64, 0x02]).as_deref(), Some(&b"302"[..]));
+        assert_eq!(decode_to_vec(&value).as_deref(), Some(&b"custom-value"[..]));
+        assert_eq!(decode_to_vec(&[0x64, 0x02]).as_deref(), Some(&b"302"[..]));
     }
 
     #[test]
@@ -190,22 +191,22 @@ mod tests {
         let all: Vec<u8> = (0..=255).collect();
         let mut coded = Vec::new();
         encode(&all, &mut coded);
-        assert_eq!(decoded(&coded), Some(all));
+        assert_eq!(decode_to_vec(&coded), Some(all));
         for byte in 0..=255u8 {
             let mut coded = Vec::new();
             encode(&[byte, b'a'], &mut coded);
-            assert_eq!(decoded(&coded), Some(vec![byte, b'a']));
+            assert_eq!(decode_to_vec(&coded), Some(vec![byte, b'a']));
         }
     }
 
     #[test]
     fn bad_padding_and_eos_are_rejected() {
-        assert_eq!(decoded(&[0xff]), None, "eight bits of padding");
-        assert_eq!(decoded(&[0x1f, 0xff]), None, "a full byte of padding after a letter");
-        assert_eq!(decoded(&[0x18]), None, "padding of zeros");
-        assert_eq!(decoded(&[0xff, 0xff, 0xff, 0xff]), None, "EOS");
-        assert_eq!(decoded(&[0xff, 0xff, 0xff, 0xfc]), None, "EOS and two bits");
-        assert_eq!(decoded(&[]), Some(Vec::new()));
-        assert_eq!(decoded(&[0x1f]), Some(b"a".to_vec()));
+        assert_eq!(decode_to_vec(&[0xff]), None, "eight bits of padding");
+        assert_eq!(decode_to_vec(&[0x1f, 0xff]), None, "a full byte of padding after a letter");
+        assert_eq!(decode_to_vec(&[0x18]), None, "padding of zeros");
+        assert_eq!(decode_to_vec(&[0xff, 0xff, 0xff, 0xff]), None, "EOS");
+        assert_eq!(decode_to_vec(&[0xff, 0xff, 0xff, 0xfc]), None, "EOS and two bits");
+        assert_eq!(decode_to_vec(&[]), Some(Vec::new()));
+        assert_eq!(decode_to_vec(&[0x1f]), Some(b"a".to_vec()));
     }
 }

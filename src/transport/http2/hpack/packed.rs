@@ -48,7 +48,6 @@ impl PackedTimeout {
         f(&text[start..])
     }
 
-    /// Combined length of the field's name and value.
     pub fn bytes(self) -> usize {
         NAME.len() + self.with_text(<[u8]>::len)
     }

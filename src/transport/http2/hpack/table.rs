@@ -11,15 +11,13 @@ pub const TABLE_BYTES_INITIAL: u16 = 4_096;
 
 const PACKED: u32 = 1 << 31;
 
-/// The stored form of an entry: an atom's id, or a packed value.
+/// A stored table entry: an interned field's ID, or a packed timeout.
 #[derive(Debug, Clone, Copy)]
 struct Slot(u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
-    /// An interned field.
     Atom(AtomId),
-    /// A packed `grpc-timeout`.
     Packed(PackedTimeout),
 }
 
@@ -57,11 +55,11 @@ impl Default for Table {
 impl Table {
     /// Looks up an HPACK index in the dynamic table. Its indices follow those of the static table.
     pub fn get(&self, index: usize) -> Option<Entry> {
-        self.slot(index).map(|slot| Slot(slot).entry())
+        self.raw_slot(index).map(|slot| Slot(slot).entry())
     }
 
     /// The stored form of an entry, which is equal for equal fields in all tables of a core.
-    pub(super) fn slot(&self, index: usize) -> Option<u32> {
+    pub(super) fn raw_slot(&self, index: usize) -> Option<u32> {
         let from_newest = index.checked_sub(static_table::LEN + 1)?;
         let position = self.entries.len().checked_sub(from_newest + 1)?;
         Some(self.entries[position].0)

@@ -23,7 +23,7 @@ fn socket_pair() -> [Socket<UnixStream>; 2] {
     })
 }
 
-async fn echo(stream: impl AsyncRead + AsyncWrite + Unpin, streams_max: u32) {
+async fn serve_echo(stream: impl AsyncRead + AsyncWrite + Unpin, streams_max: u32) {
     let mut builder = h2::server::Builder::new();
     builder.max_concurrent_streams(streams_max).data_frame_budget(1 << 20);
     let mut connection = builder.handshake::<_, Bytes>(stream).await.unwrap();
@@ -48,7 +48,7 @@ fn concurrent_calls_get_their_own_responses() {
     for streams_max in [2, 2_048] {
         let test = async {
             let [ours, theirs] = socket_pair();
-            let _server = spawn(echo(theirs, streams_max));
+            let _server = spawn(serve_echo(theirs, streams_max));
             let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
             let _connection = spawn(connection);
             // An oversized response fails only its own call. This first call also ensures that the
@@ -70,7 +70,7 @@ fn concurrent_calls_get_their_own_responses() {
 fn a_stream_yields_its_messages_and_then_ends() {
     let test = async {
         let [ours, theirs] = socket_pair();
-        let _server = spawn(echo(theirs, 2));
+        let _server = spawn(serve_echo(theirs, 2));
         let (client, connection) = Client::handshake(ours, OPTIONS).await.unwrap();
         let _connection = spawn(connection);
         let open = async |message| client.open("/s/m", message, None).unwrap().await.unwrap();
@@ -100,7 +100,7 @@ fn tls_verifies_the_host_and_negotiates_h2() {
     let connect = |host| {
         let [ours, theirs] = socket_pair();
         let accept = acceptor.accept(theirs);
-        spawn(async { accept.await.map(|stream| spawn(echo(stream, 1)).detach()) }).detach();
+        spawn(async { accept.await.map(|stream| spawn(serve_echo(stream, 1)).detach()) }).detach();
         trust.connect_h2(host, ours)
     };
     let test = async {

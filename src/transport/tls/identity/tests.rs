@@ -2,17 +2,19 @@ use super::*;
 
 const KEY: &[u8] = include_bytes!("testdata/key.pem");
 
-fn key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
-    private_key(bytes, password).map(|key| key.secret_der().to_vec()).map_err(|it| it.to_string())
+fn parse_key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
+    parse_private_key(bytes, password)
+        .map(|key| key.secret_der().to_vec())
+        .map_err(|it| it.to_string())
 }
 
 #[test]
 fn loads_openssl_private_keys() {
-    let plain = key(KEY, "").expect("a plain key");
+    let plain = parse_key(KEY, "").expect("a plain key");
     let sealed = include_bytes!("testdata/sealed-key.pem");
-    assert_eq!(key(sealed, "secret"), Ok(plain.clone()));
-    assert_eq!(key(&plain, ""), Ok(plain), "as DER");
-    assert!(key(include_bytes!("testdata/sec1-key.pem"), "").is_ok());
+    assert_eq!(parse_key(sealed, "secret"), Ok(plain.clone()));
+    assert_eq!(parse_key(&plain, ""), Ok(plain), "as DER");
+    assert!(parse_key(include_bytes!("testdata/sec1-key.pem"), "").is_ok());
     for (bytes, password, expected) in [
         (&sealed[..], "", "no password is configured"),
         (sealed, "wrong", "wrong password"),
@@ -21,7 +23,7 @@ fn loads_openssl_private_keys() {
         (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "malformed"),
         (include_bytes!("testdata/3des-key.pem"), "secret", "openssl pkcs8 -topk8"),
     ] {
-        let error = key(bytes, password).expect_err(expected);
+        let error = parse_key(bytes, password).expect_err(expected);
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -57,7 +59,7 @@ fn loads_trusted_certificates() {
     assert!(matches!(certificates(KEY), Err(ConfigError::NoCertificate)));
 }
 
-fn load(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConfigError> {
+fn load_certified_key(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConfigError> {
     let identity = Identity::from_files(certificates(certificate)?, key, "")?;
     identity.certified_key(&rustls::crypto::ring::default_provider())
 }
@@ -65,10 +67,10 @@ fn load(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConfigError> {
 #[test]
 fn a_version_1_certificate_is_served_and_matched_with_its_key() {
     let certificate = include_str!("testdata/version-1.pem");
-    load(certificate.as_bytes(), KEY).expect("version 1");
-    load(certificate.replace('\n', "\r\n    ").as_bytes(), KEY).expect("indented");
+    load_certified_key(certificate.as_bytes(), KEY).expect("version 1");
+    load_certified_key(certificate.replace('\n', "\r\n    ").as_bytes(), KEY).expect("indented");
     let other = rcgen::KeyPair::generate().expect("a key").serialize_pem();
-    let mismatch = load(certificate.as_bytes(), other.as_bytes());
+    let mismatch = load_certified_key(certificate.as_bytes(), other.as_bytes());
     assert!(matches!(mismatch, Err(ConfigError::KeyMismatch)));
 }
 
@@ -83,7 +85,7 @@ fn keytool_ec_key_without_public_key_is_loaded() {
 fn pem_errors_do_not_leak_a_key_without_line_breaks() {
     for separator in ["", " ", "\\n"] {
         let joined = String::from_utf8_lossy(KEY).replace('\n', separator);
-        let as_key = private_key(joined.as_bytes(), "").unwrap_err();
+        let as_key = parse_private_key(joined.as_bytes(), "").unwrap_err();
         for error in [as_key, certificates(joined.as_bytes()).unwrap_err()] {
             let text = format!("{error} {error:?}");
             assert!(text.contains("restore the line breaks"), "{text}");

@@ -6,7 +6,7 @@
 //!
 //! Invariant: a key encrypts under each sequence number at most once, and below its suite's limit.
 
-use super::{Data, OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus};
+use super::{EncodeState, OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus};
 use rustls::crypto::cipher::{
     AeadKey, InboundOpaqueMessage, Iv, MessageDecrypter, MessageEncrypter, OutboundPlainMessage,
 };
@@ -20,7 +20,8 @@ use rustls::{
 const HEADER_BYTES: usize = 5;
 const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
 
-/// Consecutive records without application data. They cost CPU, but no limit of HTTP/2 sees them.
+/// Maximum consecutive records without application data. They cost CPU, but are invisible to
+/// HTTP/2's rate limits.
 pub(super) const CONTROL_RECORDS_MAX: u8 = 32;
 
 /// The only handshake message that a client may still send. A last byte of 1 requests a response.
@@ -29,24 +30,24 @@ const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
 const WARNING: u8 = 1;
 const FATAL: u8 = 2;
 
-/// Must be dropped after an error.
+/// The record protection of an established TLS 1.3 session. Must be dropped after an error.
 pub(super) struct Records {
     encrypter: Box<dyn MessageEncrypter>,
     decrypter: Box<dyn MessageDecrypter>,
-    /// The next sequence numbers.
+    /// The sequence number of the next record to send.
     sent: u64,
     received: u64,
-    /// The records that one key may encrypt.
+    /// The maximum number of records that one key may encrypt.
     pub(super) sent_max: u64,
     control_records: u8,
     /// The received length of a key update that spans records.
     key_update_bytes: usize,
     suite: &'static Tls13CipherSuite,
-    secrets: Box<KernelConnection<Data>>,
+    secrets: Box<KernelConnection<EncodeState>>,
 }
 
 impl Records {
-    /// `tls` must have no unprocessed input and no queued output.
+    /// Takes over the keys of `tls`, which must have no unprocessed input and no queued output.
     pub fn new(tls: UnbufferedServerConnection) -> Result<Self, Error> {
         let (keys, secrets) = tls.dangerous_into_kernel_connection()?;
         let suite = secrets.negotiated_cipher_suite().tls13().ok_or(Error::EncryptError)?;
@@ -83,7 +84,7 @@ impl Records {
             }
             let Some(record) = rest.get_mut(..length) else { break };
             consumed += HEADER_BYTES + length;
-            status.has_ended = self.open(record, plain, out)?;
+            status.has_ended = self.decrypt_record(record, plain, out)?;
             if status.has_ended {
                 return Ok(input.len());
             }
@@ -92,7 +93,7 @@ impl Records {
     }
 
     /// Decrypts and handles one record. Returns whether the client has closed its side.
-    fn open(
+    fn decrypt_record(
         &mut self,
         record: &mut [u8],
         plain: &mut Vec<u8>,
@@ -129,7 +130,7 @@ impl Records {
         Ok(false)
     }
 
-    /// A key update must end its record, because the following bytes need the new key.
+    /// Handles a KeyUpdate. It must end its record, because later bytes use the new key.
     fn on_key_update(&mut self, part: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
         let header_rest = &KEY_UPDATE[self.key_update_bytes..KEY_UPDATE.len() - 1];
         if header_rest.starts_with(part) {
@@ -176,22 +177,22 @@ impl Records {
         })
     }
 
-    /// A key's last record is reserved for its update or an alert.
+    /// Whether the key must be updated. Its last record is reserved for the update or an alert.
     fn needs_new_key(&self) -> bool {
         self.sent >= self.sent_max - 1
     }
 
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        self.alert(WARNING, AlertDescription::CloseNotify, out);
+        self.send_alert(WARNING, AlertDescription::CloseNotify, out);
     }
 
     #[cold]
     fn reject(&mut self, alert: AlertDescription, out: &mut Vec<u8>) -> Error {
-        self.alert(FATAL, alert, out);
+        self.send_alert(FATAL, alert, out);
         Error::General(format!("invalid TLS record: {alert:?}"))
     }
 
-    fn alert(&mut self, level: u8, alert: AlertDescription, out: &mut Vec<u8>) {
+    fn send_alert(&mut self, level: u8, alert: AlertDescription, out: &mut Vec<u8>) {
         // The session ends with or without the alert.
         let _ = self.write(ContentType::Alert, &[level, alert.into()], out);
     }

@@ -22,13 +22,13 @@ fn identity(cert: &GeneratedCert) -> Identity {
     Identity::from_files(chain, cert.key.as_bytes(), "").expect("a key")
 }
 
-fn session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -> Session {
+fn server_session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -> Session {
     let options =
         ServerOptions { identity: identity(server), clients, versions, ciphers: "", alpn: "h2" };
     Session::new(Arc::new(options.config().expect("rules"))).expect("a session")
 }
 
-fn client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
+fn new_client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
     connect(client_config(ca, cert))
 }
 
@@ -97,8 +97,8 @@ fn transfers_data_both_ways_for_any_chunk_size() {
     let [ca, server_cert, _] = generate_certs();
     for versions in ["TLSv1.2", "TLSv1.3"] {
         for chunk in [1, 100, 100_000] {
-            let mut server = session(&server_cert, ClientAuth::Disabled, versions);
-            let mut client = client(&ca, None);
+            let mut server = server_session(&server_cert, ClientAuth::Disabled, versions);
+            let mut client = new_client(&ca, None);
             client.writer().write_all(&[7; 40_000]).expect("to memory");
             let read = exchange(&mut server, &mut client, chunk).expect("a handshake");
             assert_eq!(read, [7; 40_000]);
@@ -139,19 +139,19 @@ fn rejected_peer_receives_an_alert() {
     let trusted = || certificates(ca.certificate.as_bytes()).expect("a certificate");
     let needed = || ClientAuth::Required(trusted());
     for (clients, client, expected) in [
-        (needed(), client(&ca, Some(&client_cert)), None),
-        (needed(), client(&ca, None), Some("by the client: received fatal alert")),
-        (needed(), client(&ca, Some(&other)), Some("by the client: received fatal alert")),
-        (ClientAuth::RequireAny, client(&ca, Some(&other)), None),
-        (ClientAuth::Optional(trusted()), client(&ca, None), None),
+        (needed(), new_client(&ca, Some(&client_cert)), None),
+        (needed(), new_client(&ca, None), Some("by the client: received fatal alert")),
+        (needed(), new_client(&ca, Some(&other)), Some("by the client: received fatal alert")),
+        (ClientAuth::RequireAny, new_client(&ca, Some(&other)), None),
+        (ClientAuth::Optional(trusted()), new_client(&ca, None), None),
         (
             ClientAuth::Disabled,
-            client(&other, None),
+            new_client(&other, None),
             Some("by the client: invalid peer certificate"),
         ),
     ] {
         let mut client = client;
-        let result = exchange(&mut session(&server_cert, clients, ""), &mut client, 1_000);
+        let result = exchange(&mut server_session(&server_cert, clients, ""), &mut client, 1_000);
         let is_as_expected = match (&result, expected) {
             (Ok(_), None) => true,
             (Err(result), Some(expected)) => result.contains(expected),
@@ -164,7 +164,7 @@ fn rejected_peer_receives_an_alert() {
 #[test]
 fn sends_no_plaintext_and_alerts_on_invalid_records() {
     let [_, server_cert, _] = generate_certs();
-    let mut server = session(&server_cert, ClientAuth::Disabled, "");
+    let mut server = server_session(&server_cert, ClientAuth::Disabled, "");
     let mut out = b"secret".to_vec();
     server.seal(&mut out, 0);
     assert_eq!(out, b"");
@@ -183,8 +183,8 @@ fn corrupt_input_is_rejected_without_panic() {
     let mut rejected = 0;
     for versions in ["TLSv1.2", "TLSv1.3"].into_iter().cycle().take(300) {
         let clients = ClientAuth::Optional(trusted.clone());
-        let mut server = session(&server_cert, clients, versions);
-        let mut client = client(&ca, Some(&client_cert));
+        let mut server = server_session(&server_cert, clients, versions);
+        let mut client = new_client(&ca, Some(&client_cert));
         client.writer().write_all(b"hello").expect("to memory");
         let (mut read, mut sent) = (Vec::new(), vec![0]);
         let damaged = random.random_range(0..3);

@@ -1,11 +1,9 @@
-//! Deferred responses.
-
 use super::*;
 
 const LAST: &str = "GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
 /// Echoes the body in a deferred response. The body also selects when that completes.
-pub(super) async fn poll(info: ConnectionInfo, request: Request) -> Reply {
+pub(super) async fn echo_deferred(info: ConnectionInfo, request: Request) -> Reply {
     let body = crate::http1::body::read(request.into_body(), 10).await.unwrap().to_vec();
     info.deadline.extend_to(100);
     reply::deferred(async move {
@@ -22,7 +20,7 @@ pub(super) async fn poll(info: ConnectionInfo, request: Request) -> Reply {
     })
 }
 
-fn request(headers: &str, body: &str) -> String {
+fn post_request(headers: &str, body: &str) -> String {
     let length = body.len();
     format!("POST /poll HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {length}\r\n\r\n{body}")
 }
@@ -38,7 +36,8 @@ fn pipelined_requests_keep_their_order() {
     // More output than the socket buffers hold, and more input than one read returns.
     let large = "GET /large HTTP/1.1\r\nHost: x\r\n\r\n";
     let padding = format!("Padding: {}\r\n", "p".repeat(500));
-    let pairs = (0..40).map(|number| large.to_owned() + &request(&padding, &number.to_string()));
+    let pairs =
+        (0..40).map(|number| large.to_owned() + &post_request(&padding, &number.to_string()));
     let text = exchange(&core, &(pairs.collect::<String>() + LAST));
     let bodies = bodies(&text);
     assert_eq!((bodies.len(), core.report().requests), (81, 81));
@@ -54,12 +53,12 @@ fn connection_persists_as_requested() {
     let chunked =
         "POST /poll HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n";
     for (first, expected) in [
-        (request("Connection: Keep-Alive\r\n", "a"), &["a", "/last"][..]),
-        (request("Expect: 100-continue\r\n", "a"), &["", "a", "/last"]),
+        (post_request("Connection: Keep-Alive\r\n", "a"), &["a", "/last"][..]),
+        (post_request("Expect: 100-continue\r\n", "a"), &["", "a", "/last"]),
         (chunked.to_owned(), &["a", "/last"]),
-        (request("Connection: close\r\n", "a"), &["a"]),
-        (request("Connection: te, close\r\n", "a"), &["a"]),
-        (request("", "a").replace("HTTP/1.1", "HTTP/1.0"), &["a"]),
+        (post_request("Connection: close\r\n", "a"), &["a"]),
+        (post_request("Connection: te, close\r\n", "a"), &["a"]),
+        (post_request("", "a").replace("HTTP/1.1", "HTTP/1.0"), &["a"]),
     ] {
         assert_eq!(bodies(&exchange(&core, &format!("{first}{LAST}"))), expected, "{first}");
     }
@@ -72,7 +71,7 @@ fn wait_ends_at_a_disconnect_or_the_deadline() {
     let core = TestServer::start();
     let [leaving, mut staying] = [(); 2].map(|()| core.connect());
     for mut peer in [&leaving, &staying] {
-        peer.write_all(request("", "never").as_bytes()).unwrap();
+        peer.write_all(post_request("", "never").as_bytes()).unwrap();
     }
     core.wait_for_report(|report| report.requests == 2);
     drop(leaving);
@@ -86,7 +85,7 @@ fn wait_ends_at_a_disconnect_or_the_deadline() {
 fn stopping_server_sends_the_response_and_closes() {
     let core = TestServer::start();
     let mut peer = core.connect();
-    peer.write_all(request("", "stop").as_bytes()).unwrap();
+    peer.write_all(post_request("", "stop").as_bytes()).unwrap();
     core.wait_for_report(|report| report.requests == 1);
     core.stop();
     let text = read_to_end(&mut peer);

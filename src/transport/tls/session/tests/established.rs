@@ -8,7 +8,7 @@ use rustls::crypto::cipher::OutboundPlainMessage;
 const SUITES: [&str; 3] =
     ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-type Record<'a> = (ContentType, &'a [u8]);
+type TestRecord<'a> = (ContentType, &'a [u8]);
 
 fn handshake(ciphers: &str) -> (Session, ClientConnection) {
     let [ca, cert, _] = generate_certs();
@@ -22,15 +22,15 @@ fn handshake(ciphers: &str) -> (Session, ClientConnection) {
     (server, client)
 }
 
-fn establish(ciphers: &str) -> (Session, ClientConnection) {
+fn established_session(ciphers: &str) -> (Session, ClientConnection) {
     let (mut server, mut client) = handshake(ciphers);
-    deliver(&mut server, &mut client, b"preface");
-    assert!(matches!(server.layer, Layer::Records(_)));
+    send_to_server(&mut server, &mut client, b"preface");
+    assert!(matches!(server.layer, TlsLayer::Records(_)));
     (server, client)
 }
 
 /// Returns the number of bytes on the wire.
-fn deliver(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
+fn send_to_server(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
     let mut out = data.to_vec();
     server.seal(&mut out, 0);
     assert_eq!(client_read(client, &out).unwrap(), data);
@@ -47,8 +47,8 @@ fn encrypt(client: &mut ClientConnection, data: &[u8]) -> Vec<u8> {
 }
 
 /// Sends authentic records under the client's first key. Returns the data, and whether it ended.
-fn receive_records(records: &[Record<'_>]) -> Result<(Vec<u8>, bool), Error> {
-    let (mut server, client) = establish("");
+fn receive_records(records: &[TestRecord<'_>]) -> Result<(Vec<u8>, bool), Error> {
+    let (mut server, client) = established_session("");
     let suite = client.negotiated_cipher_suite().unwrap().tls13().unwrap();
     let (first, secret) = client.dangerous_extract_secrets().unwrap().tx;
     let (key, iv) = key_and_iv(secret).unwrap();
@@ -67,19 +67,19 @@ fn receive_records(records: &[Record<'_>]) -> Result<(Vec<u8>, bool), Error> {
 fn every_suite_transfers_data_across_key_updates() {
     let data: Vec<u8> = (0..40_000).map(|at| (at % 251) as u8).collect();
     for suite in SUITES {
-        let (mut server, mut client) = establish(suite);
+        let (mut server, mut client) = established_session(suite);
         for chunk in [1, 100, 100_000] {
             client.writer().write_all(&data).unwrap();
             client.refresh_traffic_keys().unwrap();
             assert_eq!(exchange(&mut server, &mut client, chunk).unwrap(), data);
             assert_eq!(server.buffered.capacity(), 0);
-            deliver(&mut server, &mut client, &data);
+            send_to_server(&mut server, &mut client, &data);
         }
     }
 }
 
 #[test]
-fn pending_input_and_key_update_survive_the_release() {
+fn pending_input_and_key_update_survive_releasing_rustls() {
     for received in [0, 3] {
         let (mut server, mut client) = handshake("");
         client.refresh_traffic_keys().unwrap();
@@ -89,27 +89,27 @@ fn pending_input_and_key_update_survive_the_release() {
             let mut out = Vec::new();
             server.receive(part, &mut plain, &mut out).unwrap();
             client_read(&mut client, &out).unwrap();
-            deliver(&mut server, &mut client, b"response");
+            send_to_server(&mut server, &mut client, b"response");
         }
-        assert!(plain == b"hello" && matches!(server.layer, Layer::Records(_)));
+        assert!(plain == b"hello" && matches!(server.layer, TlsLayer::Records(_)));
     }
 }
 
 #[test]
-fn key_is_replaced_before_its_limit() {
-    let (mut server, mut client) = establish(SUITES[0]);
+fn key_is_updated_before_its_record_limit() {
+    let (mut server, mut client) = established_session(SUITES[0]);
     client.refresh_traffic_keys().unwrap();
     exchange(&mut server, &mut client, 1_000).unwrap();
-    let Layer::Records(records) = &mut server.layer else { unreachable!() };
+    let TlsLayer::Records(records) = &mut server.layer else { unreachable!() };
     assert_eq!(std::mem::replace(&mut records.sent_max, 3), 1 << 24);
-    let sizes = [0; 5].map(|_| deliver(&mut server, &mut client, b"x"));
+    let sizes = [0; 5].map(|_| send_to_server(&mut server, &mut client, b"x"));
     assert_eq!(sizes, [23, 23, 50, 23, 50], "a key update takes 27 bytes");
 }
 
 #[test]
 fn modified_replayed_and_unencrypted_records_end_the_session() {
-    type Damage = fn(Vec<u8>, Vec<u8>) -> Vec<u8>;
-    let cases: [(Damage, &str); 5] = [
+    type RecordMutation = fn(Vec<u8>, Vec<u8>) -> Vec<u8>;
+    let cases: [(RecordMutation, &str); 5] = [
         (|previous, _| previous, "BadRecordMac"),
         (|_, next| [&next[..5], &[!next[5]], &next[6..]].concat(), "BadRecordMac"),
         (|_, _| vec![23, 3, 3, 0, 0], "BadRecordMac"),
@@ -117,7 +117,7 @@ fn modified_replayed_and_unencrypted_records_end_the_session() {
         (|_, _| vec![23, 3, 3, 0x41, 1], "RecordOverflow"),
     ];
     for (damage, alert) in cases {
-        let (mut server, mut client) = establish("");
+        let (mut server, mut client) = established_session("");
         let (first, second) = (encrypt(&mut client, b"one"), encrypt(&mut client, b"two"));
         let (mut plain, mut out) = (Vec::new(), Vec::new());
         server.receive(&first, &mut plain, &mut out).unwrap();
@@ -131,14 +131,15 @@ fn modified_replayed_and_unencrypted_records_end_the_session() {
 }
 
 #[test]
-fn control_records_follow_the_protocol() {
-    let (data, empty): (Record<'_>, Record<'_>) = ((ApplicationData, b"x"), (ApplicationData, b""));
+fn control_records_are_validated_per_rfc_8446() {
+    let (data, empty): (TestRecord<'_>, TestRecord<'_>) =
+        ((ApplicationData, b"x"), (ApplicationData, b""));
     let closing = [data, (Alert, &[1, 90]), (Alert, &[1, 0]), data];
     assert_eq!(receive_records(&closing), Ok((b"x".to_vec(), true)));
     let flood = [empty; CONTROL_RECORDS_MAX as usize + 1];
     let tolerated = [&flood[1..], &[data], &flood[1..]].concat();
     assert_eq!(receive_records(&tolerated), Ok((b"x".to_vec(), false)));
-    let cases: [(&[Record<'_>], &str); 11] = [
+    let cases: [(&[TestRecord<'_>], &str); 11] = [
         (&flood, "UnexpectedMessage"),
         // The fragmented update is accepted, so the old key is no longer valid.
         (&[(Handshake, &[24]), (Handshake, &[0, 0, 1]), (Handshake, &[0]), data], "BadRecordMac"),
