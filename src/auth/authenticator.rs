@@ -14,7 +14,7 @@ use super::oidc::client::CodeGrant;
 use super::oidc::metadata::ProviderMetadata;
 use super::password::Password;
 use super::password_cache::PasswordCache;
-use super::policy::{Policy, Scope, is_reserved};
+use super::policy::{Policy, Scope, has_reserved_prefix};
 use super::token::{Claims, Signer};
 use super::tokens::{TokenCache, VerifiedToken};
 use super::worker::{AuthJob, JobResult, JobSender, PasswordAttempt, PasswordClient};
@@ -28,7 +28,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::home::requests;
 use nacre_shards::home::requests::config_batch_listen;
 use nacre_shards::time::Now;
-use revocation::Watchers;
+use revocation::RevocationWatchers;
 use shared_check::PendingChecks;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -40,18 +40,18 @@ use std::task::{Poll, Waker};
 
 /// The authenticator of one core; cheap to clone.
 #[derive(Clone)]
-pub struct Authenticator(Rc<Inner>);
+pub struct Authenticator(Rc<AuthenticatorInner>);
 
-struct Inner {
+struct AuthenticatorInner {
     policy: Arc<Policy>,
     /// Whether requests of gRPC clients need authorization.
     checks_clients: bool,
     ext_authz: Option<ExtAuthz>,
     tables: Arc<Tables>,
     state: RefCell<State>,
-    watchers: Watchers,
+    watchers: RevocationWatchers,
     checks: PendingChecks,
-    /// See [`AuthCounters::baselines_full`]. Counted while `state` is borrowed.
+    /// See [`AuthCounters::baselines_full`]. A separate cell, since `state` is borrowed meanwhile.
     baselines_full: Cell<u64>,
 }
 
@@ -64,7 +64,7 @@ struct State {
     tokens: TokenCache,
     passwords: PasswordCache,
     client: PasswordClient,
-    pending: HashMap<u64, PendingWork, ahash::RandomState>,
+    pending: HashMap<u64, WorkerWaiter, ahash::RandomState>,
     counts: AuthCounters,
 }
 
@@ -87,12 +87,10 @@ pub struct AuthCounters {
     pub baselines_full: u64,
 }
 
-/// The key that signs tokens.
 enum ActiveKey {
     Unset,
-    /// The key from the settings.
     Configured(Arc<Signer>),
-    /// The replicated key.
+    /// The key that the cluster generated and replicates.
     Shared(SigningKey, Box<Signer>),
 }
 
@@ -108,13 +106,13 @@ impl ActiveKey {
 
 /// A task that waits for the password thread.
 #[derive(Default)]
-struct PendingWork {
+struct WorkerWaiter {
     result: Option<JobResult>,
     waker: Option<Waker>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Identification {
+pub enum IdentifyOutcome {
     User(Rc<Claims>),
     /// A user name and password that must be verified, which takes about 50 ms.
     NeedsPasswordCheck,
@@ -176,9 +174,9 @@ impl Authenticator {
         };
         let ext_authz = policy.ext_authz.clone().map(|it| ExtAuthz::new(it, tables.clone()));
         let checks_clients = policy.clients || ext_authz.is_some();
-        let (state, watchers) = (RefCell::new(state), Watchers::default());
+        let (state, watchers) = (RefCell::new(state), RevocationWatchers::default());
         let (checks, baselines_full) = (PendingChecks::default(), Cell::new(0));
-        let inner = Inner {
+        let inner = AuthenticatorInner {
             policy,
             checks_clients,
             ext_authz,
@@ -245,7 +243,7 @@ impl Authenticator {
             return Err(AuthorizeError::NeedsPolicyCheck(checks));
         }
         let permits = |action, resource: &Resource<'_>| match &cached {
-            Some(cached) => cached.decide(&all, action, resource),
+            Some(cached) => cached.check_permission(&all, action, resource),
             None => Ok(()),
         };
         if let Request::ConfigBatchListen(listen) = request
@@ -265,8 +263,8 @@ impl Authenticator {
         Ok(claims)
     }
 
-    /// The policy checks for a request, in the order of its contexts; `None` if the policy service
-    /// does not control it, or the user lacks the permission anyway.
+    /// The policy checks for a request, one per config context. `None` if the policy service does
+    /// not control the request, or the user lacks the permission anyway.
     fn policy_checks(
         &self,
         service: &ExtAuthz,
@@ -278,7 +276,7 @@ impl Authenticator {
         if !resources.any(|(action, resource)| service.applies_to(action, &resource)) {
             return None;
         }
-        let caller = principal(claims, all);
+        let caller = policy_principal(claims, all);
         let check = |action, resource: &Resource<'_>| {
             let is_granted = |claims: &Claims| all.decide(&claims.user, action, resource).is_ok();
             service.check_for(&caller, action, resource).filter(|_| claims.is_none_or(is_granted))
@@ -300,7 +298,7 @@ impl Authenticator {
         if !service.applies_to(action, resource) {
             return Ok(());
         }
-        let caller = principal(claims, &self.identities().load());
+        let caller = policy_principal(claims, &self.identities().load());
         match service.check_for(&caller, action, resource) {
             Some(check) => service.check(&check, from, protocol).await,
             None => Ok(()),
@@ -320,7 +318,7 @@ impl Authenticator {
         if !resources.iter().any(|resource| service.applies_to(action, resource)) {
             return Ok(Box::default());
         }
-        let caller = principal(claims, &self.identities().load());
+        let caller = policy_principal(claims, &self.identities().load());
         let check = |resource: &Resource<'_>| service.check_for(&caller, action, resource);
         let checks: Vec<_> = resources.iter().map(check).collect();
         service.check_all(&checks, from, protocol).await
@@ -346,21 +344,21 @@ impl Authenticator {
         actions: &[Action],
     ) -> Result<NamespaceAccess, Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(NamespaceAccess::default()) };
-        let caller = principal(claims, &self.identities().load());
+        let caller = policy_principal(claims, &self.identities().load());
         NamespaceAccess::query(service, &caller, (from, protocol), actions).await
     }
 
     /// The default until [`Authenticator::namespace_access`] is called: denies everything that the
     /// policy service controls.
     pub fn default_namespace_access(&self) -> NamespaceAccess {
-        NamespaceAccess::unknown(self.0.ext_authz.as_ref())
+        NamespaceAccess::deny_all(self.0.ext_authz.as_ref())
     }
 
     pub fn ext_authz(&self) -> Option<&ExtAuthz> {
         self.0.ext_authz.as_ref()
     }
 
-    /// The user of these credentials, with cached permissions if they are a cached token.
+    /// Resolves credentials to a user. A cached token also has cached permissions.
     fn resolve_user(
         &self,
         credentials: &Credentials<'_>,
@@ -369,15 +367,15 @@ impl Authenticator {
     ) -> Result<Rc<VerifiedToken>, AuthorizeError> {
         if let Some(token) = credentials.token() {
             let mut state = self.0.state.borrow_mut();
-            return match self.token_user(&mut state, token, now, all) {
+            return match self.resolve_token_user(&mut state, token, now, all) {
                 Ok(verified) => Ok(verified),
                 Err(TokenError::UnknownKey) => Err(AuthorizeError::NeedsPasswordCheck),
                 Err(TokenError::Denied(denial)) => Err(denial.into()),
             };
         }
         match self.identify(credentials, now)? {
-            Identification::User(claims) => Ok(Rc::new(VerifiedToken::new(claims))),
-            Identification::NeedsPasswordCheck | Identification::NeedsKeyRefresh => {
+            IdentifyOutcome::User(claims) => Ok(Rc::new(VerifiedToken::new(claims))),
+            IdentifyOutcome::NeedsPasswordCheck | IdentifyOutcome::NeedsKeyRefresh => {
                 Err(AuthorizeError::NeedsPasswordCheck)
             }
         }
@@ -388,12 +386,13 @@ impl Authenticator {
         &self,
         credentials: &Credentials<'_>,
         now: Now,
-    ) -> Result<Identification, Denial> {
+    ) -> Result<IdentifyOutcome, Denial> {
         let mut state = self.0.state.borrow_mut();
         if let Some(token) = credentials.token() {
-            return match self.token_user(&mut state, token, now, &self.identities().load()) {
-                Ok(verified) => Ok(Identification::User(Rc::clone(&verified.claims))),
-                Err(TokenError::UnknownKey) => Ok(Identification::NeedsKeyRefresh),
+            return match self.resolve_token_user(&mut state, token, now, &self.identities().load())
+            {
+                Ok(verified) => Ok(IdentifyOutcome::User(Rc::clone(&verified.claims))),
+                Err(TokenError::UnknownKey) => Ok(IdentifyOutcome::NeedsKeyRefresh),
                 Err(TokenError::Denied(denial)) => Err(denial),
             };
         }
@@ -405,12 +404,12 @@ impl Authenticator {
         {
             let claims = Claims::from_password(all.subject(name));
             state.counts.correct += 1;
-            return Ok(Identification::User(Rc::new(claims)));
+            return Ok(IdentifyOutcome::User(Rc::new(claims)));
         }
-        Ok(Identification::NeedsPasswordCheck)
+        Ok(IdentifyOutcome::NeedsPasswordCheck)
     }
 
-    fn token_user(
+    fn resolve_token_user(
         &self,
         state: &mut State,
         token: &str,
@@ -419,8 +418,8 @@ impl Authenticator {
     ) -> Result<Rc<VerifiedToken>, TokenError> {
         let now_s = now.unix_ms / 1_000;
         self.refresh_signer(state, all);
-        // Verify a revoked cache entry again, because a token without a credential claim may be
-        // valid for the new credential.
+        // Verify a revoked cache entry again: a token that is not bound to a password may be valid
+        // for the user's new one.
         if let Some(cached) = state.tokens.get(token).filter(|cached| !cached.is_revoked(all)) {
             let is_expired = cached.claims.expires_s < now_s;
             return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
@@ -489,7 +488,7 @@ impl Authenticator {
         let now_ms = self.now().tick_ms;
         let (hash, credential) = {
             let all = self.identities().load();
-            let local = all.user(name).filter(|_| !is_reserved(name));
+            let local = all.user(name).filter(|_| !has_reserved_prefix(name));
             (local.map(|user| Box::from(&*user.hash)), all.fingerprint(name))
         };
         let attempt = PasswordAttempt {
@@ -565,8 +564,10 @@ impl Authenticator {
             }
             claims => claims?,
         };
-        // A renewal keeps an external user's expiry: this server never learns if it is disabled.
-        let until_s = if is_reserved(&claims.user.name) { claims.expires_s } else { u64::MAX };
+        // Renewal keeps an external user's expiry, because this server is not notified when the
+        // provider disables the user.
+        let until_s =
+            if has_reserved_prefix(&claims.user.name) { claims.expires_s } else { u64::MAX };
         self.begin_session(&claims.user, until_s)
     }
 
@@ -580,7 +581,6 @@ impl Authenticator {
         Ok(Login { token, ttl_s, is_administrator, user, is_stored })
     }
 
-    /// Exchanges an authorization code from the identity provider for a token.
     pub async fn exchange_code(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
         match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
@@ -609,18 +609,18 @@ impl Authenticator {
             return Err(Denial::Starting);
         }
         match self.identify(credentials, self.now())? {
-            Identification::User(claims) => Ok(claims),
-            Identification::NeedsPasswordCheck => {
+            IdentifyOutcome::User(claims) => Ok(claims),
+            IdentifyOutcome::NeedsPasswordCheck => {
                 let user = credentials.username.unwrap_or_default();
                 let password = credentials.password.unwrap_or_default();
                 Ok(Rc::new(Claims::from_password(
                     self.verify_password(user, password, from).await?,
                 )))
             }
-            Identification::NeedsKeyRefresh => {
+            IdentifyOutcome::NeedsKeyRefresh => {
                 self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
                 match self.identify(credentials, self.now())? {
-                    Identification::User(claims) => Ok(claims),
+                    IdentifyOutcome::User(claims) => Ok(claims),
                     _ => Err(Denial::InvalidToken),
                 }
             }
@@ -637,7 +637,7 @@ impl Authenticator {
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
-        self.identities().load().decide(user, action, resource)
+        self.identities().load().check_permission(user, action, resource)
     }
 
     pub fn is_enabled_for(&self, scope: Scope) -> bool {
@@ -673,7 +673,7 @@ impl Authenticator {
                 state.counts.provider_queue_full += u64::from(is_for_provider);
                 return None;
             };
-            state.pending.insert(ticket, PendingWork::default());
+            state.pending.insert(ticket, WorkerWaiter::default());
             ticket
         };
         let guard = TicketGuard { authenticator: self, ticket };
@@ -724,7 +724,7 @@ impl Authenticator {
 }
 
 /// The principal that is sent to the policy service; anonymous if client authentication is off.
-fn principal(claims: Option<&Claims>, all: &Identities) -> Rc<Principal> {
+fn policy_principal(claims: Option<&Claims>, all: &Identities) -> Rc<Principal> {
     let Some(Claims { user, .. }) = claims else { return Rc::default() };
     let roles = all.roles_of(user).collect::<Vec<_>>().join(",");
     Rc::new(Principal { name: user.name.clone(), roles: roles.into() })

@@ -95,7 +95,7 @@ impl Baselines {
         }
     }
 
-    fn observe(&mut self, all: &Identities) {
+    fn observe_credentials(&mut self, all: &Identities) {
         let entries =
             all.users().map(|(name, user)| (Fingerprint::new(name), user.hash.fingerprint()));
         self.merge(
@@ -106,7 +106,7 @@ impl Baselines {
 }
 
 /// Keeps the replicated record up to date while the node runs. `propose` commits a command.
-pub async fn maintain<E: Display>(
+pub async fn maintain_baselines<E: Display>(
     authenticator: &Authenticator,
     tables: &Tables,
     propose: impl AsyncFn(Bytes) -> Result<(), E>,
@@ -116,11 +116,12 @@ pub async fn maintain<E: Display>(
     loop {
         let (all, replicated) = (tables.identities().load_full(), Baselines::load(tables));
         let (epoch, was_full) = (all.epoch(), seen.is_full());
-        // The replicated entries come first, so that nodes agree on the contents of a full record.
+        // Merge the replicated entries first, so that all nodes keep the same ones at the size
+        // limit.
         let earlier = std::mem::replace(&mut seen, replicated.clone());
         seen.merge(earlier.0);
         if observed_epoch.replace(epoch) != Some(epoch) {
-            seen.observe(&all);
+            seen.observe_credentials(&all);
         }
         drop(all);
         if seen.is_full() && !was_full {
@@ -149,26 +150,27 @@ pub async fn maintain<E: Display>(
 mod tests {
     use super::*;
 
-    fn entry(name: &str, hash: &str) -> [(u32, u32); 1] {
+    fn baseline_entry(name: &str, hash: &str) -> [(u32, u32); 1] {
         [(short_fingerprint(Fingerprint::new(name)), short_fingerprint(Fingerprint::new(hash)))]
     }
 
     #[test]
-    fn second_credential_revokes_the_name_permanently() {
+    fn changed_credential_permanently_revokes_the_baseline() {
         let mut baselines = Baselines::default();
-        baselines.merge(entry("bob", "one"));
+        baselines.merge(baseline_entry("bob", "one"));
         assert!(baselines.is_baseline("bob", Fingerprint::new("one")));
         assert!(!baselines.is_baseline("bob", Fingerprint::new("two")));
         assert!(baselines.is_baseline("eve", Fingerprint::new("two")));
-        baselines.merge(entry("bob", "two"));
-        baselines.merge(entry("bob", "one"));
+        baselines.merge(baseline_entry("bob", "two"));
+        baselines.merge(baseline_entry("bob", "one"));
         assert!(!baselines.is_baseline("bob", Fingerprint::new("one")));
     }
 
     #[test]
-    fn full_record_rejects_new_names() {
+    fn full_baseline_record_rejects_new_users() {
         let mut baselines = Baselines::default();
-        (0..BASELINES_MAX + 9).for_each(|at| baselines.merge(entry(&at.to_string(), "hash")));
+        (0..BASELINES_MAX + 9)
+            .for_each(|at| baselines.merge(baseline_entry(&at.to_string(), "hash")));
         assert!(baselines.encode().len() <= SWITCH_VALUE_BYTES_MAX);
         assert!(baselines.is_baseline("0", Fingerprint::new("hash")));
         assert!(!baselines.is_over_limit("0") && baselines.is_over_limit("further"));
@@ -179,7 +181,7 @@ mod tests {
     fn encoding_matches_the_released_format() {
         const FIXTURE: &str = "baselines-1:gbY32HaSw60";
         let mut baselines = Baselines::default();
-        baselines.merge(entry("bob", "one"));
+        baselines.merge(baseline_entry("bob", "one"));
         assert_eq!((baselines.encode(), Baselines::decode(FIXTURE)), (FIXTURE.into(), baselines));
         for other in ["", "true", "baselines-1:!"] {
             assert_eq!(Baselines::decode(other), Baselines::default());

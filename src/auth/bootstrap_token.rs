@@ -30,7 +30,7 @@ impl BootstrapToken {
     /// Reads the token of an earlier start, or generates a new one without writing it.
     pub fn load_or_generate(data: &Path) -> Self {
         let path = data.join(FILE);
-        let text = read(&path).unwrap_or_else(|| {
+        let text = read_token_file(&path).unwrap_or_else(|| {
             let secret: [u8; SECRET_BYTES] = rand::random();
             hex::encode(secret)
         });
@@ -53,7 +53,7 @@ impl BootstrapToken {
     /// # Errors
     /// The write fails; the first administrator can then only be created from localhost.
     pub fn save(&self) -> io::Result<()> {
-        if read(&self.path).is_some_and(|saved| saved == self.text) {
+        if read_token_file(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());
         }
         self.remove();
@@ -67,7 +67,7 @@ impl BootstrapToken {
     }
 }
 
-fn read(path: &Path) -> Option<String> {
+fn read_token_file(path: &Path) -> Option<String> {
     let mut text = String::new();
     File::open(path).ok()?.take(2 * SECRET_BYTES as u64 + 1).read_to_string(&mut text).ok()?;
     let text = text.trim_end();

@@ -90,7 +90,7 @@ fn strip_bearer(value: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn parse(pairs: &[(&str, &'static str)]) -> Credentials<'static> {
+    fn parse_credentials(pairs: &[(&str, &'static str)]) -> Credentials<'static> {
         let mut credentials = Credentials::default();
         for (name, value) in pairs {
             credentials.add(name, value);
@@ -100,13 +100,13 @@ mod tests {
 
     #[test]
     fn token_is_read_from_every_supported_header() {
-        assert_eq!(parse(&[("accessToken", "t")]).token(), Some("t"));
-        assert_eq!(parse(&[("ACCESSTOKEN", "t")]).token(), Some("t"));
-        assert_eq!(parse(&[("authorization", "Bearer t")]).token(), Some("t"));
-        assert_eq!(parse(&[("Authorization", "bearer  t ")]).token(), Some("t"));
+        assert_eq!(parse_credentials(&[("accessToken", "t")]).token(), Some("t"));
+        assert_eq!(parse_credentials(&[("ACCESSTOKEN", "t")]).token(), Some("t"));
+        assert_eq!(parse_credentials(&[("authorization", "Bearer t")]).token(), Some("t"));
+        assert_eq!(parse_credentials(&[("Authorization", "bearer  t ")]).token(), Some("t"));
         let both = [("Authorization", "Bearer a"), ("accessToken", "b")];
-        assert_eq!(parse(&both).token(), Some("a"));
-        let password = parse(&[("username", "u"), ("password", "p")]);
+        assert_eq!(parse_credentials(&both).token(), Some("a"));
+        let password = parse_credentials(&[("username", "u"), ("password", "p")]);
         assert_eq!((password.username, password.password), (Some("u"), Some("p")));
     }
 
@@ -123,14 +123,16 @@ mod tests {
             ("serverIdentity", "security"),
             ("access-token", "t"),
         ] {
-            assert_eq!(parse(&[pair]), Credentials::default(), "{pair:?}");
+            assert_eq!(parse_credentials(&[pair]), Credentials::default(), "{pair:?}");
         }
     }
 
     #[test]
     fn debug_output_hides_secrets() {
-        let debug_text =
-            format!("{:?}", parse(&[("password", "hidden"), ("accessToken", "hidden")]));
+        let debug_text = format!(
+            "{:?}",
+            parse_credentials(&[("password", "hidden"), ("accessToken", "hidden")])
+        );
         assert!(!debug_text.contains("hidden"), "{debug_text}");
     }
 }

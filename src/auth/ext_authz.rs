@@ -28,7 +28,6 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExtAuthzSettings {
     pub address: Address,
-    /// The namespaces that the service controls.
     pub namespaces: Vec<String>,
     pub timeout: Duration,
     /// Whether requests are allowed when the service does not respond.
@@ -68,9 +67,9 @@ pub struct ExtAuthzCounters {
 
 /// One core's client of the policy service. Cheap to clone.
 #[derive(Clone)]
-pub struct ExtAuthz(Rc<Inner>);
+pub struct ExtAuthz(Rc<ExtAuthzInner>);
 
-struct Inner {
+struct ExtAuthzInner {
     settings: Arc<ExtAuthzSettings>,
     tables: Arc<Tables>,
     client: Client,
@@ -91,7 +90,7 @@ impl Drop for Permit<'_> {
 impl ExtAuthz {
     /// Connects lazily, at the first check.
     pub fn new(settings: Arc<ExtAuthzSettings>, tables: Arc<Tables>) -> Self {
-        Self(Rc::new(Inner {
+        Self(Rc::new(ExtAuthzInner {
             client: Client::new(settings.address.clone()),
             settings,
             tables,
@@ -108,7 +107,8 @@ impl ExtAuthz {
         sources.iter().chain([resource]).any(|resource| self.0.settings.applies_to(resource))
     }
 
-    /// The check of a resource and its sources; `None` if the service controls none of them.
+    /// Builds the check for a resource and its linked sources; `None` if the policy service
+    /// controls none of them.
     pub fn check_for(
         &self,
         caller: &Rc<Principal>,
@@ -129,7 +129,7 @@ impl ExtAuthz {
         self.0.counts.get()
     }
 
-    fn count(&self, change: impl FnOnce(&mut ExtAuthzCounters)) {
+    fn update_counters(&self, change: impl FnOnce(&mut ExtAuthzCounters)) {
         let mut counts = self.0.counts.get();
         change(&mut counts);
         self.0.counts.set(counts);
@@ -182,7 +182,7 @@ impl ExtAuthz {
     fn reserve(&self, checks: usize) -> Result<Permit<'_>, Denial> {
         let in_flight = &self.0.in_flight;
         if in_flight.get() + checks > POLICY_CHECKS_MAX {
-            self.count(|counts| counts.busy += 1);
+            self.update_counters(|counts| counts.busy += 1);
             return Err(Denial::PolicyBusy);
         }
         in_flight.set(in_flight.get() + checks);
@@ -207,21 +207,21 @@ impl ExtAuthz {
         from: IpAddr,
         protocol: Protocol,
     ) -> Result<(), Denial> {
-        let Inner { settings: rules, client, cache, .. } = &*self.0;
+        let ExtAuthzInner { settings: rules, client, cache, .. } = &*self.0;
         let message = authz.message(from, protocol).encode_to_vec();
         let cached = cache.borrow().get(&message, now());
         let allows = match cached {
             Some(allows) => {
-                self.count(|counts| counts.cached += 1);
+                self.update_counters(|counts| counts.cached += 1);
                 allows
             }
             None => {
                 let Some(allows) = client.check(message.clone(), rules.timeout).await else {
-                    self.count(|counts| counts.unavailable += 1);
+                    self.update_counters(|counts| counts.unavailable += 1);
                     let fail_open = rules.fail_open;
                     return if fail_open { Ok(()) } else { Err(Denial::PolicyUnavailable) };
                 };
-                self.count(|counts| match allows {
+                self.update_counters(|counts| match allows {
                     true => counts.allowed += 1,
                     false => counts.denied += 1,
                 });
@@ -246,8 +246,8 @@ pub struct NamespaceAccess {
 }
 
 impl NamespaceAccess {
-    /// The state before the service is queried: denies everything in its namespaces.
-    pub fn unknown(service: Option<&ExtAuthz>) -> Self {
+    /// The default before the policy service is queried: denies everything in its namespaces.
+    pub fn deny_all(service: Option<&ExtAuthz>) -> Self {
         Self {
             settings: service.map(|service| service.0.settings.clone()),
             tables: service.map(|service| service.0.tables.clone()),

@@ -21,7 +21,8 @@ pub struct TokenKeys {
 }
 
 impl TokenKeys {
-    /// `configured` is the signer from the settings, `saved` the key in this node's file.
+    /// Creates the keys from the configured signer and the replicated key saved in this node's
+    /// file.
     pub fn new(configured: Option<Signer>, saved: Option<Vec<u8>>) -> Self {
         let configured = ArcSwapOption::new(configured.map(Arc::new));
         Self { configured, saved, ..Self::default() }
@@ -35,7 +36,7 @@ impl TokenKeys {
         self.configured.load().is_some()
     }
 
-    /// Tokens that were verified under another version must be verified again.
+    /// The key version. Tokens verified under another version must be verified again.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn saved_key_is_proposed_again() {
+    fn saved_key_is_proposed_if_the_state_has_none() {
         assert_eq!(TokenKeys::new(None, Some(vec![3; 40])).key_to_propose(), [3; 40]);
         let empty = TokenKeys::default();
         assert_eq!(empty.key_to_propose().len(), GENERATED_KEY_BYTES);

@@ -3,7 +3,7 @@
 //! bcrypt is slow, so the check has its own thread, and each stored hash is checked once.
 
 use super::limits::KNOWN_PASSWORD_USERS_MAX;
-use super::policy::is_reserved;
+use super::policy::has_reserved_prefix;
 use super::{Policy, password};
 use arc_swap::ArcSwap;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
@@ -29,19 +29,19 @@ impl KnownPasswords {
 }
 
 #[derive(Debug, Default)]
-pub struct Checker {
+pub struct KnownPasswordChecker {
     epoch: Option<u64>,
-    /// Whether the password is well known, for the credentials of the last check.
+    /// For each credential of the last check, whether its password is well known.
     results: HashMap<Subject, bool>,
 }
 
-impl Checker {
+impl KnownPasswordChecker {
     /// Checks credentials added since the last call, then logs and publishes the findings.
     pub fn check(&mut self, all: &Identities, policy: &Policy) {
         if self.epoch.replace(all.epoch()) == Some(all.epoch()) || !policy.has_local_users() {
             return;
         }
-        let local = || all.users().filter(|(name, _)| !is_reserved(name));
+        let local = || all.users().filter(|(name, _)| !has_reserved_prefix(name));
         let privileged = local()
             .filter(|(name, user)| user.is_administrator() || *name == FIRST_ADMINISTRATOR)
             .take(KNOWN_PASSWORD_USERS_MAX);

@@ -47,7 +47,7 @@ pub struct Directory {
     quiet_until_ms: AtomicU64,
 }
 
-/// One of the [`DIRECTORY_LOGINS_MAX`] concurrent logins.
+/// A permit for one of the [`DIRECTORY_LOGINS_MAX`] concurrent logins.
 #[derive(Debug)]
 pub struct Permit(Arc<Directory>);
 
@@ -69,7 +69,7 @@ impl Directory {
         }
     }
 
-    /// `None` if too many logins are in progress.
+    /// Takes a login permit; `None` if too many logins are in progress.
     pub fn reserve(self: &Arc<Self>) -> Option<Permit> {
         let permit = Permit(self.clone());
         (self.logins.fetch_add(1, Relaxed) < DIRECTORY_LOGINS_MAX).then_some(permit)

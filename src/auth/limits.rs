@@ -16,7 +16,6 @@ pub const KEY_BYTES_MIN: usize = 32;
 pub const KEY_BYTES_HS384: usize = 48;
 pub const KEY_BYTES_HS512: usize = 64;
 
-/// Bytes of the key that is generated at the first start.
 pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 
 /// Maximum jobs queued for the password thread: three seconds of work. Further ones get 503.

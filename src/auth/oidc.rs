@@ -65,7 +65,7 @@ pub struct OidcSettings {
 pub struct Oidc {
     pub settings: OidcSettings,
     metadata: ArcSwapOption<ProviderMetadata>,
-    /// The earliest time at which an unknown key may trigger another fetch, `tick_ms`.
+    /// The earliest monotonic time at which an unknown key may trigger another fetch.
     next_fetch_ms: AtomicU64,
 }
 

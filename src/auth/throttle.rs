@@ -10,15 +10,15 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Failure counters in a table of fixed size; keys with the same hash share an entry.
 #[derive(Debug)]
-struct Failures {
-    /// For each entry, the time until which its failures count, in `tick_ms`.
+struct FailureTable {
+    /// For each slot, the monotonic time until which its failures count.
     until_ms: Box<[AtomicU64]>,
     failure_ttl_ms: u64,
     /// Number of failures before attempts are rejected.
     allowed: u64,
 }
 
-impl Failures {
+impl FailureTable {
     fn new(allowed: u64, each_ms: u64) -> Self {
         Self {
             until_ms: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
@@ -31,7 +31,7 @@ impl Failures {
         (hash % self.until_ms.len() as u64) as usize
     }
 
-    fn admits(&self, hash: u64, now_ms: u64) -> bool {
+    fn is_below_limit(&self, hash: u64, now_ms: u64) -> bool {
         let ahead = self.until_ms[self.slot(hash)].load(Relaxed).saturating_sub(now_ms);
         ahead <= (self.allowed - 1) * self.failure_ttl_ms
     }
@@ -45,16 +45,16 @@ impl Failures {
 
 #[derive(Debug)]
 pub struct Throttle {
-    users: Failures,
-    addresses: Failures,
+    users: FailureTable,
+    addresses: FailureTable,
     hasher: RandomState,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
         Self {
-            users: Failures::new(USER_FAILURES, USER_FAILURE_MS),
-            addresses: Failures::new(ADDRESS_FAILURES, ADDRESS_FAILURE_MS),
+            users: FailureTable::new(USER_FAILURES, USER_FAILURE_MS),
+            addresses: FailureTable::new(ADDRESS_FAILURES, ADDRESS_FAILURE_MS),
             hasher: RandomState::new(),
         }
     }
@@ -62,16 +62,17 @@ impl Default for Throttle {
 
 impl Throttle {
     pub fn admits(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
-        self.admits_user(user, now_ms) && self.addresses.admits(self.hash(network(from)), now_ms)
+        self.admits_user(user, now_ms)
+            && self.addresses.is_below_limit(self.hash(throttle_key(from)), now_ms)
     }
 
     /// Returns true if the user is below the failure limit, regardless of the address.
     pub fn admits_user(&self, user: &str, now_ms: u64) -> bool {
-        self.users.admits(self.hash(user), now_ms)
+        self.users.is_below_limit(self.hash(user), now_ms)
     }
 
     pub fn record_failure(&self, user: &str, from: IpAddr, now_ms: u64) {
-        let (user, from) = (self.hash(user), self.hash(network(from)));
+        let (user, from) = (self.hash(user), self.hash(throttle_key(from)));
         self.users.record_failure(user, now_ms);
         self.addresses.record_failure(from, now_ms);
     }
@@ -82,7 +83,7 @@ impl Throttle {
 }
 
 /// The throttling key: an IPv4 address, or an IPv6 /64, since one client usually owns a whole /64.
-fn network(address: IpAddr) -> u128 {
+fn throttle_key(address: IpAddr) -> u128 {
     match address.to_canonical() {
         IpAddr::V4(address) => u128::from(u32::from(address)),
         IpAddr::V6(address) => u128::from(address) >> 64 << 64 | 1 << 32,
@@ -95,7 +96,7 @@ mod tests {
 
     const A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 
-    fn address(number: u8) -> IpAddr {
+    fn test_address(number: u8) -> IpAddr {
         IpAddr::from([198, 51, 100, number])
     }
 
@@ -106,8 +107,8 @@ mod tests {
         // One attempt every 100 ms for a minute, each from another address.
         for at in 0..600 {
             let now_ms = at * 100;
-            if throttle.admits("nacos", address((at % 200) as u8), now_ms) {
-                throttle.record_failure("nacos", address((at % 200) as u8), now_ms);
+            if throttle.admits("nacos", test_address((at % 200) as u8), now_ms) {
+                throttle.record_failure("nacos", test_address((at % 200) as u8), now_ms);
                 tried += 1;
             }
         }
@@ -127,7 +128,7 @@ mod tests {
             }
         }
         assert!((ADDRESS_FAILURES..ADDRESS_FAILURES + 61).contains(&tried), "{tried}");
-        assert!(throttle.admits("fresh", address(7), 60_000), "others go on");
+        assert!(throttle.admits("fresh", test_address(7), 60_000), "others go on");
     }
 
     #[test]
@@ -135,8 +136,8 @@ mod tests {
         let a: IpAddr = "2001:db8:1:2:3:4:5:6".parse().unwrap();
         let b: IpAddr = "2001:db8:1:2:ffff::1".parse().unwrap();
         let c: IpAddr = "2001:db8:1:3::1".parse().unwrap();
-        assert_eq!(network(a), network(b));
-        assert_ne!(network(a), network(c));
-        assert_eq!(network("::ffff:192.0.2.1".parse().unwrap()), network(A));
+        assert_eq!(throttle_key(a), throttle_key(b));
+        assert_ne!(throttle_key(a), throttle_key(c));
+        assert_eq!(throttle_key("::ffff:192.0.2.1".parse().unwrap()), throttle_key(A));
     }
 }

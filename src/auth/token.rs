@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Sha256, Sha384, Sha512};
 use std::fmt;
 
-/// Publicly known keys from documentation, container images and old defaults, as configured.
+/// Publicly known signing keys from documentation, container images and old defaults.
 const PUBLISHED_KEYS: [&str; 6] = [
     "SecretKey012345678901234567890123456789012345678901234567890123456789",
     "SecretKey01234567890123456789012345345678999987654901234567890123456789",

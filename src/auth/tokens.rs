@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher};
 use std::rc::Rc;
 
-type Generation = HashMap<Box<str>, Rc<VerifiedToken>, SuffixHashState>;
+type TokenMap = HashMap<Box<str>, Rc<VerifiedToken>, SuffixHashState>;
 
 #[derive(Debug)]
 pub struct VerifiedToken {
@@ -33,7 +33,7 @@ impl VerifiedToken {
     }
 
     /// Checks a permission, recomputing the cached permissions if the identity table has changed.
-    pub fn decide(
+    pub fn check_permission(
         &self,
         all: &Identities,
         action: Action,
@@ -43,7 +43,7 @@ impl VerifiedToken {
         if let Some(granted) = granted.as_ref().filter(|granted| granted.epoch() == all.epoch()) {
             return granted.decide(action, resource);
         }
-        granted.insert(all.permissions_of(&self.claims.user)).decide(action, resource)
+        granted.insert(all.permissions_of(&self.claims.user)).check_permission(action, resource)
     }
 }
 
@@ -59,7 +59,7 @@ struct SuffixHasher {
 
 const SUFFIX_BYTES: usize = 16;
 
-/// An odd number with irregular bits: the golden ratio.
+/// The multiplier of Fibonacci hashing, derived from the golden ratio.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl Default for SuffixHashState {
@@ -88,11 +88,11 @@ impl Hasher for SuffixHasher {
             }
         };
         let once = folded_multiply(high ^ self.keys[0], low ^ self.keys[1]);
-        // With one multiplication, some keys make suffixes that differ in a few bits collide.
+        // Multiply twice: otherwise, for some keys, suffixes that differ in a few bits collide.
         self.hash = folded_multiply(once, MULTIPLIER);
     }
 
-    /// `str` writes a terminating byte, which is not needed.
+    /// Ignores the terminator byte that hashing a `str` writes.
     fn write_u8(&mut self, _: u8) {}
 
     fn finish(&self) -> u64 {
@@ -115,8 +115,8 @@ fn split_into_words(tail: [u8; SUFFIX_BYTES]) -> (u64, u64) {
 /// the old one. A hit in the old generation moves the token back to the young one.
 #[derive(Debug, Default)]
 pub struct TokenCache {
-    young: Generation,
-    old: Generation,
+    young: TokenMap,
+    old: TokenMap,
 }
 
 impl TokenCache {
@@ -159,40 +159,40 @@ impl TokenCache {
 mod tests {
     use super::*;
 
-    fn claims(user: &str) -> Claims {
+    fn claims_for_user(user: &str) -> Claims {
         Claims { user: user.into(), expires_s: 1 }
     }
 
-    fn user(tokens: &mut TokenCache, token: &str) -> Option<String> {
+    fn cached_user(tokens: &mut TokenCache, token: &str) -> Option<String> {
         tokens.get(token).map(|known| known.claims.user.name.to_string())
     }
 
     #[test]
     fn cache_is_bounded_and_keeps_tokens_in_use() {
         let mut tokens = TokenCache::default();
-        tokens.add("mine", claims("me"));
+        tokens.add("mine", claims_for_user("me"));
         for number in 0..10 * TOKENS_PER_GENERATION_MAX {
-            tokens.add(&number.to_string(), claims("other"));
+            tokens.add(&number.to_string(), claims_for_user("other"));
             if number % 1_000 == 0 {
-                assert_eq!(user(&mut tokens, "mine"), Some("me".into()));
+                assert_eq!(cached_user(&mut tokens, "mine"), Some("me".into()));
             }
             assert!(tokens.len() <= 2 * TOKENS_PER_GENERATION_MAX);
         }
-        assert_eq!(user(&mut tokens, "0"), None, "never used again");
+        assert_eq!(cached_user(&mut tokens, "0"), None, "never used again");
         tokens.clear();
-        assert_eq!((user(&mut tokens, "mine"), tokens.len()), (None, 0));
+        assert_eq!((cached_user(&mut tokens, "mine"), tokens.len()), (None, 0));
     }
 
     #[test]
     fn tokens_with_the_same_suffix_are_distinguished() {
         let mut tokens = TokenCache::default();
         for (token, of) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
-            tokens.add(token, claims(of));
+            tokens.add(token, claims_for_user(of));
         }
-        assert_eq!(user(&mut tokens, "a.b.0123456789abcdef"), Some("one".into()));
-        assert_eq!(user(&mut tokens, "c.d.0123456789abcdef"), Some("two".into()));
+        assert_eq!(cached_user(&mut tokens, "a.b.0123456789abcdef"), Some("one".into()));
+        assert_eq!(cached_user(&mut tokens, "c.d.0123456789abcdef"), Some("two".into()));
         for unknown in ["", "0123456789abcdef", "a.b.0123456789abcde", "x.b.0123456789abcdef"] {
-            assert_eq!(user(&mut tokens, unknown), None, "{unknown}");
+            assert_eq!(cached_user(&mut tokens, unknown), None, "{unknown}");
         }
     }
 

@@ -42,12 +42,7 @@ pub enum AuthJob {
     Check(PasswordAttempt),
     Hash(Password),
     RefreshKeys,
-    /// Finish a login at the identity provider.
-    Exchange {
-        grant: CodeGrant,
-        from: IpAddr,
-        now_ms: u64,
-    },
+    Exchange { grant: CodeGrant, from: IpAddr, now_ms: u64 },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -264,7 +259,7 @@ pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, 
                 results.send(ticket, JobResult::KeysRefreshed);
             }
             Some(Job { ticket, work: AuthJob::Exchange { grant, from, now_ms }, results }) => {
-                let outcome = exchange(&grant, (from, now_ms), throttle, &mut provider);
+                let outcome = exchange_code(&grant, (from, now_ms), throttle, &mut provider);
                 results.send(ticket, JobResult::Exchanged(outcome));
             }
             _ => {}
@@ -274,13 +269,14 @@ pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, 
 }
 
 /// Authorization codes are throttled like passwords, since each costs a request to the provider.
-fn exchange(
+fn exchange_code(
     grant: &CodeGrant,
     (from, now_ms): (IpAddr, u64),
     throttle: &Throttle,
     provider: &mut Client,
 ) -> Result<Claims, Denial> {
-    // Without this deadline, every queued login would add its timeout to the wait of the next.
+    // Drop jobs that have waited too long, or each queued login would add its timeout to the wait
+    // of the next.
     if provider.now_ms() >= now_ms + PROVIDER_TIMEOUT_MS {
         return Err(Denial::IdpUnreachable);
     }
@@ -288,7 +284,7 @@ fn exchange(
     if !throttle.admits(&user, from, now_ms) {
         return Err(Denial::Throttled);
     }
-    let outcome = provider.exchange(grant);
+    let outcome = provider.exchange_code(grant);
     // An outage must not throttle the local logins from this address.
     if outcome.as_ref().is_err_and(|denial| *denial != Denial::IdpUnreachable) {
         throttle.record_failure(&user, from, now_ms);
@@ -338,17 +334,17 @@ impl PasswordClient {
 mod tests {
     use super::*;
 
-    fn client() -> (PasswordClient, JobQueue) {
+    fn client_and_queue() -> (PasswordClient, JobQueue) {
         let (counter, inbox) = password_queue();
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         (PasswordClient::new(counter, core_waker), inbox)
     }
 
-    fn check(password: &str, hash: Option<&str>, now_ms: u64) -> AuthJob {
-        AuthJob::Check(attempt(password, hash, now_ms))
+    fn verify_job(password: &str, hash: Option<&str>, now_ms: u64) -> AuthJob {
+        AuthJob::Check(password_attempt(password, hash, now_ms))
     }
 
-    fn attempt(password: &str, hash: Option<&str>, now_ms: u64) -> PasswordAttempt {
+    fn password_attempt(password: &str, hash: Option<&str>, now_ms: u64) -> PasswordAttempt {
         PasswordAttempt {
             user: "u".into(),
             password: Password(password.to_owned()),
@@ -360,23 +356,23 @@ mod tests {
 
     #[test]
     fn full_queue_rejects_jobs_immediately() {
-        let (mut client, inbox) = client();
+        let (mut client, inbox) = client_and_queue();
         for _ in 0..PASSWORD_JOBS_MAX {
-            assert!(client.submit(check("p", None, 0)).is_some());
+            assert!(client.submit(verify_job("p", None, 0)).is_some());
         }
-        assert_eq!(client.submit(check("p", None, 0)), None);
+        assert_eq!(client.submit(verify_job("p", None, 0)), None);
         drop(inbox);
-        assert_eq!(client.submit(check("p", None, 0)), None, "also when the thread has ended");
+        assert_eq!(client.submit(verify_job("p", None, 0)), None, "also when the thread has ended");
     }
 
     #[test]
     fn job_results_carry_the_ticket_of_their_job() {
-        let (mut client, inbox) = client();
+        let (mut client, inbox) = client_and_queue();
         let hashed = password::hash("right").unwrap();
         let tickets = [
-            client.submit(check("right", Some(&hashed), 0)),
-            client.submit(check("wrong", Some(&hashed), 0)),
-            client.submit(check("right", None, 0)),
+            client.submit(verify_job("right", Some(&hashed), 0)),
+            client.submit(verify_job("wrong", Some(&hashed), 0)),
+            client.submit(verify_job("right", None, 0)),
             client.submit(AuthJob::Hash(Password(" ".into()))),
         ];
         assert!(client.is_idle());
@@ -410,16 +406,16 @@ mod tests {
     }
 
     #[test]
-    fn identical_jobs_of_a_burst_are_compared_once() {
+    fn identical_concurrent_jobs_run_bcrypt_once() {
         let mut recent = RecentComparisons::default();
-        assert!(recent.matches(&attempt("p", Some("hash"), 5), || true));
+        assert!(recent.matches(&password_attempt("p", Some("hash"), 5), || true));
         for (password, hash, now_ms, is_reused) in [
             ("q", "hash", 5, false),
             ("p", "new hash", 5, false),
             ("p", "hash", 4, true),
             ("p", "hash", 5 + PASSWORD_DEDUP_MS, false),
         ] {
-            let matches = recent.matches(&attempt(password, Some(hash), now_ms), || false);
+            let matches = recent.matches(&password_attempt(password, Some(hash), now_ms), || false);
             assert_eq!(matches, is_reused, "{password} {hash} {now_ms}");
         }
     }
@@ -432,9 +428,10 @@ mod tests {
         }
         let hashed = password::hash("right").unwrap();
         let recent = &mut RecentComparisons::default();
-        let early = check_locally(&attempt("right", Some(&hashed), 0), &throttle, recent);
+        let early = check_locally(&password_attempt("right", Some(&hashed), 0), &throttle, recent);
         assert_eq!(early, JobResult::Throttled);
-        let later = check_locally(&attempt("right", Some(&hashed), 60_000), &throttle, recent);
+        let later =
+            check_locally(&password_attempt("right", Some(&hashed), 60_000), &throttle, recent);
         assert_eq!(later, JobResult::PasswordCorrect);
     }
 }

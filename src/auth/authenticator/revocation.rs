@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 
 /// The tasks of one core that wait for a change of users, roles or permissions.
 #[derive(Default)]
-pub(super) struct Watchers {
+pub(super) struct RevocationWatchers {
     wakers: RefCell<Slab<Waker>>,
     /// The epoch of the identity table when the tasks were last woken.
     epoch: Cell<u64>,
@@ -74,7 +74,7 @@ impl Authenticator {
     /// Wakes the watchers if the table has changed, and returns their number. Runs on every core
     /// after each change, because each shard is notified.
     pub(super) fn wake_watchers(&self) -> usize {
-        let Watchers { wakers, epoch } = &self.0.watchers;
+        let RevocationWatchers { wakers, epoch } = &self.0.watchers;
         let wakers = wakers.borrow();
         if wakers.is_empty() {
             return 0;

@@ -10,19 +10,19 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 /// The digest of name and password, and the stored credential that they are compared with.
-type Key = (u128, Fingerprint);
+type CheckKey = (u128, Fingerprint);
 
 /// A running check. Yields its result and the client address that throttling applied to.
-type Job = BoxedLocal<(Option<JobResult>, IpAddr)>;
+type SharedCheck = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
 #[derive(Default)]
 pub(super) struct PendingChecks {
-    jobs: RefCell<HashMap<Key, WeakShared<Job>, ahash::RandomState>>,
+    jobs: RefCell<HashMap<CheckKey, WeakShared<SharedCheck>, ahash::RandomState>>,
     pub joined_count: Cell<u64>,
 }
 
 /// Removes a job when it ends, or when its last task is dropped.
-struct JobGuard(Authenticator, Key);
+struct JobGuard(Authenticator, CheckKey);
 
 impl Drop for JobGuard {
     fn drop(&mut self) {
@@ -40,21 +40,21 @@ impl Authenticator {
         let digest = self.0.state.borrow().passwords.digest((&attempt.user, &attempt.password.0));
         loop {
             match self.join_or_start((digest, stored), &attempt).await {
-                // The joined job was throttled for another client's address, so try again.
+                // The shared job was throttled because of another client's address, so retry.
                 (Some(JobResult::AddressThrottled), from) if from != attempt.from => {}
                 (result, _) => return result,
             }
         }
     }
 
-    fn join_or_start(&self, key: Key, attempt: &PasswordAttempt) -> Shared<Job> {
+    fn join_or_start(&self, key: CheckKey, attempt: &PasswordAttempt) -> Shared<SharedCheck> {
         let checks = &self.0.checks;
         if let Some(job) = checks.jobs.borrow().get(&key).and_then(WeakShared::upgrade) {
             checks.joined_count.set(checks.joined_count.get() + 1);
             return job;
         }
         let (registration, attempt) = (JobGuard(self.clone(), key), attempt.clone());
-        let job: Job = Box::pin(async move {
+        let job: SharedCheck = Box::pin(async move {
             let from = attempt.from;
             let result = registration.0.run_on_worker(AuthJob::Check(attempt)).await;
             drop(registration);

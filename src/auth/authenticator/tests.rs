@@ -55,12 +55,12 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
 }
 
 impl Fixture {
-    fn change(&mut self, change: IdentityChange<'_>) {
+    fn apply_change(&mut self, change: IdentityChange<'_>) {
         self.state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
         self.state.publish();
     }
 
-    fn token(&self, user: &str) -> String {
+    fn issue_token(&self, user: &str) -> String {
         let signer =
             Signer::new(&self.authenticator.identities().load().signing_key().unwrap().0).unwrap();
         signer.issue(&self.authenticator.identities().load().subject(user), 1_060)
@@ -76,7 +76,7 @@ impl Fixture {
         self.authenticator.authorize(headers.iter().copied(), &mut request, NOW, None).map(drop)
     }
 
-    fn query(&self, token: &str) -> Result<(), AuthorizeError> {
+    fn query_config(&self, token: &str) -> Result<(), AuthorizeError> {
         self.authorize(&[("accessToken", token)], Kind::ConfigQuery, CONFIG)
     }
 }
@@ -104,22 +104,22 @@ fn login_during_startup_returns_503() {
 #[test]
 fn every_request_type_checks_its_permission() {
     let mut env = fixture();
-    env.change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
-    env.change(IdentityChange::AddRole { role: "other", user: "eve" });
-    env.change(IdentityChange::AddPermission {
+    env.apply_change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
+    env.apply_change(IdentityChange::AddRole { role: "other", user: "eve" });
+    env.apply_change(IdentityChange::AddPermission {
         role: "other",
         resource: "prod:*:*",
         action: PermissionAction::ReadWrite,
     });
-    env.change(IdentityChange::CreateUser { name: "amy", hash: Secret("x") });
-    env.change(IdentityChange::AddRole { role: "full", user: "amy" });
-    env.change(IdentityChange::AddPermission {
+    env.apply_change(IdentityChange::CreateUser { name: "amy", hash: Secret("x") });
+    env.apply_change(IdentityChange::AddRole { role: "full", user: "amy" });
+    env.apply_change(IdentityChange::AddPermission {
         role: "full",
         resource: "dev:*:*",
         action: PermissionAction::ReadWrite,
     });
     let resource = "public:*:lock/k";
-    env.change(IdentityChange::AddPermission {
+    env.apply_change(IdentityChange::AddPermission {
         role: "full",
         resource,
         action: PermissionAction::ReadWrite,
@@ -144,7 +144,7 @@ fn every_request_type_checks_its_permission() {
         (Kind::ConfigFuzzyWatch, watch, false),
     ] {
         rows += 1;
-        let as_user = |user| env.authorize(&[("accessToken", &env.token(user))], kind, body);
+        let as_user = |user| env.authorize(&[("accessToken", &env.issue_token(user))], kind, body);
         let forbidden = Err(AuthorizeError::Denied(Denial::Forbidden));
         assert_eq!(
             env.authorize(&[], kind, body),
@@ -164,7 +164,7 @@ fn every_request_type_checks_its_permission() {
 #[test]
 fn only_tokens_and_passwords_authenticate() {
     let env = fixture();
-    let token = env.token("bob");
+    let token = env.issue_token("bob");
     let bearer = format!("Bearer {token}");
     assert_eq!(env.authorize(&[("Authorization", &bearer)], Kind::ConfigQuery, CONFIG), Ok(()));
     for header in [
@@ -189,9 +189,9 @@ fn only_tokens_and_passwords_authenticate() {
 #[test]
 fn expired_and_forged_tokens_are_rejected() {
     let env = fixture();
-    let token = env.token("bob");
-    assert_eq!(env.query(&token), Ok(()));
-    assert_eq!(env.query(&token), Ok(()), "from the cache");
+    let token = env.issue_token("bob");
+    assert_eq!(env.query_config(&token), Ok(()));
+    assert_eq!(env.query_config(&token), Ok(()), "from the cache");
     let late = Now { unix_ms: 1_061_000, ..NOW };
     let mut request = Request::parse(Kind::ConfigQuery, CONFIG.as_bytes()).unwrap().unwrap();
     let headers = [("accessToken", &*token)].into_iter();
@@ -204,7 +204,7 @@ fn expired_and_forged_tokens_are_rejected() {
     let published =
         Signer::new(b"SecretKey012345678901234567890123456789012345678901234567890123456789");
     let forged = published.unwrap().issue(&"nacos".into(), 9_999_999_999);
-    assert_eq!(env.query(&forged), Err(AuthorizeError::Denied(Denial::InvalidToken)));
+    assert_eq!(env.query_config(&forged), Err(AuthorizeError::Denied(Denial::InvalidToken)));
 }
 
 #[test]
@@ -216,15 +216,15 @@ fn oidc_users_get_roles_from_their_token() {
     let ann = Subject { name: "OIDC_ann".into(), roles: ["dev".into()].into(), credential: None };
     for local_users in [true, false] {
         let env = new_fixture(local_users);
-        let bob_result = env.query(&env.token("bob"));
+        let bob_result = env.query_config(&env.issue_token("bob"));
         let denied = Err(AuthorizeError::Denied(Denial::BadCredentials));
         assert_eq!(bob_result, if local_users { Ok(()) } else { denied });
         let all = env.authenticator.identities().load();
         let signer = Signer::new(&all.signing_key().unwrap().0).unwrap();
-        assert_eq!(env.query(&signer.issue(&ann, 1_060)), Ok(()), "the role's rights");
+        assert_eq!(env.query_config(&signer.issue(&ann, 1_060)), Ok(()), "the role's rights");
         let other = Subject { roles: ["ops".into()].into(), ..ann.clone() };
         assert_eq!(
-            env.query(&signer.issue(&other, 1_060)),
+            env.query_config(&signer.issue(&other, 1_060)),
             Err(AuthorizeError::Denied(Denial::Forbidden))
         );
         assert!(env.authenticator.is_external("OIDC_ann"));
@@ -235,25 +235,25 @@ fn oidc_users_get_roles_from_their_token() {
 #[test]
 fn revoked_permissions_apply_immediately() {
     let mut env = fixture();
-    let token = env.token("bob");
-    assert_eq!(env.query(&token), Ok(()));
-    env.change(IdentityChange::RemoveRole { role: "dev", user: "bob" });
-    assert_eq!(env.query(&token), Err(AuthorizeError::Denied(Denial::Forbidden)));
-    env.change(IdentityChange::AddRole { role: "dev", user: "bob" });
-    assert_eq!(env.query(&token), Ok(()));
-    env.change(IdentityChange::DeleteUser { name: "bob" });
-    assert_eq!(env.query(&token), Err(AuthorizeError::Denied(Denial::Forbidden)));
-    env.change(IdentityChange::CreateUser { name: "bob", hash: Secret("another") });
-    env.change(IdentityChange::AddRole { role: "dev", user: "bob" });
-    assert_eq!(env.query(&token), Err(AuthorizeError::Denied(Denial::Revoked)));
+    let token = env.issue_token("bob");
+    assert_eq!(env.query_config(&token), Ok(()));
+    env.apply_change(IdentityChange::RemoveRole { role: "dev", user: "bob" });
+    assert_eq!(env.query_config(&token), Err(AuthorizeError::Denied(Denial::Forbidden)));
+    env.apply_change(IdentityChange::AddRole { role: "dev", user: "bob" });
+    assert_eq!(env.query_config(&token), Ok(()));
+    env.apply_change(IdentityChange::DeleteUser { name: "bob" });
+    assert_eq!(env.query_config(&token), Err(AuthorizeError::Denied(Denial::Forbidden)));
+    env.apply_change(IdentityChange::CreateUser { name: "bob", hash: Secret("another") });
+    env.apply_change(IdentityChange::AddRole { role: "dev", user: "bob" });
+    assert_eq!(env.query_config(&token), Err(AuthorizeError::Denied(Denial::Revoked)));
 }
 
 /// The permissions of a token are cached: each kind of change must invalidate them.
 #[test]
 fn permission_changes_apply_to_cached_tokens() {
     let mut env = fixture();
-    env.change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
-    let (bob, eve) = (env.token("bob"), env.token("eve"));
+    env.apply_change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
+    let (bob, eve) = (env.issue_token("bob"), env.issue_token("eve"));
     let allowed = |env: &Fixture, token: &str| {
         let as_token = [("accessToken", token)];
         [Kind::ConfigQuery, Kind::ConfigPublish]
@@ -292,7 +292,7 @@ fn permission_changes_apply_to_cached_tokens() {
         ),
     ] {
         let label = format!("{change:?}");
-        env.change(change);
+        env.apply_change(change);
         assert_eq!((allowed(&env, &bob), allowed(&env, &eve)), (bob_may, eve_may), "after {label}");
         assert_eq!(
             (allowed(&env, &bob), allowed(&env, &eve)),
@@ -306,7 +306,7 @@ fn permission_changes_apply_to_cached_tokens() {
 fn batch_listen_drops_unauthorized_configs() {
     let env = fixture();
     let mut request = Request::parse(Kind::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
-    let token = env.token("bob");
+    let token = env.issue_token("bob");
     let headers = [("accessToken", &*token)].into_iter();
     assert!(env.authenticator.authorize(headers, &mut request, NOW, None).is_ok());
     let Request::ConfigBatchListen(listen) = request else { panic!("it stays a listen") };
@@ -377,7 +377,7 @@ fn check_concurrently(
 ) -> (Vec<Result<(), Denial>>, usize) {
     let mut env = fixture();
     let hash = bcrypt::hash("right", 4).unwrap();
-    env.change(IdentityChange::CreateUser { name: "amy", hash: Secret(&hash) });
+    env.apply_change(IdentityChange::CreateUser { name: "amy", hash: Secret(&hash) });
     let Fixture { authenticator, _inbox: inbox, .. } = env;
     let verify = async |(password, host): (&'static str, u8)| {
         let mut credentials = Credentials::default();
@@ -412,7 +412,7 @@ fn concurrent_identical_passwords_share_one_job() {
 }
 
 #[test]
-fn throttled_address_does_not_fail_joined_checks() {
+fn throttled_address_does_not_fail_other_clients_of_a_shared_check() {
     let throttle = Throttle::default();
     (0..1_000).for_each(|_| throttle.record_failure("", IpAddr::from([127, 0, 0, 1]), 0));
     let (results, jobs) = check_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);

@@ -1,5 +1,3 @@
-//! The address of the policy service.
-
 use nacre_runtime::executor::{self, FALLBACK_DELAY, Pollable, connect_any, sleep};
 use nacre_transport::outbound::{Endpoint, Trust, UrlError, authority};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};

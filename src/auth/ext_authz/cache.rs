@@ -5,20 +5,20 @@ use crate::limits::POLICY_CACHE_MAX;
 use std::collections::HashMap;
 use std::time::Instant;
 
-type Generation = HashMap<u128, (Instant, bool), ahash::RandomState>;
+type DecisionMap = HashMap<u128, (Instant, bool), ahash::RandomState>;
 
 /// A cache with two generations: when the young one is full, it replaces the old one.
 #[derive(Debug)]
 pub struct DecisionCache {
     hashers: [ahash::RandomState; 2],
-    young: Generation,
-    old: Generation,
+    young: DecisionMap,
+    old: DecisionMap,
 }
 
 impl Default for DecisionCache {
     fn default() -> Self {
         let hashers = [ahash::RandomState::new(), ahash::RandomState::new()];
-        Self { hashers, young: Generation::default(), old: Generation::default() }
+        Self { hashers, young: DecisionMap::default(), old: DecisionMap::default() }
     }
 }
 

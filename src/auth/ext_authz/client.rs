@@ -26,7 +26,7 @@ pub struct Client(Rc<ClientState>);
 
 struct ClientState {
     address: Address,
-    queue: RefCell<VecDeque<Check>>,
+    queue: RefCell<VecDeque<QueuedCheck>>,
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
     received_bytes: Rc<Cell<u64>>,
@@ -37,7 +37,7 @@ struct ClientState {
     is_failing: Cell<bool>,
 }
 
-struct Check {
+struct QueuedCheck {
     message: Vec<u8>,
     /// Dropped without a value if the check fails.
     reply: oneshot::Sender<bool>,
@@ -67,14 +67,15 @@ impl Client {
         {
             let mut queue = shared.queue.borrow_mut();
             if queue.len() >= 2 * POLICY_CHECKS_MAX {
-                // Callers limit the live checks; cancelled ones accumulate while connecting.
+                // Drop cancelled checks, which accumulate while connecting. Callers limit the
+                // others.
                 queue.retain(|check| !check.reply.is_closed());
             }
-            queue.push_back(Check { message, reply });
+            queue.push_back(QueuedCheck { message, reply });
         }
         shared.wake_driver();
         if !shared.is_running.replace(true) {
-            spawn(drive(shared.clone())).detach();
+            spawn(run_driver(shared.clone())).detach();
         }
         let received_before = shared.received_bytes.get();
         let response = with_timeout(timeout, response).await;
@@ -87,7 +88,7 @@ impl Client {
 }
 
 /// The driver task: serves checks, and reconnects as long as any are queued.
-async fn drive(shared: Rc<ClientState>) {
+async fn run_driver(shared: Rc<ClientState>) {
     loop {
         let session = async { future::or(shared.wait_until_stalled(), shared.serve()).await };
         let result = isolate_future("policy", session).await;
@@ -194,7 +195,7 @@ impl ClientState {
     }
 
     /// The oldest queued check that its caller still waits for.
-    fn next_check(&self) -> Option<Check> {
+    fn next_check(&self) -> Option<QueuedCheck> {
         let mut queue = self.queue.borrow_mut();
         std::iter::from_fn(|| queue.pop_front()).find(|check| !check.reply.is_closed())
     }

@@ -11,7 +11,7 @@ fn test_settings() -> Arc<ExtAuthzSettings> {
     })
 }
 
-fn item<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
+fn config_resource<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group: "G", kind: ResourceKind::Naming, name }
 }
 
@@ -27,15 +27,15 @@ fn namespaces_are_trimmed_and_default_to_public() {
         ("Shop", false),
         ("shops", false),
     ] {
-        assert_eq!(rules.applies_to(&item(namespace, "s")), applies, "{namespace:?}");
+        assert_eq!(rules.applies_to(&config_resource(namespace, "s")), applies, "{namespace:?}");
     }
     assert!(!rules.applies_to(&Resource::Named("console/users")));
 }
 
 #[test]
-fn names_are_escaped_in_the_path() {
+fn resource_names_are_escaped_in_the_check_path() {
     let principal = Rc::new(Principal { name: "dev".into(), roles: "a,b".into() });
-    let check = AuthzCheck::new(&principal, Action::Write, &item("", "a/b c")).unwrap();
+    let check = AuthzCheck::new(&principal, Action::Write, &config_resource("", "a/b c")).unwrap();
     let from = IpAddr::from([192, 0, 2, 1]);
     let attributes = check.message(from, Protocol::Http).attributes.unwrap();
     let http = attributes.request.unwrap().http.unwrap();
@@ -57,9 +57,9 @@ fn unchecked_namespaces_are_denied() {
     let allowed = Box::new([[true, false], [false, false]]);
     let some = NamespaceAccess { settings: Some(test_settings()), tables: None, allowed };
     assert!(some.may_read_in("shop") && !some.may_read_in("public"));
-    assert!(!some.allows(Action::Write, &item("shop", "s")));
+    assert!(!some.allows(Action::Write, &config_resource("shop", "s")));
     assert!(
-        NamespaceAccess::default().allows(Action::Write, &item("shop", "s")),
+        NamespaceAccess::default().allows(Action::Write, &config_resource("shop", "s")),
         "there is no service"
     );
 }
@@ -70,7 +70,8 @@ fn fails_closed_and_limits_checks_in_flight() {
         let service = ExtAuthz::new(test_settings(), Arc::default());
         let principal = Rc::default();
         let from = IpAddr::from([127, 0, 0, 1]);
-        let check = AuthzCheck::new(&principal, Action::Read, &item("shop", "s")).unwrap();
+        let check =
+            AuthzCheck::new(&principal, Action::Read, &config_resource("shop", "s")).unwrap();
         assert_eq!(
             service.check(&check, from, Protocol::Grpc).await,
             Err(Denial::PolicyUnavailable)

@@ -38,7 +38,7 @@ impl DirectoryError {
 }
 
 /// Whether a bind accepted the password. Fails if the result code is inconclusive.
-pub fn is_bound(code: u32) -> Result<bool, DirectoryError> {
+pub fn is_bind_accepted(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),
         // operationsError, protocolError, timeLimitExceeded, authMethodNotSupported,
@@ -59,7 +59,7 @@ pub fn is_bound(code: u32) -> Result<bool, DirectoryError> {
 
 /// Whether a search completed. Returns false if the name does not identify exactly one user, and
 /// fails if the result code is inconclusive.
-pub fn is_found(code: u32) -> Result<bool, DirectoryError> {
+pub fn is_search_complete(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),
         // sizeLimitExceeded: there are more entries. invalidAttributeSyntax: the name is not a
@@ -129,7 +129,8 @@ mod tests {
             // Not in the RFC: other codes that servers may send.
             (4_096, "unknown", '-', '?'),
         ] {
-            let actual = (outcome_symbol(is_bound(code)), outcome_symbol(is_found(code)));
+            let actual =
+                (outcome_symbol(is_bind_accepted(code)), outcome_symbol(is_search_complete(code)));
             assert_eq!(actual, (bind, search), "{code} {name}");
         }
     }

@@ -1,5 +1,3 @@
-//! The settings of the LDAP directory.
-
 use super::PREFIX;
 use crate::password::Password;
 use nacre_transport::outbound::{Endpoint, Trust, authority};
@@ -25,9 +23,7 @@ pub struct LdapConfig {
     /// The search account; empty for an anonymous search.
     pub bind_dn: String,
     pub bind_password: Password,
-    /// The attribute that contains the user name.
     pub attribute: String,
-    /// Whether `Bob` and `bob` are different users.
     pub case_sensitive: bool,
     /// Timeout of each connection attempt and operation.
     pub timeout: Duration,

@@ -148,7 +148,10 @@ impl<'a> Login<'a> {
         dn: &str,
         password: &str,
     ) -> Result<bool, DirectoryError> {
-        self.with_timeout(async { code::is_bound(ldap.simple_bind(dn, password).await?.rc) }).await
+        self.with_timeout(async {
+            code::is_bind_accepted(ldap.simple_bind(dn, password).await?.rc)
+        })
+        .await
     }
 
     /// Binds as the user, and ends the session.
@@ -187,7 +190,7 @@ impl<'a> Login<'a> {
                     let is_listed = |url: &String| self.allowed_target(url).is_some();
                     if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
                         matches.referrals.push(result.refs);
-                    } else if !code::is_found(result.rc)? && !matches.entries.is_empty() {
+                    } else if !code::is_search_complete(result.rc)? && !matches.entries.is_empty() {
                         // The search was incomplete; a dummy entry makes the name count as
                         // ambiguous.
                         matches.entries.push(String::new());

@@ -44,17 +44,17 @@ fn login(responses: &[Vec<u8>]) -> (LdapOutcome, bool) {
 const BIND_DONE: u8 = 0x61;
 const SEARCH_DONE: u8 = 0x65;
 
-fn result(id: u8, operation: u8, code: u8) -> Vec<u8> {
+fn encode_result(id: u8, operation: u8, code: u8) -> Vec<u8> {
     vec![0x30, 12, 2, 1, id, operation, 7, 10, 1, code, 4, 0, 4, 0]
 }
 
-fn entry(dn: &str) -> Vec<u8> {
+fn encode_entry(dn: &str) -> Vec<u8> {
     let length = dn.len() as u8;
     [&[0x30, length + 9, 2, 1, 1, 0x64, length + 4, 4, length], dn.as_bytes(), &[0x30, 0]].concat()
 }
 
 fn search_response(dns: &[&str], code: u8) -> Vec<u8> {
-    dns.iter().flat_map(|dn| entry(dn)).chain(result(1, SEARCH_DONE, code)).collect()
+    dns.iter().flat_map(|dn| encode_entry(dn)).chain(encode_result(1, SEARCH_DONE, code)).collect()
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn only_an_outage_marks_the_server_as_down() {
         (51, (LdapOutcome::Unreachable, true)),
     ] {
         assert_eq!(
-            login(&[search_response(&["uid=bob"], 0), result(2, BIND_DONE, code)]),
+            login(&[search_response(&["uid=bob"], 0), encode_result(2, BIND_DONE, code)]),
             expected,
             "{code}"
         );
@@ -88,9 +88,9 @@ fn invalid_response_fails_the_login() {
         vec![0x30, 0x84, 0xff, 0xff, 0xff, 0xff],
         vec![0x30, 0],
         vec![0x30, 3, 2, 1, 9],
-        result(7, SEARCH_DONE, 0),
-        result(1, BIND_DONE, 0),
-        entry("uid=x").repeat(64),
+        encode_result(7, SEARCH_DONE, 0),
+        encode_result(1, BIND_DONE, 0),
+        encode_entry("uid=x").repeat(64),
         Vec::new(),
     ] {
         assert_eq!(

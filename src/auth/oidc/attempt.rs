@@ -35,25 +35,24 @@ impl LoginAttempt {
 
     /// The `state` parameter, which the provider echoes. It binds the callback to this browser.
     pub fn state(&self) -> String {
-        self.derive(b"state")
+        self.derive_value(b"state")
     }
 
     /// The nonce, which binds the ID token to this login.
     pub fn nonce(&self) -> String {
-        self.derive(b"nonce")
+        self.derive_value(b"nonce")
     }
 
     /// The PKCE verifier, which is needed to exchange the code.
     pub fn verifier(&self) -> String {
-        self.derive(b"verifier")
+        self.derive_value(b"verifier")
     }
 
-    /// The PKCE challenge: the hash of the verifier.
     pub fn challenge(&self) -> String {
         URL_SAFE_NO_PAD.encode(Sha256::digest(self.verifier()))
     }
 
-    fn derive(&self, purpose: &[u8]) -> String {
+    fn derive_value(&self, purpose: &[u8]) -> String {
         URL_SAFE_NO_PAD.encode(Sha256::new().chain_update(purpose).chain_update(self.0).finalize())
     }
 }
@@ -63,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempt_is_restored_only_from_its_cookie() {
+    fn login_attempt_is_restored_only_from_a_valid_cookie() {
         let attempt = LoginAttempt::begin();
         let again = LoginAttempt::from_cookie(&attempt.cookie()).expect("its own cookie");
         let all = |it: &LoginAttempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];

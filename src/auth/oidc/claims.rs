@@ -23,7 +23,7 @@ pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims
     if name.len() > PROVIDER_NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(reject("the user name is too long or contains control characters"));
     }
-    let roles = roles(payload, settings);
+    let roles = user_roles(payload, settings);
     if roles.iter().map(|role| role.len()).sum::<usize>() > PROVIDER_ROLES_BYTES_MAX {
         return Err(reject("too many roles; set roles-claim, or filter them at the provider"));
     }
@@ -76,7 +76,7 @@ fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Val
 }
 
 /// The user's roles, sorted and without duplicates.
-fn roles(payload: &Payload, settings: &OidcSettings) -> Box<[Box<str>]> {
+fn user_roles(payload: &Payload, settings: &OidcSettings) -> Box<[Box<str>]> {
     let mut roles: Vec<Box<str>> = Vec::new();
     for list in role_claims(payload, settings) {
         match list {

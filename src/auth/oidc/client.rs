@@ -36,7 +36,7 @@ impl fmt::Debug for CodeGrant {
 
 pub struct Client {
     oidc: Arc<Oidc>,
-    /// Invalidated when verified tokens may no longer be valid.
+    /// The token keys, whose version is incremented to invalidate the cached tokens.
     tokens: Arc<TokenKeys>,
     agent: Agent,
     clock: Clock,
@@ -137,7 +137,7 @@ impl Client {
         Ok(metadata)
     }
 
-    pub fn exchange(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
+    pub fn exchange_code(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
         isolate("oidc", || self.redeem_code(grant)).unwrap_or(Err(Denial::IdpUnreachable))
     }
 

@@ -17,32 +17,32 @@ pub fn install() {
     let _ = PROVIDER.install_default();
 }
 
-fn signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
+fn unsupported_signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>> {
     Err(ErrorKind::InvalidAlgorithm.into())
 }
 
-enum Scheme {
+enum SignatureScheme {
     Rsa(&'static of::RsaParameters),
     Curve(&'static dyn of::VerificationAlgorithm),
 }
 
 struct RingVerifier {
     algorithm: Algorithm,
-    kind: Scheme,
+    kind: SignatureScheme,
     key: DecodingKey,
 }
 
-fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>> {
+fn create_verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>> {
     let kind = match algorithm {
-        Algorithm::RS256 => Scheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA256),
-        Algorithm::RS384 => Scheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA384),
-        Algorithm::RS512 => Scheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA512),
-        Algorithm::PS256 => Scheme::Rsa(&of::RSA_PSS_2048_8192_SHA256),
-        Algorithm::PS384 => Scheme::Rsa(&of::RSA_PSS_2048_8192_SHA384),
-        Algorithm::PS512 => Scheme::Rsa(&of::RSA_PSS_2048_8192_SHA512),
-        Algorithm::ES256 => Scheme::Curve(&of::ECDSA_P256_SHA256_FIXED),
-        Algorithm::ES384 => Scheme::Curve(&of::ECDSA_P384_SHA384_FIXED),
-        Algorithm::EdDSA => Scheme::Curve(&of::ED25519),
+        Algorithm::RS256 => SignatureScheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA256),
+        Algorithm::RS384 => SignatureScheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA384),
+        Algorithm::RS512 => SignatureScheme::Rsa(&of::RSA_PKCS1_2048_8192_SHA512),
+        Algorithm::PS256 => SignatureScheme::Rsa(&of::RSA_PSS_2048_8192_SHA256),
+        Algorithm::PS384 => SignatureScheme::Rsa(&of::RSA_PSS_2048_8192_SHA384),
+        Algorithm::PS512 => SignatureScheme::Rsa(&of::RSA_PSS_2048_8192_SHA512),
+        Algorithm::ES256 => SignatureScheme::Curve(&of::ECDSA_P256_SHA256_FIXED),
+        Algorithm::ES384 => SignatureScheme::Curve(&of::ECDSA_P384_SHA384_FIXED),
+        Algorithm::EdDSA => SignatureScheme::Curve(&of::ED25519),
         // HMAC is not supported: with a shared secret, any verifier could also sign tokens.
         Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
             return Err(ErrorKind::InvalidAlgorithm.into());
@@ -54,10 +54,10 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
 impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, text: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
         let result = match (&self.kind, self.key.kind()) {
-            (Scheme::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
+            (SignatureScheme::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 of::RsaPublicKeyComponents { n, e }.verify(params, text, signature)
             }
-            (Scheme::Curve(params), DecodingKeyKind::SecretOrDer(point)) => {
+            (SignatureScheme::Curve(params), DecodingKeyKind::SecretOrDer(point)) => {
                 of::UnparsedPublicKey::new(*params, point).verify(text, signature)
             }
             _ => return Err(Error::new()),

@@ -1,5 +1,3 @@
-//! Errors in fetching the provider's metadata and keys.
-
 use nacre_runtime::panic::Panicked;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -115,7 +115,7 @@ impl ProviderMetadata {
         let unsupported = TokenError::Denied(Denial::BadAlgorithm);
         let (signed, signature) = token.rsplit_once('.').ok_or(unsupported)?;
         let (header, payload) = signed.split_once('.').ok_or(unsupported)?;
-        let Header { alg, kid, crit } = decode(header).ok_or(unsupported)?;
+        let Header { alg, kid, crit } = decode_token_part(header).ok_or(unsupported)?;
         if !rules.algorithms.contains(&alg) {
             tracing::debug!(target: "nacre::auth", ?alg, "rejected an OIDC token: its algorithm \
                 is not in nacre.auth.oidc.algorithms");
@@ -131,7 +131,8 @@ impl ProviderMetadata {
         if !keys.any(|key| verify(key).unwrap_or(false)) {
             return Err(reject_token("invalid signature"));
         }
-        let payload: Payload = decode(payload).ok_or_else(|| reject_token("invalid payload"))?;
+        let payload: Payload =
+            decode_token_part(payload).ok_or_else(|| reject_token("invalid payload"))?;
         if payload.get("iss").is_none_or(|issuer| *issuer != *self.issuer) {
             return Err(reject_token("wrong issuer"));
         }
@@ -142,7 +143,7 @@ impl ProviderMetadata {
     }
 }
 
-fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
+fn decode_token_part<T: DeserializeOwned>(part: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 

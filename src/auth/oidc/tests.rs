@@ -87,7 +87,7 @@ fn unsigned_token(header: &Value, payload: &Value) -> String {
 }
 
 /// A valid payload with some members replaced; `null` removes one.
-fn payload(changes: &Value) -> Value {
+fn payload_with(changes: &Value) -> Value {
     let mut payload = json!({
         "iss": ISSUER, "aud": "nacre", "sub": "4711", "preferred_username": "ann",
         "exp": NOW_S + 100, "groups": ["dev"],
@@ -124,7 +124,7 @@ fn token_claims_are_validated() {
         (json!({ "preferred_username": "a".repeat(200) }), invalid),
         (json!({ "preferred_username": null, "sub": null }), invalid),
     ] {
-        let found = provider.verify(&payload(&changes)).map(|claims| claims.expires_s);
+        let found = provider.verify(&payload_with(&changes)).map(|claims| claims.expires_s);
         assert_eq!(found, expected, "{changes}");
     }
 }
@@ -132,7 +132,7 @@ fn token_claims_are_validated() {
 #[test]
 fn only_published_keys_and_allowed_algorithms_are_accepted() {
     let provider = TestProvider::new(settings());
-    let good = payload(&json!({}));
+    let good = payload_with(&json!({}));
     let algorithm = Err(TokenError::Denied(Denial::BadAlgorithm));
     let invalid = Err(TokenError::Denied(Denial::InvalidToken));
     let check = |token: &str| provider.oidc.verify(token, NOW).map(drop);
@@ -159,7 +159,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
     let other = TestProvider::new(settings());
     assert_eq!(check(&other.sign(&header, &good)), invalid, "another key of the same name");
     let (_, signature) = token.rsplit_once('.').expect("a signature");
-    let changed = unsigned_token(&header, &payload(&json!({ "groups": ["chiefs"] })));
+    let changed = unsigned_token(&header, &payload_with(&json!({ "groups": ["chiefs"] })));
     assert_eq!(check(&format!("{changed}.{signature}")), invalid);
     let extended = json!({ "alg": "ES256", "kid": "one", "ver": 2, "ctx": { "tenant": [1] } });
     assert_eq!(check(&provider.sign(&extended, &good)), Ok(()), "unknown parameters are ignored");
@@ -176,7 +176,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
 #[test]
 fn fetches_for_unknown_keys_are_rate_limited() {
     let provider = TestProvider::new(settings());
-    let token = provider.sign(&json!({ "alg": "ES256", "kid": "two" }), &payload(&json!({})));
+    let token = provider.sign(&json!({ "alg": "ES256", "kid": "two" }), &payload_with(&json!({})));
     let at = |tick_ms| provider.oidc.verify(&token, Now { tick_ms, ..NOW }).unwrap_err();
     assert_eq!(at(7), TokenError::UnknownKey);
     provider.oidc.record_fetch(7);
@@ -194,7 +194,7 @@ fn fetches_for_unknown_keys_are_rate_limited() {
 #[test]
 fn token_claims_are_mapped_to_roles() {
     let found = |rules: OidcSettings, changes: Value| {
-        let user = TestProvider::new(rules).verify(&payload(&changes)).expect("a user").user;
+        let user = TestProvider::new(rules).verify(&payload_with(&changes)).expect("a user").user;
         let roles: Vec<String> = user.roles.iter().map(|role| role.to_string()).collect();
         (user.name.to_string(), roles)
     };
