@@ -96,13 +96,13 @@ pub struct Request {
     denial: Cell<Option<Denial>>,
     /// True if the response reports a failure, regardless of its HTTP status.
     has_failed: Cell<bool>,
-    /// If true, only the request's commands are recorded, even if it is denied.
+    /// True for a login: only its commands are recorded, even if it is denied.
     is_login: Cell<bool>,
 }
 
 impl Request {
-    /// If `is_durable`, the request is recorded even if it submits no command. Otherwise, as for
-    /// ephemeral registrations, it is recorded only if it submits a command or is denied.
+    /// Creates a request. If `is_durable`, it is recorded even if it submits no command. Otherwise,
+    /// as for ephemeral registrations, it is recorded only if it submits a command or is denied.
     pub fn new(source: Source, is_durable: bool) -> Rc<Self> {
         Rc::new(Self {
             source,
@@ -247,15 +247,15 @@ pub fn record_in_advance() {
     }
 }
 
-/// A command on its way to a store. It is recorded even if its client has disconnected.
+/// A command that has been submitted to a store. It is recorded even if its client disconnects.
 #[derive(Debug)]
-pub struct Submission {
+pub struct CommandSubmission {
     request: Rc<Request>,
     /// The changes to record. Empty once they are recorded.
     changes: Vec<Change>,
 }
 
-impl Submission {
+impl CommandSubmission {
     /// Starts auditing a command. Returns `None` if the audit log is disabled or the command is
     /// housekeeping. A command without a request is attributed to the server.
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
@@ -290,7 +290,7 @@ impl Submission {
     }
 }
 
-impl Drop for Submission {
+impl Drop for CommandSubmission {
     fn drop(&mut self) {
         self.record(&Outcome::unknown("the node stopped before the outcome was known"));
     }

@@ -49,7 +49,6 @@ impl Tenant {
         CURRENT_TENANT.with_borrow(|tenant| *tenant)
     }
 
-    /// Charges the jobs of `request` to this tenant.
     pub fn scope<F: Future>(self, request: Pin<&mut F>) -> impl Future<Output = F::Output> {
         with_task_local(&CURRENT_TENANT, self, request)
     }

@@ -50,9 +50,9 @@ impl Kms {
     pub fn key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
-            (_, "") => Err(self.error("the status has no key id")),
+            (_, "") => Err(self.io_error("the status has no key id")),
             ("ok", _) => Ok(status.key_id),
-            (health, _) => Err(self.error(&format!("unhealthy: {health}"))),
+            (health, _) => Err(self.io_error(&format!("unhealthy: {health}"))),
         }
     }
 
@@ -79,7 +79,7 @@ impl Kms {
         let response: EncryptResponse = self.call(ENCRYPT, &request)?;
         let EncryptResponse { ciphertext, key_id, annotations } = response;
         if ciphertext.is_empty() || key_id.is_empty() {
-            return Err(self.error("the response has no ciphertext or no key id"));
+            return Err(self.io_error("the response has no ciphertext or no key id"));
         }
         Ok(Envelope::new(self.socket.clone(), key_id, ciphertext, annotations))
     }
@@ -95,10 +95,10 @@ impl Kms {
         };
         let response: DecryptResponse = self.call(DECRYPT, &request)?;
         DataKey::parse(&response.plaintext)
-            .ok_or_else(|| self.error("the decrypted data key has the wrong length"))
+            .ok_or_else(|| self.io_error("the decrypted data key has the wrong length"))
     }
 
-    fn error(&self, reason: &str) -> io::Error {
+    fn io_error(&self, reason: &str) -> io::Error {
         io::Error::other(format!("key service {}: {reason}", self.socket.display()))
     }
 
@@ -117,12 +117,12 @@ impl Kms {
         });
         let response = response.map_err(|error| match error {
             CallError::Io(error) => match error.kind() {
-                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.error("timed out"),
-                _ => self.error(&error.to_string()),
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.io_error("timed out"),
+                _ => self.io_error(&error.to_string()),
             },
-            error => self.error(&format!("{path} failed: {error}")),
+            error => self.io_error(&format!("{path} failed: {error}")),
         })?;
-        T::decode(response).map_err(|error| self.error(&error.to_string()))
+        T::decode(response).map_err(|error| self.io_error(&error.to_string()))
     }
 
     fn exchange(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {

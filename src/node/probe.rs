@@ -20,8 +20,8 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// An HTTP check with this header requests a response without a body (RFC 7240), so it also passes
-/// with 204. As in Nacos, other checks pass only with 200.
+/// The header with which an HTTP check requests an empty response (RFC 7240). Such a check also
+/// passes with 204; as in Nacos, others pass only with 200.
 pub const PREFER_MINIMAL: &str = "Prefer: return=minimal";
 
 /// Runs the health checks of one core; cheap to clone.

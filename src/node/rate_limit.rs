@@ -9,17 +9,15 @@ mod points;
 pub(crate) mod watched;
 
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
-pub use files::{RuleFiles, RuleTarget, put};
+pub use files::{RuleFiles, RuleTarget, apply_rule};
 pub use points::Point;
 use std::array;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use watched::MonitoredClients;
 
-/// A rate limit rule, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
-    /// Requests allowed per period.
     pub max: u32,
     pub period_ms: u32,
     /// If true, requests over the limit are rejected; if false, they are only counted.
@@ -195,8 +193,8 @@ impl Limiter {
         let mut is_over = false;
         let next = |counted: u64| {
             let (mut number, mut count) = ((counted >> 32) as u32, counted as u32);
-            // Cores read their clocks at slightly different moments, so one that is a period behind
-            // counts in the current period. A larger backward jump starts a new period.
+            // Cores read their clocks at slightly different times, so a request that is one period
+            // behind counts toward the current period. A larger backward jump starts a new period.
             if number.wrapping_sub(period as u32) > 1 {
                 (number, count) = (period as u32, 0);
             }
@@ -236,7 +234,7 @@ mod tests {
 
     const POINT: Point = Point::ConfigPublish;
 
-    fn limits(max: u32, intercepts: bool) -> RateLimits {
+    fn limits_with_rule(max: u32, intercepts: bool) -> RateLimits {
         let limits = RateLimits::default();
         limits.set(POINT, Some(Rule { max, period_ms: 1_000, intercepts }));
         limits
@@ -248,7 +246,7 @@ mod tests {
 
     #[test]
     fn limit_applies_per_period() {
-        let limits = limits(3, true);
+        let limits = limits_with_rule(3, true);
         assert_eq!(count_allowed(&limits, 5, 10_999), 3);
         assert_eq!(count_allowed(&limits, 5, 11_000), 3);
         assert_eq!(count_allowed(&limits, 5, 10_999), 0, "a core whose clock is behind");
@@ -261,7 +259,7 @@ mod tests {
 
     #[test]
     fn monitor_mode_rejects_nothing() {
-        let limits = limits(3, false);
+        let limits = limits_with_rule(3, false);
         assert_eq!(count_allowed(&limits, 5, 0), 5);
         let counts: Vec<_> = limits.counters().iter().map(|counter| counter.count()).collect();
         assert_eq!(counts, [3, 2, 0, 0]);
@@ -269,7 +267,7 @@ mod tests {
 
     #[test]
     fn status_reports_rule_and_rate() {
-        let limits = limits(3, true);
+        let limits = limits_with_rule(3, true);
         count_allowed(&limits, 5, 0);
         limits.update_rates(Duration::from_millis(500));
         let rule = Rule { max: 3, period_ms: 1_000, intercepts: true };
@@ -283,8 +281,8 @@ mod tests {
     }
 
     #[test]
-    fn threads_share_the_limit() {
-        let limits = limits(10_000, true);
+    fn rate_limit_is_shared_across_threads() {
+        let limits = limits_with_rule(10_000, true);
         let all: usize = thread::scope(|scope| {
             let threads: Vec<_> =
                 (0..4).map(|_| scope.spawn(|| count_allowed(&limits, 5_000, 1_000))).collect();
@@ -297,7 +295,7 @@ mod tests {
     #[test]
     #[ignore = "a measurement"]
     fn measure_check_cost() {
-        let limits = limits(u32::MAX, true);
+        let limits = limits_with_rule(u32::MAX, true);
         for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
             const ITERATIONS: u32 = 10_000_000;
             let begun = nacre_runtime::executor::now();

@@ -34,7 +34,7 @@ impl Change {
             format!("event={kind} reason={reason} stage={stage} digest={digest} text={text}");
         Self {
             operation: "change.transition",
-            object: change_object(&change.namespace, change.id),
+            object: change_object_name(&change.namespace, change.id),
             detail,
         }
     }
@@ -43,9 +43,9 @@ impl Change {
     pub fn from_command(command: &[u8]) -> Vec<Self> {
         let all = match Command::decode(command) {
             Ok(command @ Command::Batch(batch)) => {
-                [command].into_iter().chain(batch.commands()).filter_map(describe).collect()
+                [command].into_iter().chain(batch.commands()).filter_map(describe_command).collect()
             }
-            Ok(command) => Vec::from_iter(describe(command)),
+            Ok(command) => Vec::from_iter(describe_command(command)),
             Err(error) => vec![("invalid", String::new(), error.to_owned())],
         };
         all.into_iter()
@@ -54,25 +54,25 @@ impl Change {
     }
 }
 
-type Description = (&'static str, String, String);
+type ChangeDescription = (&'static str, String, String);
 
-fn describe(command: Command<'_>) -> Option<Description> {
+fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
     let namespace = |operation, id| (operation, format!("namespace/{id}"), String::new());
     Some(match command {
         Command::Publish(publish) => {
             let (bytes, author) = (publish.content.len(), publish.details.source_user);
             let detail = format!("bytes={bytes} author={author}");
             match publish.gray {
-                None => ("config.publish", config_object(publish.name), detail),
+                None => ("config.publish", config_object_name(publish.name), detail),
                 Some(gray) => {
                     let detail = format!("gray={} {detail}", gray.name);
-                    ("config.gray.publish", config_object(publish.name), detail)
+                    ("config.gray.publish", config_object_name(publish.name), detail)
                 }
             }
         }
         Command::Remove(remove) => match remove.gray {
-            "" => ("config.delete", config_object(remove.name), String::new()),
-            gray => ("config.gray.delete", config_object(remove.name), format!("gray={gray}")),
+            "" => ("config.delete", config_object_name(remove.name), String::new()),
+            gray => ("config.gray.delete", config_object_name(remove.name), format!("gray={gray}")),
         },
         Command::Batch(batch) => {
             let detail = format!("items={} source={}", batch.items().count(), batch.source);
@@ -116,11 +116,11 @@ fn describe(command: Command<'_>) -> Option<Description> {
     })
 }
 
-fn change_object(namespace: &str, id: u64) -> String {
+fn change_object_name(namespace: &str, id: u64) -> String {
     format!("change/{namespace}/{id}")
 }
 
-fn describe_change(request: ChangeRequest) -> Option<Description> {
+fn describe_change(request: ChangeRequest) -> Option<ChangeDescription> {
     let ChangeRequest { namespace, comment, operation, .. } = request;
     let (operation, id) = match operation {
         ChangeOperation::SetPolicy { policy } => {
@@ -155,15 +155,15 @@ fn describe_change(request: ChangeRequest) -> Option<Description> {
             };
             (operation, Some(target.id))
         }
-        // The leader's steps are recorded as transitions.
+        // Rollout steps proposed by the leader are recorded separately, as transitions.
         ChangeOperation::Step { .. } => return None,
     };
-    let object =
-        id.map_or_else(|| format!("namespace/{namespace}"), |id| change_object(&namespace, id));
+    let object = id
+        .map_or_else(|| format!("namespace/{namespace}"), |id| change_object_name(&namespace, id));
     Some((operation, object, format!("comment={comment}")))
 }
 
-fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> Description {
+fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> ChangeDescription {
     let (side, namespace, name) = edit.target();
     let detail = |Header { kind, group, pattern, comment, .. }: &Header, rest: String| {
         format!("kind={} pattern={group}/{pattern} {rest} comment={comment}", kind.name())
@@ -191,7 +191,7 @@ fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> Description {
     (operation, format!("{}/{namespace}/{name}", side.name()), detail)
 }
 
-fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {
+fn describe_identity(change: IdentityChange<'_>) -> Option<ChangeDescription> {
     let user = |operation, name| (operation, format!("user/{name}"), String::new());
     let role = |operation, name, detail| (operation, format!("role/{name}"), detail);
     Some(match change {
@@ -218,7 +218,7 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<Description> {
     })
 }
 
-fn describe_naming(change: NamingChange<'_>) -> Option<Description> {
+fn describe_naming(change: NamingChange<'_>) -> Option<ChangeDescription> {
     let (operation, service, detail) = match change {
         NamingChange::Register { service, instance } => {
             let host = Host::decode(&mut Reader::new(instance.0));
@@ -263,6 +263,6 @@ fn format_instances(refs: InstanceRefs<'_>) -> String {
     format!("count={} instances={}", refs.iter().count(), listed.join(","))
 }
 
-fn config_object(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
+fn config_object_name(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
     object_name(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
 }

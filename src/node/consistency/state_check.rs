@@ -22,7 +22,6 @@ use std::time::Duration;
 /// The file in the Raft directory that keeps a diverged node out of service across restarts.
 const MARKER_FILE: &str = "diverged";
 
-/// Interval of querying the members whose digest is still missing.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 const MISMATCH_ALERT: &str = "state-mismatch";
@@ -54,13 +53,13 @@ pub struct StateChecker {
 }
 
 #[derive(Debug)]
-struct DigestRound {
+struct DigestComparison {
     index: u64,
     local: Totals,
     peer_digests: BTreeMap<u64, Totals>,
 }
 
-impl DigestRound {
+impl DigestComparison {
     /// Whether a quorum agrees on a digest that differs from this node's.
     fn is_contradicted(&self, roster: &Roster) -> bool {
         self.peer_digests.values().filter(|digest| **digest != self.local).any(|digest| {
@@ -83,22 +82,22 @@ impl StateChecker {
     /// Compares digests until shutdown. `interval` is set if this node proposes checks.
     pub async fn run(self, interval: Option<Duration>, mut is_diverged: bool) {
         let pause = interval.map_or(QUERY_INTERVAL, |interval| QUERY_INTERVAL.min(interval / 2));
-        let mut current: Option<DigestRound> = None;
+        let mut current: Option<DigestComparison> = None;
         // A member stays in this set, even while unreachable, until it matches or is removed.
         let mut mismatched = BTreeSet::new();
         loop {
             sleep(pause).await;
             let Some((index, own)) = self.group.latest_digest() else { continue };
             current.take_if(|round| round.index != index);
-            let round = current.get_or_insert(DigestRound {
+            let round = current.get_or_insert(DigestComparison {
                 index,
                 local: own,
                 peer_digests: BTreeMap::new(),
             });
-            self.collect(round, &mut mismatched).await;
+            self.collect_digests(round, &mut mismatched).await;
             let roster = self.group.roster();
             mismatched.retain(|node| roster.peers.contains_key(node));
-            self.report(&mismatched, &roster);
+            self.report_mismatches(&mismatched, &roster);
             if !is_diverged && round.is_contradicted(&roster) {
                 is_diverged = true;
                 if let Err(error) = write_marker(&self.dir, self.group.identity()) {
@@ -110,7 +109,7 @@ impl StateChecker {
     }
 
     /// Queries the members whose digests are still missing from this check.
-    async fn collect(&self, round: &mut DigestRound, mismatched: &mut BTreeSet<u64>) {
+    async fn collect_digests(&self, round: &mut DigestComparison, mismatched: &mut BTreeSet<u64>) {
         let mut missing = self.group.roster().peers;
         missing.retain(|node, _| !round.peer_digests.contains_key(node));
         for (node, digest) in self.group.query_digests(&missing, round.index).await {
@@ -135,7 +134,7 @@ impl StateChecker {
         }
     }
 
-    fn report(&self, mismatched: &BTreeSet<u64>, roster: &Roster) {
+    fn report_mismatches(&self, mismatched: &BTreeSet<u64>, roster: &Roster) {
         self.metrics.gauge(Gauge::StateMismatch, mismatched.len() as u64);
         let addresses: Vec<&str> = mismatched.iter().map(|node| &*roster.peers[node]).collect();
         let alert = (!addresses.is_empty())
@@ -187,7 +186,7 @@ mod tests {
             peer_digests.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let roster = Roster { peers: BTreeMap::new(), voters };
-        DigestRound { index: 1, local: digest(0), peer_digests }.is_contradicted(&roster)
+        DigestComparison { index: 1, local: digest(0), peer_digests }.is_contradicted(&roster)
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
     while replica.cluster_version() < group.max_version() {
         if group.status().role == Role::Leader {
-            let blocking = try_raise(&group, replica.cluster_version()).await;
+            let blocking = try_raise_version(&group, replica.cluster_version()).await;
             if !blocking.is_empty() && blocking != reported {
                 tracing::info!(
                     target: "nacre::consistency::upgrade",
@@ -30,7 +30,7 @@ pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
 }
 
 /// Returns the addresses of the members that prevent a higher version.
-async fn try_raise(group: &Group<Replica>, current: u16) -> Vec<String> {
+async fn try_raise_version(group: &Group<Replica>, current: u16) -> Vec<String> {
     let roster = group.roster();
     let versions = group.query_max_versions(&roster.peers).await;
     let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);

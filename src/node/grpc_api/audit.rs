@@ -25,7 +25,7 @@ pub fn request(
             Message::Call { request: Ok(Some(request)), .. } => is_durable_write(request),
             other => matches!(other, Message::Denied { .. }),
         };
-    is_candidate.then(|| describe(authenticator, payload, message, peer()))?
+    is_candidate.then(|| describe_request(authenticator, payload, message, peer()))?
 }
 
 /// Whether a request writes something that outlives its connection.
@@ -42,7 +42,7 @@ fn may_write(kind: Kind) -> bool {
     )
 }
 
-fn describe(
+fn describe_request(
     authenticator: &Authenticator,
     payload: &[u8],
     message: &Message<'_>,

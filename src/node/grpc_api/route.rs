@@ -2,14 +2,14 @@
 
 use nacre_transport::grpc::{Kind, Method};
 
-/// `/Request/request`: one payload in, one payload out.
+/// `/Request/request`: the unary method, with one request and one response payload.
 pub const UNARY: Method = Method { id: 0, kind: Kind::Unary };
 
-/// `/BiRequestStream/requestBiStream`: setup and acks in, pushes out.
+/// `/BiRequestStream/requestBiStream`: receives the setup and acknowledgements, and sends pushes.
 pub const STREAM: Method = Method { id: 1, kind: Kind::Bidi };
 
 /// The method of a path; `None` results in `UNIMPLEMENTED`.
-pub fn method(path: &[u8]) -> Option<Method> {
+pub fn method_for_path(path: &[u8]) -> Option<Method> {
     match path {
         b"/Request/request" => Some(UNARY),
         b"/BiRequestStream/requestBiStream" => Some(STREAM),
@@ -23,12 +23,12 @@ mod tests {
 
     #[test]
     fn only_exact_paths_match_a_method() {
-        assert_eq!(method(b"/Request/request"), Some(UNARY));
-        assert_eq!(method(b"/BiRequestStream/requestBiStream"), Some(STREAM));
+        assert_eq!(method_for_path(b"/Request/request"), Some(UNARY));
+        assert_eq!(method_for_path(b"/BiRequestStream/requestBiStream"), Some(STREAM));
         for wrong in
             ["", "/", "/Request", "/request/request", "/Request/request/", "/Request/requestX"]
         {
-            assert_eq!(method(wrong.as_bytes()), None, "{wrong}");
+            assert_eq!(method_for_path(wrong.as_bytes()), None, "{wrong}");
         }
     }
 }

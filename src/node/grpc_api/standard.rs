@@ -26,17 +26,14 @@ const REFLECT: Method = Method { id: 5, kind: Kind::Bidi };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StandardResponse {
-    /// The response of a unary call, serialized.
     Reply(Vec<u8>),
-    /// One message on a stream that stays open.
     Push(Vec<u8>),
-    /// The successful end of a stream.
     Finish,
     Fail(Status, String),
 }
 
 /// The method of a path; `None` if it is none of these services.
-pub fn method(path: &[u8], reflection: bool) -> Option<Method> {
+pub fn method_for_path(path: &[u8], reflection: bool) -> Option<Method> {
     match path {
         b"/grpc.health.v1.Health/Check" => Some(CHECK),
         b"/grpc.health.v1.Health/List" => Some(LIST),
@@ -59,13 +56,13 @@ pub fn respond(
     has_quorum: bool,
     mode: FunctionMode,
 ) -> StandardResponse {
-    let schema = schema(mode);
+    let schema = reflection_schema(mode);
     match method {
         CHECK => check(schema, message, serves, has_quorum),
         LIST => list(schema, serves),
         WATCH => match HealthCheckRequest::decode(message) {
             Ok(request) if is_known_service(schema, &request.service) => {
-                StandardResponse::Push(health(serves))
+                StandardResponse::Push(encode_health(serves))
             }
             Ok(_) => StandardResponse::Push(encode_status(ServingStatus::ServiceUnknown)),
             Err(error) => malformed_response(&error),
@@ -78,17 +75,16 @@ pub fn respond(
 }
 
 /// The response when the client half-closes a stream.
-pub fn half_closed(method: Method) -> Option<StandardResponse> {
+pub fn half_close_response(method: Method) -> Option<StandardResponse> {
     // A health watch continues after its single request.
     (method == REFLECT).then_some(StandardResponse::Finish)
 }
 
-/// The status of the server and all its services, serialized.
-pub fn health(serves: bool) -> Vec<u8> {
-    encode_status(status(serves))
+pub fn encode_health(serves: bool) -> Vec<u8> {
+    encode_status(serving_status(serves))
 }
 
-fn status(serves: bool) -> ServingStatus {
+fn serving_status(serves: bool) -> ServingStatus {
     if serves { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
@@ -99,10 +95,10 @@ fn encode_status(status: ServingStatus) -> Vec<u8> {
 fn check(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> StandardResponse {
     match HealthCheckRequest::decode(message) {
         Ok(request) if request.service == QUORUM_SERVICE => {
-            StandardResponse::Reply(health(serves && has_quorum))
+            StandardResponse::Reply(encode_health(serves && has_quorum))
         }
         Ok(request) if is_known_service(schema, &request.service) => {
-            StandardResponse::Reply(health(serves))
+            StandardResponse::Reply(encode_health(serves))
         }
         Ok(request) => {
             let text = format!("unknown service {}", request.service);
@@ -114,7 +110,7 @@ fn check(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> Sta
 
 fn list(schema: &Schema, serves: bool) -> StandardResponse {
     let names = std::iter::once(String::new()).chain(schema.services().iter().cloned());
-    let status = HealthCheckResponse::new(status(serves));
+    let status = HealthCheckResponse::new(serving_status(serves));
     let statuses = names.map(|name| (name, status)).collect();
     StandardResponse::Reply(HealthListResponse { statuses }.encode_to_vec())
 }
@@ -129,7 +125,7 @@ fn is_known_service(schema: &Schema, service: &str) -> bool {
 }
 
 /// Returns the reflection schema. It is parsed on first use, because most nodes never need it.
-fn schema(mode: FunctionMode) -> &'static Schema {
+fn reflection_schema(mode: FunctionMode) -> &'static Schema {
     static SCHEMAS: [OnceLock<Schema>; 3] = [const { OnceLock::new() }; 3];
     SCHEMAS[mode as usize].get_or_init(|| {
         let mut schema =
@@ -179,16 +175,16 @@ mod tests {
     fn health_list_includes_the_server_and_every_service() {
         let StandardResponse::Reply(list) = respond(LIST, &[], true) else { panic!("no reply") };
         let list = HealthListResponse::decode(&*list).expect("a list").statuses;
-        assert_eq!(list.len(), schema(FunctionMode::All).services().len() + 1);
+        assert_eq!(list.len(), reflection_schema(FunctionMode::All).services().len() + 1);
         assert!(list.contains_key("") && list.contains_key(HEALTH));
     }
 
     #[test]
     fn reflection_can_be_switched_off_and_health_cannot() {
         let reflection = b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-        assert_eq!(method(reflection, true), Some(REFLECT));
-        assert_eq!(method(reflection, false), None);
-        assert_eq!(method(b"/grpc.health.v1.Health/Check", false), Some(CHECK));
-        assert_eq!(method(b"/grpc.health.v1.Health/check", true), None);
+        assert_eq!(method_for_path(reflection, true), Some(REFLECT));
+        assert_eq!(method_for_path(reflection, false), None);
+        assert_eq!(method_for_path(b"/grpc.health.v1.Health/Check", false), Some(CHECK));
+        assert_eq!(method_for_path(b"/grpc.health.v1.Health/check", true), None);
     }
 }

@@ -7,21 +7,21 @@ use nacre_proto::request::Kind;
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::Message;
 
-/// `resultCode` of a success.
+/// The `resultCode` of a successful response.
 const OK: i64 = 200;
 
 /// Translates one message of the stream; `Err` is the reason for dropping it.
 pub fn translate(conn: ConnKey, bytes: &[u8]) -> Result<Message<'_>, &'static str> {
     let view = PayloadView::decode(bytes).map_err(|_| "malformed Payload message")?;
     match Kind::of(view.kind) {
-        Kind::ConnectionSetup => setup(conn, &view),
-        Kind::Response => ack(conn, &view),
+        Kind::ConnectionSetup => translate_setup(conn, &view),
+        Kind::Response => translate_ack(conn, &view),
         Kind::Unknown => Err("unknown type"),
         _ => Err("unexpected request type on the bidirectional stream"),
     }
 }
 
-fn setup<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
+fn translate_setup<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
     match ConnectionSetupRequest::parse(view.body) {
         Ok(Some(setup)) => Ok(Message::Setup { conn, client_ip: view.client_ip, setup }),
         Ok(None) => Err("empty connection setup request"),
@@ -29,7 +29,7 @@ fn setup<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'sta
     }
 }
 
-fn ack<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
+fn translate_ack<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
     let ack = match Ack::parse(view.body) {
         Ok(Some(ack)) => ack,
         Ok(None) | Err(_) => return Err("malformed response"),
@@ -52,15 +52,15 @@ mod tests {
 
     const CONN: ConnKey = ConnKey { home: Home(Core(0)), slot: 7, generation: 1 };
 
-    fn payload(kind: &str, body: &str) -> Vec<u8> {
+    fn encode_payload(kind: &str, body: &str) -> Vec<u8> {
         let mut bytes = Vec::new();
         encode_head(kind, "192.0.2.2", body.len(), &mut bytes);
         bytes.extend_from_slice(body.as_bytes());
         bytes
     }
 
-    fn ack_of(kind: &str, body: &str) -> Option<(u64, bool)> {
-        match translate(CONN, &payload(kind, body)) {
+    fn parse_ack(kind: &str, body: &str) -> Option<(u64, bool)> {
+        match translate(CONN, &encode_payload(kind, body)) {
             Ok(Message::Ack { request_id, accepted, .. }) => Some((request_id, accepted)),
             Ok(other) => panic!("not an ack: {other:?}"),
             Err(_) => None,
@@ -71,25 +71,26 @@ mod tests {
     #[test]
     fn ack_parsing_uses_only_request_id_and_result_code() {
         let go = r#"{"resultCode":200,"success":false,"requestId":"17"}"#;
-        assert_eq!(ack_of("NotifySubscriberResponse", go), Some((17, true)));
-        assert_eq!(ack_of("ConfigChangeNotifyResponse", go), Some((17, true)));
+        assert_eq!(parse_ack("NotifySubscriberResponse", go), Some((17, true)));
+        assert_eq!(parse_ack("ConfigChangeNotifyResponse", go), Some((17, true)));
         let failed = r#"{"resultCode":500,"errorCode":500,"requestId":"18"}"#;
-        assert_eq!(ack_of("NotifySubscriberResponse", failed), Some((18, false)));
+        assert_eq!(parse_ack("NotifySubscriberResponse", failed), Some((18, false)));
     }
 
     #[test]
     fn invalid_stream_payloads_are_dropped() {
-        assert_eq!(ack_of("NotifySubscriberResponse", "{}"), None);
-        assert_eq!(ack_of("NotifySubscriberResponse", r#"{"requestId":"x"}"#), None);
-        assert_eq!(ack_of("NotifySubscriberResponse", "not JSON"), None);
-        assert_eq!(ack_of("InstanceRequest", "{}"), None);
-        assert_eq!(ack_of("NoSuchType", "{}"), None);
+        assert_eq!(parse_ack("NotifySubscriberResponse", "{}"), None);
+        assert_eq!(parse_ack("NotifySubscriberResponse", r#"{"requestId":"x"}"#), None);
+        assert_eq!(parse_ack("NotifySubscriberResponse", "not JSON"), None);
+        assert_eq!(parse_ack("InstanceRequest", "{}"), None);
+        assert_eq!(parse_ack("NoSuchType", "{}"), None);
         assert!(translate(CONN, &[0xff]).is_err());
     }
 
     #[test]
-    fn a_setup_keeps_the_payloads_client_address() {
-        let bytes = payload("ConnectionSetupRequest", r#"{"clientVersion":"v","labels":{}}"#);
+    fn setup_message_keeps_the_client_address_of_the_payload() {
+        let bytes =
+            encode_payload("ConnectionSetupRequest", r#"{"clientVersion":"v","labels":{}}"#);
         match translate(CONN, &bytes) {
             Ok(Message::Setup { client_ip, .. }) => assert_eq!(client_ip, "192.0.2.2"),
             other => panic!("not a setup: {other:?}"),

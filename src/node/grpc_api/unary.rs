@@ -23,12 +23,10 @@ use std::rc::Rc;
 
 #[derive(Debug)]
 pub enum Unary<'a> {
-    /// The shard handles the request.
     Message(Message<'a>),
     /// A request that creates a subscription or registers ephemeral instances. The shard must first
-    /// receive the connection's authenticated user: see [`user_message`].
+    /// be sent the connection's authenticated user; see [`user_message`].
     Subscription(Rc<Claims>, Message<'a>),
-    /// A response or rejection that does not involve the shard.
     Response(Body),
     /// The password thread must verify these credentials; then the payload is translated again.
     NeedsPasswordCheck(OwnedCredentials),
@@ -42,7 +40,6 @@ pub enum Unary<'a> {
 
 #[derive(Debug, Clone, Copy)]
 pub enum AuthGate<'g> {
-    /// The core's authenticator decides.
     Authenticator(&'g Authenticator, Now),
     /// The authenticator decides, using these decisions of the policy service.
     PolicyChecked(&'g Authenticator, Now, &'g [bool]),
@@ -115,7 +112,7 @@ pub fn translate<'a>(
                 &format!("RequestHandler Not Found: {}", module.disabled_message()),
             )),
             None if view.body.len() > heap::UNCHECKED_BYTES => {
-                large_request(conn, stream, kind, gate, &view)
+                translate_large_request(conn, stream, kind, gate, &view)
             }
             None => translate_request(conn, stream, kind, gate, &view),
         },
@@ -134,7 +131,7 @@ fn disabled_module(mode: FunctionMode, kind: Kind) -> Option<Module> {
 
 /// Handles a request whose parsed form may be large: authenticates it first, and reserves memory.
 #[cold]
-fn large_request<'a>(
+fn translate_large_request<'a>(
     conn: ConnKey,
     stream: u32,
     kind: Kind,
@@ -142,7 +139,7 @@ fn large_request<'a>(
     view: &PayloadView<'a>,
 ) -> Unary<'a> {
     if let Err(error) = gate.authenticate(view) {
-        return unauthorized(conn, stream, kind, view, error);
+        return handle_auth_error(conn, stream, kind, view, error);
     }
     let (code, error) = match heap::reserve_parsed(kind.parsed_bytes_max(view.body)) {
         Ok(_reservation) => return translate_request(conn, stream, kind, gate, view),
@@ -172,7 +169,7 @@ fn translate_request<'a>(
                 principal = claims
                     .filter(|_| is_registration(kind) || requests::creates_subscription(request));
             }
-            Err(undecided) => return unauthorized(conn, stream, kind, view, undecided),
+            Err(undecided) => return handle_auth_error(conn, stream, kind, view, undecided),
         }
     }
     let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
@@ -187,7 +184,7 @@ fn is_registration(kind: Kind) -> bool {
     matches!(kind, Kind::Instance | Kind::BatchInstance)
 }
 
-/// The message that precedes the call of a [`Unary::Subscription`].
+/// The message that reports the connection's user to the shard before a [`Unary::Subscription`].
 pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {
@@ -197,7 +194,7 @@ pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     }
 }
 
-fn unauthorized<'a>(
+fn handle_auth_error<'a>(
     conn: ConnKey,
     stream: u32,
     kind: Kind,
@@ -223,19 +220,21 @@ mod tests {
     use nacre_proto::payload::encode_head;
     use nacre_shards::key::{Core, Home};
 
-    /// These tests use requests that are handled before permissions are checked.
+    /// An auth gate that denies everything; the tested requests are handled before authorization.
     const DENY_ALL: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
     const CONN: ConnKey = ConnKey { home: Home(Core(0)), slot: 7, generation: 1 };
 
-    fn payload(kind: &str, body: &str) -> Vec<u8> {
+    fn encode_payload(kind: &str, body: &str) -> Vec<u8> {
         let mut bytes = Vec::new();
         encode_head(kind, "192.0.2.2", body.len(), &mut bytes);
         bytes.extend_from_slice(body.as_bytes());
         bytes
     }
 
-    fn rejection(kind: &str, started: bool) -> Option<(i32, String)> {
-        match translate(CONN, 1, started, FunctionMode::All, DENY_ALL, &payload(kind, "{}")).1 {
+    fn rejection_for(kind: &str, started: bool) -> Option<(i32, String)> {
+        match translate(CONN, 1, started, FunctionMode::All, DENY_ALL, &encode_payload(kind, "{}"))
+            .1
+        {
             Unary::Response(body) => {
                 assert_eq!(body.kind, "ErrorResponse");
                 let json = body.json.chunks().concat();
@@ -249,11 +248,11 @@ mod tests {
     /// (`grpc-protocol.md` 4).
     #[test]
     fn connection_independent_rejections_apply_in_order() {
-        let (code, text) = rejection("DistroDataRequest", false).expect("row 0 comes first");
+        let (code, text) = rejection_for("DistroDataRequest", false).expect("row 0 comes first");
         assert_eq!(code, 502);
         assert!(text.contains(" invoke DistroDataRequest from sdk is forbidden"), "{text}");
         for kind in ["NoSuchRequest", "", "LockNotificationRequest", "HealthCheckResponse"] {
-            let (code, text) = rejection(kind, true).expect("row 3");
+            let (code, text) = rejection_for(kind, true).expect("row 3");
             assert_eq!(code, 302, "{kind}");
             assert!(text.contains("RequestHandler Not Found"), "{text}");
         }
@@ -263,19 +262,19 @@ mod tests {
     #[test]
     fn starting_server_rejects_all_client_requests() {
         for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuch"] {
-            let (code, text) = rejection(kind, false).expect("row 1");
+            let (code, text) = rejection_for(kind, false).expect("row 1");
             assert_eq!(code, 300, "{kind}");
             assert!(text.contains("Server is starting,please try later."), "{text}");
         }
     }
 
     #[test]
-    fn a_started_server_hands_calls_to_the_shard() {
-        let bytes = payload("ServerCheckRequest", "not even JSON");
+    fn started_server_forwards_calls_to_the_shard() {
+        let bytes = encode_payload("ServerCheckRequest", "not even JSON");
         let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, DENY_ALL, &bytes);
         assert_eq!(kind, Kind::ServerCheck);
         assert!(matches!(unary, Unary::Message(Message::ServerCheck { stream: 3, .. })));
-        let bytes = payload("InstanceRequest", "{\"type\":");
+        let bytes = encode_payload("InstanceRequest", "{\"type\":");
         let (_, unary) = translate(CONN, 5, true, FunctionMode::All, DENY_ALL, &bytes);
         assert!(matches!(unary, Unary::Message(Message::Call { request: Err(_), .. })));
     }

@@ -17,7 +17,7 @@ const PREFIX: &str = "cipher-";
 #[derive(Debug, PartialEq, Eq)]
 pub struct EncryptedContent {
     pub content: String,
-    /// `encryptedDataKey`.
+    /// The data key, Nacos' `encryptedDataKey`.
     pub key: String,
 }
 
@@ -62,7 +62,7 @@ pub fn reserve_decoding(bytes: usize) -> Result<Reservation, CallError> {
     heap::reserve_copies(bytes, 2).ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))
 }
 
-/// [`plaintext`] within the memory budget.
+/// Like [`plaintext`], but fails if the memory budget is exhausted.
 pub fn try_plaintext<'a>(data_id: &str, variant: &'a Variant) -> Result<Cow<'a, str>, CallError> {
     reserve_decoding(variant.escaped.len()).map(|_reservation| plaintext(data_id, variant))
 }

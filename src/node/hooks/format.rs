@@ -25,7 +25,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    fn at(content: &str, at: usize, reason: impl Into<String>) -> Self {
+    fn at_offset(content: &str, at: usize, reason: impl Into<String>) -> Self {
         let before = &content[..content.floor_char_boundary(at)];
         let line = before.rfind('\n').map_or(0, |end| end + 1);
         Self {
@@ -85,14 +85,14 @@ fn visit_properties(content: &str, visit: impl FnMut(properties::Property)) -> R
             let digits = text[at + 2..].bytes().take(4).filter(u8::is_ascii_hexdigit).count();
             digits < 4
         };
-        let text = line_of(content, bad.line_number);
+        let text = nth_line(content, bad.line_number);
         let at = text.match_indices("\\u").map(|(at, _)| at).find(|at| is_bad(text, *at));
         let column = 1 + at.map_or(0, |at| text[..at].chars().count());
         Problem { line: bad.line_number, column, reason: bad.reason.to_owned() }
     })
 }
 
-fn line_of(content: &str, number: usize) -> &str {
+fn nth_line(content: &str, number: usize) -> &str {
     content.lines().nth(number.saturating_sub(1)).unwrap_or_default()
 }
 
@@ -115,7 +115,7 @@ fn duplicate_keys(content: &str) -> Result<Vec<Problem>, Problem> {
 /// Requires only one tag, because browsers accept any text as HTML.
 fn check_html(content: &str) -> Result<(), Problem> {
     let has_tag = content.split_once('<').is_some_and(|(_, rest)| rest.contains('>'));
-    if has_tag { Ok(()) } else { Err(Problem::at(content, 0, "no tag found")) }
+    if has_tag { Ok(()) } else { Err(Problem::at_offset(content, 0, "no tag found")) }
 }
 
 #[cfg(test)]

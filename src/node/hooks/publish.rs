@@ -51,8 +51,8 @@ impl Plugins {
         Ok(())
     }
 
-    /// [`Plugins::prepare`] for each publish of a batch. As for a single write, the base of an
-    /// encrypted config may be the MD5 of its plain text.
+    /// Runs [`Plugins::prepare`] on each publish of a batch. As for a single write, the expected
+    /// MD5 of an encrypted config may be that of its plaintext.
     pub async fn prepare_batch(
         &self,
         tables: &Tables,
@@ -98,7 +98,8 @@ impl Plugins {
 /// Encrypts the content if the dataId selects encryption: in a job, if it or a content that it is
 /// compared with is large.
 async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
-    /// The binary ciphertext, and its hex encoding of twice the size.
+    /// Memory for encryption in content sizes: the ciphertext, and its hex encoding of twice the
+    /// size.
     const CIPHERTEXT_COPIES: usize = 3;
     if !encryption::uses_encryption(request.data_id.as_deref().unwrap_or_default()) {
         return Ok(());

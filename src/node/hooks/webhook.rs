@@ -26,7 +26,6 @@ pub struct Settings {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// The format of Nacos' plugin.
     Nacos,
     /// CloudEvents 1.0 as JSON, with the Nacos payload as its data.
     CloudEvents,

@@ -54,7 +54,7 @@ fn is_response_prefix(start: &[u8]) -> bool {
     })
 }
 
-/// Reads the rest up to its end or a limit, so that the peer's write does not fail.
+/// Reads the rest of the response, up to a limit, so that the peer's write does not fail.
 pub(super) async fn drain(peer: &Peer, read_before: usize) {
     let mut chunk = [0; READ_CHUNK_BYTES];
     let mut total = read_before;

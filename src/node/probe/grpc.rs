@@ -46,10 +46,10 @@ async fn call(to: SocketAddr, service: &str) -> io::Result<(ProbeOutcome, Rc<Pee
         concurrent_calls: 1,
     };
     let request = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
-    Ok((outcome(call_once(socket, options, HEALTH_CHECK_PATH, &request).await), peer))
+    Ok((to_probe_outcome(call_once(socket, options, HEALTH_CHECK_PATH, &request).await), peer))
 }
 
-fn outcome(response: Result<Bytes, CallError>) -> ProbeOutcome {
+fn to_probe_outcome(response: Result<Bytes, CallError>) -> ProbeOutcome {
     const UNIMPLEMENTED: u8 = Status::Unimplemented as u8;
     match response.map(HealthCheckResponse::decode) {
         Ok(Ok(response)) if response.status() == ServingStatus::Serving => ProbeOutcome::Passed,

@@ -34,9 +34,10 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
         None => return ProbeOutcome::TimedOut,
     };
     if let Probe::Query(command) = probe {
-        let mut session = query::Session::new(to.ip(), command);
+        let mut session = query::MySqlSession::new(to.ip(), command);
         let exchange = drive(peer, &mut session);
-        return finish(with_timeout(Duration::from_millis(QUERY_MS), exchange).await).await;
+        return close_and_classify(with_timeout(Duration::from_millis(QUERY_MS), exchange).await)
+            .await;
     }
     let timeout = Duration::from_millis(RESPONSE_MS);
     let Probe::Get(get) = probe else { return ProbeOutcome::Passed };
@@ -70,7 +71,7 @@ async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOut
 }
 
 /// Closes the connection and maps errors and timeouts to an outcome.
-async fn finish(result: Option<io::Result<(ProbeOutcome, Peer)>>) -> ProbeOutcome {
+async fn close_and_classify(result: Option<io::Result<(ProbeOutcome, Peer)>>) -> ProbeOutcome {
     match result {
         Some(Ok((outcome, peer))) => {
             close(&peer).await;

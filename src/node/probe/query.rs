@@ -57,7 +57,7 @@ enum Stage {
     Rows(usize),
 }
 
-pub(super) struct Session<'a> {
+pub(super) struct MySqlSession<'a> {
     query: &'a Query,
     to: IpAddr,
     stage: Stage,
@@ -69,7 +69,7 @@ pub(super) struct Session<'a> {
     tls: Option<Box<ClientConnection>>,
 }
 
-impl<'a> Session<'a> {
+impl<'a> MySqlSession<'a> {
     pub fn new(to: IpAddr, query: &'a Query) -> Self {
         let (nonce, input) = (Vec::new(), Vec::new());
         Self { query, to, stage: Stage::Greeting, nonce, input, bytes_read: 0, tls: None }
@@ -109,11 +109,11 @@ impl<'a> Session<'a> {
             // Never send a local file to the server.
             Stage::Response if first == LOCAL_INFILE => return Err(ProbeOutcome::Failed),
             Stage::Response => self.stage = Stage::Columns,
-            Stage::Columns if is_end(packet) => self.stage = Stage::Rows(0),
+            Stage::Columns if is_end_packet(packet) => self.stage = Stage::Rows(0),
             Stage::Columns => {}
             Stage::Rows(count) => {
                 let checks_read_only = *self.query.command == *Query::IS_READ_ONLY;
-                if is_end(packet) {
+                if is_end_packet(packet) {
                     return Err(match checks_read_only && count == 0 {
                         true => ProbeOutcome::Failed,
                         false => ProbeOutcome::Passed,
@@ -154,10 +154,10 @@ impl<'a> Session<'a> {
         if capabilities & TLS != 0 {
             flags |= TLS;
             output.write_packet(&login_prefix(flags));
-            self.tls = Some(Box::new(handshake(self.to)?));
+            self.tls = Some(Box::new(start_tls(self.to)?));
             output.plaintext_len = output.bytes.len();
         }
-        let response = self.scramble(plugin)?;
+        let response = self.scramble_password(plugin)?;
         let mut login = login_prefix(flags);
         login.extend_from_slice(self.query.user.as_bytes());
         login.extend_from_slice(&[0, response.len() as u8]);
@@ -170,7 +170,7 @@ impl<'a> Session<'a> {
     }
 
     /// The challenge response for the password. `None`: the plugin is unsupported.
-    fn scramble(&self, plugin: &[u8]) -> Option<Vec<u8>> {
+    fn scramble_password(&self, plugin: &[u8]) -> Option<Vec<u8>> {
         let algorithm = match plugin {
             NATIVE_PASSWORD => &SHA1_FOR_LEGACY_USE_ONLY,
             CACHING_SHA2 => &SHA256,
@@ -208,7 +208,9 @@ impl<'a> Session<'a> {
                 let plugin = fields.next().unwrap_or_default();
                 self.nonce = fields.next().unwrap_or_default().to_vec();
                 self.nonce.truncate(20);
-                output.write_packet(&self.scramble(plugin).ok_or(ProbeOutcome::DatabaseError)?);
+                output.write_packet(
+                    &self.scramble_password(plugin).ok_or(ProbeOutcome::DatabaseError)?,
+                );
             }
             // Fast authentication succeeded; an OK packet follows.
             AUTH_MORE_DATA if packet.get(1) == Some(&3) => {}
@@ -240,7 +242,7 @@ impl<'a> Session<'a> {
     }
 }
 
-impl Protocol for Session<'_> {
+impl Protocol for MySqlSession<'_> {
     fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome> {
         self.bytes_read += bytes.len();
         if self.decrypt(bytes).is_err() {
@@ -300,12 +302,12 @@ fn login_prefix(flags: u32) -> Vec<u8> {
     head
 }
 
-fn handshake(to: IpAddr) -> Option<ClientConnection> {
+fn start_tls(to: IpAddr) -> Option<ClientConnection> {
     ClientConnection::new(nacre_transport::tls::unverified_config().ok()?, ServerName::from(to))
         .ok()
 }
 
-fn is_end(packet: &[u8]) -> bool {
+fn is_end_packet(packet: &[u8]) -> bool {
     packet[0] == END && packet.len() < END_BYTES_MAX
 }
 

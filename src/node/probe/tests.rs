@@ -10,14 +10,14 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::sync_channel;
 
 /// Runs a future on an executor in its own thread.
-fn run<F: std::future::Future<Output = T> + 'static, T: Send + 'static>(
+fn run_on_executor<F: std::future::Future<Output = T> + 'static, T: Send + 'static>(
     work: impl FnOnce() -> F + Send + 'static,
 ) -> T {
     executor::spawn_thread("test", None, work).unwrap().join().unwrap()
 }
 
-fn check(to: SocketAddr, probe: Probe) -> ProbeOutcome {
-    run(move || async move { peer::check(to, &probe).await })
+fn run_probe(to: SocketAddr, probe: Probe) -> ProbeOutcome {
+    run_on_executor(move || async move { peer::check(to, &probe).await })
 }
 
 fn http_probe() -> Probe {
@@ -68,12 +68,12 @@ fn bind_closed_port() -> (SocketAddr, rustix::fd::OwnedFd) {
 #[test]
 fn tcp_check_passes_on_open_port_and_fails_on_closed_port() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    assert_eq!(check(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
+    assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let listener = TcpListener::bind("[::1]:0").unwrap();
-    assert_eq!(check(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
+    assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let (address, _held) = bind_closed_port();
-    assert_eq!(check(address, Probe::Connect), ProbeOutcome::Refused);
-    assert_eq!(check(address, http_probe()), ProbeOutcome::Refused);
+    assert_eq!(run_probe(address, Probe::Connect), ProbeOutcome::Refused);
+    assert_eq!(run_probe(address, http_probe()), ProbeOutcome::Refused);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
     ];
     for (response, outcome) in table {
         let text = String::from_utf8_lossy(response);
-        assert_eq!(check(peer_with_response(response), http_probe()), *outcome, "{text}");
+        assert_eq!(run_probe(peer_with_response(response), http_probe()), *outcome, "{text}");
     }
 }
 
@@ -103,11 +103,11 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
 fn status_204_passes_with_the_prefer_minimal_header() {
     let minimal = || Probe::get("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
     assert_eq!(
-        check(peer_with_response(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()),
+        run_probe(peer_with_response(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()),
         ProbeOutcome::Passed
     );
     assert_eq!(
-        check(peer_with_response(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()),
+        run_probe(peer_with_response(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()),
         ProbeOutcome::BadStatus
     );
 }
@@ -120,7 +120,7 @@ fn a_redirect_is_not_followed() {
         let text = format!("HTTP/1.1 302 Found\r\nLocation: http://{to}/\r\n\r\n");
         let _ = stream.write_all(text.as_bytes());
     });
-    assert_eq!(check(moved, http_probe()), ProbeOutcome::Busy);
+    assert_eq!(run_probe(moved, http_probe()), ProbeOutcome::Busy);
     target.set_nonblocking(true).unwrap();
     assert!(target.accept().is_err(), "somebody came");
 }
@@ -131,7 +131,7 @@ fn hanging_or_slow_peer_times_out() {
     let hangs = scripted_peer(|mut stream| {
         let _ = stream.read(&mut [0]);
     });
-    assert_eq!(check(hangs, http_probe()), ProbeOutcome::TimedOut);
+    assert_eq!(run_probe(hangs, http_probe()), ProbeOutcome::TimedOut);
     // Sends one byte at a time and never the whole line, while the check reads.
     let drips = scripted_peer(|mut stream| {
         let (sender, receiver) = sync_channel::<()>(1);
@@ -144,7 +144,7 @@ fn hanging_or_slow_peer_times_out() {
         }
         drop(sender);
     });
-    assert_eq!(check(drips, http_probe()), ProbeOutcome::TimedOut);
+    assert_eq!(run_probe(drips, http_probe()), ProbeOutcome::TimedOut);
 }
 
 #[test]
@@ -157,11 +157,11 @@ fn endless_response_is_truncated() {
         }
         assert!(written < 64 * 1024 * 1024);
     });
-    assert_eq!(check(endless, http_probe()), ProbeOutcome::Passed);
+    assert_eq!(run_probe(endless, http_probe()), ProbeOutcome::Passed);
 }
 
 #[test]
-fn full_backlog_times_out() {
+fn probe_times_out_if_the_accept_backlog_is_full() {
     // A listener with a full queue drops new connections, like a host that is down.
     use rustix::net::{bind, getsockname, listen};
     let listener = stream_socket();
@@ -169,7 +169,7 @@ fn full_backlog_times_out() {
     listen(&listener, 0).unwrap();
     let address = SocketAddr::try_from(getsockname(&listener).unwrap()).unwrap();
     let _first = TcpStream::connect(address).unwrap();
-    assert_eq!(check(address, Probe::Connect), ProbeOutcome::TimedOut);
+    assert_eq!(run_probe(address, Probe::Connect), ProbeOutcome::TimedOut);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let open = listener.local_addr().unwrap();
     let (closed_port, _held) = bind_closed_port();
-    let outcomes = run(move || async move {
+    let outcomes = run_on_executor(move || async move {
         let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
         for slot in 0..PROBES as u32 {
             let id = ProbeId { slot, generation: 1 };

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Maximum file size in bytes; a rule has about a hundred.
+/// Maximum size of a rule file. A typical rule has about a hundred bytes.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The rule files of one node, and their last loaded contents.
@@ -52,7 +52,7 @@ struct PointFile {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct PointRule {
-    #[serde(default = "none", deserialize_with = "integer")]
+    #[serde(default = "no_limit", deserialize_with = "deserialize_integer")]
     max_count: i64,
     period: Option<Value>,
     monitor_type: Option<String>,
@@ -61,7 +61,7 @@ struct PointRule {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ConnectionFile {
-    #[serde(default = "none", deserialize_with = "integer")]
+    #[serde(default = "no_limit", deserialize_with = "deserialize_integer")]
     count_limit: i64,
     monitor_ip_list: Option<Vec<String>>,
 }
@@ -70,7 +70,7 @@ struct ConnectionFile {
 struct ConnectionRule {
     max: i64,
     monitored: Vec<IpAddr>,
-    /// List entries that are not IP addresses.
+    /// Entries of `monitorIpList` that are not IP addresses.
     invalid: Vec<String>,
 }
 
@@ -96,7 +96,7 @@ pub enum RuleError {
 }
 
 /// Validates, saves and applies a rule; empty text removes it. On error the old rule stays active.
-pub fn put(
+pub fn apply_rule(
     directory: &Path,
     limits: &RateLimits,
     target: RuleTarget,
@@ -104,7 +104,7 @@ pub fn put(
 ) -> Result<(), RuleError> {
     let path = target.path(directory);
     let save = || {
-        if read(&path).is_ok_and(|saved| saved == text) {
+        if read_rule_file(&path).is_ok_and(|saved| saved == text) {
             return Ok(());
         }
         if text.is_empty() {
@@ -135,13 +135,13 @@ pub fn put(
     Ok(())
 }
 
-fn none() -> i64 {
+fn no_limit() -> i64 {
     -1
 }
 
 /// Reads an integer as Jackson does: also from a string, and from a float, which is truncated.
 /// `null` and `""` are errors, because Jackson's 0 would reject all traffic.
-fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+fn deserialize_integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let value = Value::deserialize(deserializer)?;
     let number = match &value {
         Value::Number(number) => number.as_i64().or(number.as_f64().map(|float| float as i64)),
@@ -152,7 +152,7 @@ fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> 
 }
 
 /// Parses a rule. As with Jackson, the last of several members with the same name applies.
-fn parse<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
+fn parse_rule_json<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
     serde_json::from_value(serde_json::from_str(text.trim_start_matches('\u{FEFF}'))?)
 }
 
@@ -195,7 +195,7 @@ impl RuleFiles {
         parse: impl Fn(&str) -> Result<T, RuleError>,
         apply: impl Fn(T),
     ) {
-        let text = read(&path).map_err(|error| error.to_string());
+        let text = read_rule_file(&path).map_err(|error| error.to_string());
         let before = self.loaded.get(&path);
         // Initially there is no rule, so a missing file is not a change.
         if before == Some(&text) || (before.is_none() && text.as_deref() == Ok("")) {
@@ -222,7 +222,7 @@ impl RuleFiles {
 }
 
 /// The text of a file; blank if there is none.
-fn read(path: &Path) -> io::Result<String> {
+fn read_rule_file(path: &Path) -> io::Result<String> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
@@ -240,7 +240,7 @@ fn parse_point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let file: PointFile = parse(text)?;
+    let file: PointFile = parse_rule_json(text)?;
     let Some(rule) = file.point_rule else { return Ok(None) };
     let period = match rule.period {
         Some(Value::String(name)) => name,
@@ -265,9 +265,9 @@ fn parse_point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
 
 fn parse_connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
     if text.is_empty() {
-        return Ok(ConnectionRule { max: none(), monitored: Vec::new(), invalid: Vec::new() });
+        return Ok(ConnectionRule { max: no_limit(), monitored: Vec::new(), invalid: Vec::new() });
     }
-    let file: ConnectionFile = parse(text)?;
+    let file: ConnectionFile = parse_rule_json(text)?;
     let (mut watched, mut unknown) = (Vec::new(), Vec::new());
     for text in file.monitor_ip_list.unwrap_or_default() {
         match text.trim().parse::<IpAddr>() {
@@ -335,24 +335,25 @@ mod tests {
     }
 
     #[test]
-    fn put_saves_and_applies_rules() {
+    fn rules_are_saved_and_applied() {
         let dir = std::env::temp_dir().join(format!("nacre-rules-{}", std::process::id()));
         let limits = Arc::new(RateLimits::default());
         let publish = RuleTarget::Point(Point::ConfigPublish);
         let text = r#"{"pointRule":{"maxCount":5,"monitorType":"intercept"}}"#;
-        put(&dir, &limits, publish, text).unwrap();
+        apply_rule(&dir, &limits, publish, text).unwrap();
         let rule = Rule { max: 5, period_ms: 1_000, intercepts: true };
         assert_eq!(limits.statuses()[0].rule, rule);
         // A rejected rule changes nothing.
-        put(&dir, &limits, publish, "{").unwrap_err();
-        let result = put(&dir, &limits, RuleTarget::Connections, r#"{"monitorIpList":["me"]}"#);
+        apply_rule(&dir, &limits, publish, "{").unwrap_err();
+        let result =
+            apply_rule(&dir, &limits, RuleTarget::Connections, r#"{"monitorIpList":["me"]}"#);
         assert!(result.unwrap_err().to_string().contains("'me' is not an IP address"));
-        put(&dir, &limits, RuleTarget::Connections, r#"{"countLimit":9}"#).unwrap();
+        apply_rule(&dir, &limits, RuleTarget::Connections, r#"{"countLimit":9}"#).unwrap();
         let next = Arc::new(RateLimits::default());
         RuleFiles::new(&dir, Arc::clone(&next)).reload();
         assert_eq!((next.statuses()[0].rule, next.connections()), (rule, (9, 0)));
         for target in [publish, RuleTarget::Connections, publish] {
-            put(&dir, &limits, target, "").unwrap();
+            apply_rule(&dir, &limits, target, "").unwrap();
         }
         assert_eq!((limits.statuses(), limits.connections()), (Vec::new(), (-1, 0)));
         fs::remove_dir_all(dir).unwrap();

@@ -1,4 +1,5 @@
-//! Nacos' control points (`wire/plugins.md` 7.4) for client requests.
+//! The rate limit points of client requests, which Nacos calls control points (`wire/plugins.md`
+//! 7.4).
 
 use nacre_proto::request::Kind;
 
@@ -18,7 +19,7 @@ macro_rules! points {
                 NAMES[self as usize]
             }
 
-            pub fn named(name: &str) -> Option<Self> {
+            pub fn from_name(name: &str) -> Option<Self> {
                 Self::ALL.iter().copied().find(|point| point.name() == name)
             }
         }
@@ -64,7 +65,7 @@ static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     while at < points.len() {
         let name = Kind::ALL[at].limit_point().as_bytes();
         let mut point = 0;
-        while !name.is_empty() && !is_equal(name, Point::ALL[point].name().as_bytes()) {
+        while !name.is_empty() && !const_bytes_eq(name, Point::ALL[point].name().as_bytes()) {
             point += 1;
         }
         if !name.is_empty() {
@@ -76,7 +77,7 @@ static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
 };
 
 /// Compares two byte slices, because `==` is not available in const context.
-const fn is_equal(one: &[u8], other: &[u8]) -> bool {
+const fn const_bytes_eq(one: &[u8], other: &[u8]) -> bool {
     let mut at = 0;
     while at < one.len() && at < other.len() && one[at] == other[at] {
         at += 1;

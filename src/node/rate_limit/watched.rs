@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_names_but_not_contents() {
+    fn log_lines_have_resource_names_but_no_contents() {
         for (json, expected) in [
             (
                 r#"{"dataId":"a","group":"g","tenant":null,"content":"secret","additionMap":{}}"#,

@@ -3,7 +3,7 @@
 //! Every command of every API leaves its home core as an effect, for Raft or for an external
 //! database, and its outcome returns as a message. The reactor passes both to the [`AuditTrail`].
 
-use crate::audit::{Request, Submission};
+use crate::audit::{CommandSubmission, Request};
 use ahash::AHashMap;
 use nacre_proto::code::Code;
 use nacre_shards::key::{ConnKey, Core};
@@ -24,11 +24,10 @@ pub struct AuditTrail {
     /// Pending gRPC calls from SDKs, with their arrival times.
     sdk_calls: RefCell<AHashMap<Waiter, (Rc<Request>, u64)>>,
     next_expiry_ms: Cell<u64>,
-    submissions: RefCell<AHashMap<Waiter, Submission>>,
+    submissions: RefCell<AHashMap<Waiter, CommandSubmission>>,
 }
 
 impl AuditTrail {
-    /// Attributes the call with this ticket to `request`.
     pub fn begin_task_call(&self, ticket: u32, request: Rc<Request>) {
         self.task_calls.borrow_mut().insert(ticket, request);
     }
@@ -96,13 +95,12 @@ impl AuditTrail {
             Some(ticket) => self.task_calls.borrow_mut().remove(&ticket),
             None => self.sdk_calls.borrow_mut().remove(&waiter).map(|(request, _)| request),
         };
-        if let Some(submission) = Submission::new(request, command) {
+        if let Some(submission) = CommandSubmission::new(request, command) {
             self.submissions.borrow_mut().insert(waiter, submission);
         }
     }
 }
 
-/// The HTTP status that corresponds to the `errorCode` of a response.
 fn http_status(error_code: i32) -> u16 {
     match error_code {
         0 => 200,

@@ -1,14 +1,14 @@
 //! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
-use super::datagram::Datagrams;
+use super::datagram::DatagramSocket;
 use super::deferred::{CallDecision, DeferredCall, DeferredCalls, read_rejection};
 use super::delayed::DelayedReplies;
-use super::incoming::{Arrival, Incoming, Postponed, UNKNOWN_PEER};
-use super::link::{Link, Links, conn_key};
+use super::incoming::{IncomingHandler, PendingUnaryCall, PostponedActions, UNKNOWN_PEER};
+use super::link::{GrpcConnection, GrpcConnections, conn_key};
 use super::node::Node;
 use super::protocol_deadlines::DeadlineQueue;
 use super::replica::{Proposal, ReadState};
-use super::secured::{self, Handshakes};
+use super::secured::{self, HandshakeQueues};
 use super::shard_client::ShardClient;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::audit;
@@ -36,7 +36,7 @@ use std::sync::Arc;
 /// Requests and replies for other cores, in order. Their channels always have capacity (see
 /// `nacre_shards::limits`), so they are sent within one event-loop iteration.
 #[derive(Debug, Default)]
-pub struct Outgoing {
+pub struct OutgoingMessages {
     pub requests: Vec<(Core, CoreRequest)>,
     pub replies: Vec<(Core, CoreReply)>,
     /// Commands for the Raft group; only on its core.
@@ -47,7 +47,7 @@ pub struct Outgoing {
     pub lock_calls: Vec<(Waiter, LockCall)>,
 }
 
-impl Outgoing {
+impl OutgoingMessages {
     /// Releases the capacity that a burst needed. Call it when everything has been sent.
     pub fn shrink(&mut self) {
         self.requests.shrink_to(RETAINED_CAPACITY);
@@ -72,17 +72,17 @@ pub struct CoreHandles {
 /// One core's connections and its shard. Implements the engine's [`Handler`].
 pub struct CoreState {
     pub home: Home,
-    pub links: Links,
+    pub links: GrpcConnections,
     pub shard: Shard,
     pub codec: grpc::Codec,
-    pub outgoing: Outgoing,
+    pub outgoing: OutgoingMessages,
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     pub deferred: DeferredCalls,
     pub prober: Prober,
     pub task_calls: TaskCalls,
     /// `None` if no UDP socket could be opened: HTTP clients then only see changes by polling.
-    pub datagrams: Option<Datagrams>,
+    pub datagrams: Option<DatagramSocket>,
     pub clock: Clock,
     pub now: Now,
     /// The last precise clock reading, taken once per event-loop iteration and after each received
@@ -93,10 +93,10 @@ pub struct CoreState {
     checks: DeadlineQueue,
     pub(super) delayed: DelayedReplies,
     pub(super) effects: Effects,
-    pub(super) arrivals: Vec<Arrival>,
-    pub(super) postponed: Postponed,
+    pub(super) arrivals: Vec<PendingUnaryCall>,
+    pub(super) postponed: PostponedActions,
     pub(super) head: Vec<u8>,
-    pub(super) handshakes: Handshakes,
+    pub(super) handshakes: HandshakeQueues,
     last_id_ms: u64,
 }
 
@@ -113,10 +113,10 @@ impl CoreState {
         let now = clock.tick().now;
         Self {
             home,
-            links: Links::default(),
+            links: GrpcConnections::default(),
             shard,
             codec,
-            outgoing: Outgoing::default(),
+            outgoing: OutgoingMessages::default(),
             shard_client,
             authenticator,
             deferred,
@@ -132,9 +132,9 @@ impl CoreState {
             delayed: DelayedReplies::default(),
             effects: Effects::default(),
             arrivals: Vec::new(),
-            postponed: Postponed::default(),
+            postponed: PostponedActions::default(),
             head: Vec::with_capacity(256),
-            handshakes: Handshakes::default(),
+            handshakes: HandshakeQueues::default(),
             last_id_ms: 0,
         }
     }
@@ -177,7 +177,7 @@ impl CoreState {
                                 CallDecision::PolicyChecked(decisions) => Some(decisions),
                                 _ => None,
                             };
-                            self.effects.list.extend(self.deferred.linearize(
+                            self.effects.list.extend(self.deferred.defer_linearizable_read(
                                 &barrier,
                                 call,
                                 policy_decisions,
@@ -201,7 +201,8 @@ impl CoreState {
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
                 }
-                // The result was evicted from the cache before the retry. Clients retry a 503.
+                // The password check's result left the cache before this retry. Clients retry on
+                // 503.
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
@@ -271,12 +272,12 @@ impl CoreState {
             &mut grpc::Connection,
             &mut grpc::Codec,
             &mut Vec<u8>,
-            &mut Incoming<'_>,
+            &mut IncomingHandler<'_>,
         ) -> Result<T, grpc::Closed>,
     ) -> Option<T> {
         let conn = conn_key(self.home, socket);
         let link = self.links.get(socket.slot, socket.generation).filter(|link| !link.closing)?;
-        let mut incoming = Incoming {
+        let mut incoming = IncomingHandler {
             conn,
             now: self.now,
             now_ns: self.read_ns,
@@ -297,7 +298,7 @@ impl CoreState {
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         let mut result = None;
         let write = |out: &mut Vec<u8>| result = Some(work(grpc, codec, out, &mut incoming));
-        secured::send_with(sends, socket, &mut link.tls, write);
+        secured::send_encrypted_with(sends, socket, &mut link.tls, write);
         self.read_ns = self.clock.precise_ns();
         self.send_postponed(sends, socket);
         self.run_effects(sends);
@@ -345,7 +346,7 @@ impl CoreState {
         link.closed_by_client |= !link.closing;
         link.closing = true;
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
-        secured::send_with(sends, socket, &mut link.tls, |out| {
+        secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
             if let Some(stream) = stream {
                 grpc.finish(stream.get(), codec, out);
             }
@@ -407,7 +408,7 @@ impl Handler for CoreState {
             sends.close(socket, Closing::Immediately);
             return;
         }
-        let mut link = Link::new(socket, self.now.tick_ms);
+        let mut link = GrpcConnection::new(socket, self.now.tick_ms);
         // A TLS client receives the HTTP/2 settings after the handshake.
         link.is_detecting = self.node.tls.is_some();
         if !link.is_detecting {
@@ -434,7 +435,7 @@ impl Handler for CoreState {
         if grpc.pending_bytes() > 0 || link.has_backlog {
             // The reported backlog is outdated if more was queued since the send.
             let (backlog, has_backlog) = (sends.backlog(socket), &mut link.has_backlog);
-            secured::send_with(sends, socket, &mut link.tls, |out| {
+            secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
                 let flushed = backlog - out.len();
                 *has_backlog = flushed > 0;
                 grpc.set_backlog(flushed, codec, out);
@@ -463,7 +464,7 @@ impl Handler for CoreState {
             CloseCause::ReceiveFailed(_) | CloseCause::SendFailed(_) => {
                 self.metrics.inc(Counter::ClosedFailed);
             }
-            // Already counted with its reason, in `close`.
+            // The close was already counted with its reason when it was requested.
             CloseCause::Requested => {}
         }
         let conn = conn_key(self.home, socket);
@@ -482,7 +483,7 @@ mod tests {
 
     #[test]
     fn shrink_releases_burst_capacity() {
-        let mut outgoing = Outgoing::default();
+        let mut outgoing = OutgoingMessages::default();
         outgoing
             .replies
             .extend((0..100 * RETAINED_CAPACITY).map(|_| (Core(1), CoreReply::Confirmed)));

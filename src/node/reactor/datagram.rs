@@ -18,7 +18,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
 use std::rc::Rc;
 
-/// Datagrams of this size or more are compressed, as in Nacos.
+/// Size from which datagrams are compressed, as in Nacos.
 const PLAIN_BYTES_MAX: usize = 1_024;
 
 /// Maximum size of an acknowledgement (typically 70 bytes). Longer ones are dropped.
@@ -29,15 +29,16 @@ const ACK_BATCH_MAX: usize = 64;
 
 /// One core's socket, on an ephemeral port: clients acknowledge to the datagram's source.
 #[derive(Debug)]
-pub struct Datagrams {
+pub struct DatagramSocket {
     socket: UdpSocket,
     is_v4: bool,
-    /// The number and encoded bytes of the last list sent, cached for its other subscribers.
+    /// The sequence number and encoding of the last instance list sent, reused for its other
+    /// subscribers.
     last: (u64, Bytes),
     dropped: Rc<Cell<u64>>,
 }
 
-impl Datagrams {
+impl DatagramSocket {
     /// Binds to an address of this node.
     pub fn open(ip: IpAddr) -> io::Result<Self> {
         let socket = UdpSocket::bind(SocketAddr::new(ip, 0))?;
@@ -54,7 +55,7 @@ impl Datagrams {
     /// Sends a list, or drops it on error, as UDP may do anyway: the client polls again.
     pub fn send(&mut self, to: SocketAddr, number: u64, list: &Bytes) {
         if self.last.0 != number {
-            self.last = (number, encode(number, list));
+            self.last = (number, encode_datagram(number, list));
         }
         let bytes = &self.last.1;
         let fits = to.is_ipv4() == self.is_v4 && bytes.len() <= DATAGRAM_BYTES_MAX;
@@ -90,8 +91,9 @@ fn receive_acks(socket: &UdpSocket, shard_client: &ShardClient) {
     }
 }
 
-/// `{"type":"dom","data":"<list as text>","lastRefTime":<number>}`, compressed when it is long.
-fn encode(number: u64, list: &Bytes) -> Bytes {
+/// Encodes `{"type":"dom","data":"<list as text>","lastRefTime":<number>}`, and compresses it if
+/// long.
+fn encode_datagram(number: u64, list: &Bytes) -> Bytes {
     let mut out = Vec::with_capacity(list.len() + list.len() / 4 + 64);
     out.extend_from_slice(b"{\"type\":\"dom\",\"data\":");
     json::write_string(&mut out, &String::from_utf8_lossy(list));
@@ -116,7 +118,7 @@ mod tests {
     use serde_json::Value;
     use std::io::Read;
 
-    fn read(bytes: &[u8]) -> Value {
+    fn decode_datagram(bytes: &[u8]) -> Value {
         let mut text = Vec::new();
         match bytes.starts_with(&[0x1f, 0x8b]) {
             true => _ = GzDecoder::new(bytes).read_to_end(&mut text).unwrap(),
@@ -129,9 +131,9 @@ mod tests {
     fn only_long_datagrams_are_compressed() {
         for (bytes, compressed) in [(10, false), (900, false), (1_100, true), (40_000, true)] {
             let list = format!("{{\"name\":\"{}\"}}", "n".repeat(bytes));
-            let datagram = encode(7, &Bytes::from(list.clone()));
+            let datagram = encode_datagram(7, &Bytes::from(list.clone()));
             assert_eq!(datagram.starts_with(&[0x1f, 0x8b]), compressed, "{bytes}");
-            let datagram = read(&datagram);
+            let datagram = decode_datagram(&datagram);
             assert_eq!((&datagram["type"], &datagram["lastRefTime"]), (&"dom".into(), &7.into()));
             assert_eq!(datagram["data"], list);
         }
@@ -141,11 +143,11 @@ mod tests {
     fn sends_lists_and_counts_failures() {
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
         let to = peer.local_addr().unwrap();
-        let mut datagrams = Datagrams::open("127.0.0.1".parse().unwrap()).unwrap();
+        let mut datagrams = DatagramSocket::open("127.0.0.1".parse().unwrap()).unwrap();
         datagrams.send(to, 7, &Bytes::from_static(b"{}"));
         let mut bytes = [0; 100];
         let length = peer.recv(&mut bytes).unwrap();
-        assert_eq!(read(&bytes[..length])["data"], "{}");
+        assert_eq!(decode_datagram(&bytes[..length])["data"], "{}");
         datagrams.send("[::1]:9".parse().unwrap(), 7, &Bytes::from_static(b"{}"));
         assert_eq!(datagrams.dropped(), 1);
     }

@@ -1,5 +1,5 @@
-//! Deferred calls, which wait for a password check, the policy service or the read barrier. Each
-//! has separate limits, so that none blocks another.
+//! Calls that wait for a password check, the policy service or the read barrier. Each cause has its
+//! own limits, so that one cannot block the others.
 
 use super::limits::{
     PASSWORD_CALL_BYTES_MAX, PASSWORD_CALLS_MAX, POLICY_CALL_BYTES_MAX, POLICY_CALLS_MAX,
@@ -33,7 +33,6 @@ pub struct DeferredCall {
 
 #[derive(Debug)]
 pub enum CallDecision {
-    /// The credentials are valid.
     Authenticated,
     /// The policy service's decisions, in request order.
     PolicyChecked(Box<[bool]>),
@@ -74,18 +73,18 @@ pub struct DeferredCalls(Rc<DeferredState>);
 struct DeferredState {
     core_waker: Arc<CoreWaker>,
     read_barrier: Option<ReadBarrier>,
-    inner: RefCell<Inner>,
+    inner: RefCell<DeferredQueue>,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct DeferredQueue {
     ready: VecDeque<(WaitKind, DeferredCall, CallDecision)>,
     /// Number of calls and bytes, by [`WaitKind`].
     waiting: [(usize, usize); 3],
 }
 
 impl DeferredCalls {
-    /// `core_waker` wakes the core's reactor. `read_barrier` is `None` on a standalone node.
+    /// Creates the queue. `read_barrier` is `None` on a standalone node.
     pub fn new(core_waker: Arc<CoreWaker>, read_barrier: Option<ReadBarrier>) -> Self {
         Self(Rc::new(DeferredState { core_waker, read_barrier, inner: RefCell::default() }))
     }
@@ -111,7 +110,7 @@ impl DeferredCalls {
     }
 
     /// Defers an authorized config query until it passes the barrier, or rejects it at the limit.
-    pub fn linearize(
+    pub fn defer_linearizable_read(
         &self,
         barrier: &ReadBarrier,
         call: DeferredCall,
@@ -187,7 +186,6 @@ impl DeferredCalls {
         true
     }
 
-    /// The next call that has a decision.
     pub fn take(&self) -> Option<(DeferredCall, CallDecision)> {
         let mut inner = self.0.inner.borrow_mut();
         let (kind, call, decision) = inner.ready.pop_front()?;

@@ -14,7 +14,6 @@ pub struct DelayedReply {
     pub body: Body,
 }
 
-/// Delayed responses by due time, on the home core.
 #[derive(Debug, Default)]
 pub struct DelayedReplies {
     by_due: BTreeMap<u64, Vec<DelayedReply>>,
@@ -32,7 +31,6 @@ impl DelayedReplies {
         None
     }
 
-    /// Removes all responses due by `now_ms`, in order.
     pub fn take_due(&mut self, now_ms: u64) -> Vec<DelayedReply> {
         if self.by_due.first_key_value().is_none_or(|(due, _)| *due > now_ms) {
             return Vec::new();
@@ -56,7 +54,7 @@ mod tests {
     use nacre_shards::key::{Core, Home};
     use nacre_shards::response;
 
-    fn reply(stream: u32) -> DelayedReply {
+    fn reply_for_stream(stream: u32) -> DelayedReply {
         let conn = ConnKey { home: Home(Core(0)), slot: 1, generation: 1 };
         DelayedReply { conn, stream, body: response::naming::health() }
     }
@@ -65,7 +63,7 @@ mod tests {
     fn due_replies_are_returned_in_order() {
         let mut replies = DelayedReplies::default();
         for (due, stream) in [(20, 3), (10, 1), (10, 2), (30, 4)] {
-            assert!(replies.schedule(due, reply(stream)).is_none(), "there is room");
+            assert!(replies.schedule(due, reply_for_stream(stream)).is_none(), "there is room");
         }
         assert_eq!(replies.next_due(), Some(10));
         assert!(replies.take_due(9).is_empty());
@@ -78,7 +76,7 @@ mod tests {
     #[test]
     fn full_queue_returns_the_reply() {
         let mut replies = DelayedReplies { len: DELAYED_REPLIES_MAX, ..Default::default() };
-        let back = replies.schedule(10, reply(7)).expect("full");
+        let back = replies.schedule(10, reply_for_stream(7)).expect("full");
         assert_eq!(back.stream, 7);
     }
 }

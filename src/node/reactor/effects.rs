@@ -2,7 +2,7 @@
 
 use super::core_state::CoreState;
 use super::delayed::DelayedReply;
-use super::incoming::Arrival;
+use super::incoming::PendingUnaryCall;
 use super::limits::{CONGESTED_BYTES, PUSH_RESUME_BYTES, RESPONSE_BYTES_MAX};
 use super::payload_calls::is_internal;
 use super::replica::{Proposal, ReadState};
@@ -112,14 +112,14 @@ impl CoreState {
         encode_head(body.kind, "", body.json.len(), &mut self.head);
         let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
         let mut outcome = Outcome::Gone;
-        let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+        let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
             outcome =
                 with_message(head, &body.json, |message| grpc.reply(stream, message, codec, out));
         });
         if let Some(arrival) = take_arrival(&mut self.arrivals, &mut link.calls, stream) {
             let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
             self.metrics.request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
-            self.metrics.latency(Series::Grpc(arrival.kind), waited_ns);
+            self.metrics.record_latency(Series::Grpc(arrival.kind), waited_ns);
             if let Some(counter) = rejection_counter(arrival.kind, body.error_code) {
                 self.metrics.inc(counter);
             }
@@ -170,7 +170,7 @@ impl CoreState {
         let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
         let stream = stream.get();
         let mut outcome = Outcome::Gone;
-        let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+        let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
             outcome =
                 with_message(head, &body.json, |message| grpc.push(stream, message, codec, out));
         });
@@ -220,7 +220,7 @@ impl CoreState {
         self.metrics.inc(counter);
         let codec = &mut self.codec;
         let mut tls = link.tls.take();
-        secured::send_with(sends, link.socket, &mut tls, |out| {
+        secured::send_encrypted_with(sends, link.socket, &mut tls, |out| {
             if reason == CloseReason::Stopping {
                 push_not_serving(link, codec, out);
             }
@@ -247,7 +247,7 @@ fn with_message<T>(
     }
 }
 
-/// The counter for a rejection that the home shard never sees, and so does not count.
+/// The counter for a rejection that is made before the shard, which therefore cannot count it.
 fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {
@@ -259,14 +259,14 @@ fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     }
 }
 
-/// Removes a call's arrival record, from the calls of the current read (`fresh`) or those that
-/// waited for another core (`waiting`).
+/// Removes a pending call from those of the current read (`fresh`), or from those that waited for
+/// another core (`waiting`).
 fn take_arrival(
-    fresh: &mut Vec<Arrival>,
-    waiting: &mut Vec<Arrival>,
+    fresh: &mut Vec<PendingUnaryCall>,
+    waiting: &mut Vec<PendingUnaryCall>,
     stream: u32,
-) -> Option<Arrival> {
-    let is_match = |arrival: &Arrival| arrival.stream == stream;
+) -> Option<PendingUnaryCall> {
+    let is_match = |arrival: &PendingUnaryCall| arrival.stream == stream;
     if let Some(at) = fresh.iter().position(is_match) {
         return Some(fresh.swap_remove(at));
     }

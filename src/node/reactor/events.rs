@@ -75,7 +75,7 @@ impl EventReader {
                 Some(positions) => positions[usize::from(core)],
                 None => {
                     let read = EventRead { after: None, filter: filter.clone() };
-                    into_page(read_events(shard_client.clone(), Core(core), read).await)?.next
+                    into_event_page(read_events(shard_client.clone(), Core(core), read).await)?.next
                 }
             };
             cursors.push(Cursor { position, pending: None });
@@ -92,7 +92,7 @@ impl EventReader {
             return Ok(EventBatch { events: Vec::new(), is_lost: true });
         }
         let (core, reply) = poll_fn(|cx| self.poll(cx)).await;
-        let EventPage { events, next, is_lost } = into_page(reply)?;
+        let EventPage { events, next, is_lost } = into_event_page(reply)?;
         self.cursors[core].position = next;
         Ok(EventBatch { events, is_lost })
     }
@@ -139,7 +139,7 @@ async fn read_events(shard_client: ShardClient, core: Core, read: EventRead) -> 
     shard_client.call_cancellable(call, inspect(Inspection::CancelEvents)).await
 }
 
-fn into_page(result: CallResult) -> Result<EventPage, CallError> {
+fn into_event_page(result: CallResult) -> Result<EventPage, CallError> {
     match result {
         CallResult::InspectionReply(reply) => match *reply {
             InspectionReply::Events(page) => Ok(page),

@@ -65,27 +65,29 @@ async fn row_with_content(
     row.content = match row.location {
         ContentLocation::Inline | ContentLocation::Separate => read_content(group, &row).await?,
         ContentLocation::After => match read_successor(group, &row, selection).await? {
-            Successor::Row(next) if next.md5 != row.md5 => return Err(missing_content(number)),
-            Successor::Row(next) => read_content(group, &next).await?,
-            Successor::None => {
+            SuccessorRow::Row(next) if next.md5 != row.md5 => {
+                return Err(missing_content_error(number));
+            }
+            SuccessorRow::Row(next) => read_content(group, &next).await?,
+            SuccessorRow::None => {
                 let current = selection.entry.as_ref().and_then(|entry| row.variant_in(entry));
                 current
-                    .map(|it| load(it.escaped.len(), || it.content().into_owned()))
+                    .map(|it| copy_within_budget(it.escaped.len(), || it.content().into_owned()))
                     .transpose()?
             }
-            Successor::Dropped => None,
+            SuccessorRow::Dropped => None,
         },
     };
     // Content is deleted together with its row, so an existing row without content is an error.
     if row.content.is_none() && !read_rows(group, &[number]).await?.is_empty() {
-        return Err(missing_content(number));
+        return Err(missing_content_error(number));
     }
     Ok(row.content.is_some().then(|| Box::new(row)))
 }
 
-enum Successor {
+enum SuccessorRow {
     Row(Box<HistoryRow>),
-    /// No newer row: the current config follows.
+    /// There is no newer row, so the successor is the current config.
     None,
     /// A newer row has been deleted, which means that all older rows have been too.
     Dropped,
@@ -96,19 +98,19 @@ async fn read_successor(
     group: &Group<Replica>,
     row: &HistoryRow,
     selection: &RowsToRead,
-) -> Result<Successor, ReadError> {
+) -> Result<SuccessorRow, ReadError> {
     let newer: Vec<u64> =
         selection.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
     for numbers in newer.chunks(HISTORY_ROWS_PER_JOB) {
         let found = read_rows(group, numbers).await?;
         if found.len() < numbers.len() {
-            return Ok(Successor::Dropped);
+            return Ok(SuccessorRow::Dropped);
         }
         if let Some(next) = found.into_iter().find(|newer| row.is_same_variant(newer)) {
-            return Ok(Successor::Row(Box::new(next)));
+            return Ok(SuccessorRow::Row(Box::new(next)));
         }
     }
-    Ok(Successor::None)
+    Ok(SuccessorRow::None)
 }
 
 /// Reads a history row's content, whether it is stored inline or in a separate record.
@@ -122,7 +124,7 @@ async fn read_content(
         false => HistoryRow::read_content(value).map(Some),
     };
     let read = move |_, value: Option<&[u8]>| match value
-        .map(|value| load(value.len(), || decode(value)))
+        .map(|value| copy_within_budget(value.len(), || decode(value)))
         .transpose()
     {
         Ok(Some(Err(error))) => Err(format!("content of history row {number}: {error}")),
@@ -133,12 +135,12 @@ async fn read_content(
 }
 
 /// Copies a content of `bytes` if the memory budget allows it.
-fn load<T>(bytes: usize, copy: impl FnOnce() -> T) -> Result<T, ReadError> {
+fn copy_within_budget<T>(bytes: usize, copy: impl FnOnce() -> T) -> Result<T, ReadError> {
     let reservation = heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES);
     reservation.map(|_reservation| copy()).ok_or(ReadError::NoMemory)
 }
 
-fn missing_content(number: u64) -> ReadError {
+fn missing_content_error(number: u64) -> ReadError {
     let text = format!("the content of history row {number} is missing; run `nacre verify`");
     StoreError::Rejected(text).into()
 }

@@ -30,9 +30,8 @@ use std::num::NonZeroU32;
 /// The placeholder peer address of a connection that is already closed.
 pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
-/// A unary call that awaits its response.
 #[derive(Debug, Clone, Copy)]
-pub struct Arrival {
+pub struct PendingUnaryCall {
     pub stream: u32,
     pub kind: Kind,
     /// When its bytes were received, in nanoseconds of the core's clock.
@@ -41,7 +40,7 @@ pub struct Arrival {
 
 /// Work that is postponed until the protocol code has returned.
 #[derive(Debug, Default)]
-pub struct Postponed {
+pub struct PostponedActions {
     /// Responses that need no shard, by stream and in order.
     pub responses: Vec<(u32, standard::StandardResponse)>,
     /// The client ended its bidirectional stream: it disconnects.
@@ -51,36 +50,35 @@ pub struct Postponed {
 }
 
 /// Handles the gRPC messages of one read from one connection.
-pub struct Incoming<'a> {
+pub struct IncomingHandler<'a> {
     pub conn: ConnKey,
     pub now: Now,
     pub now_ns: u64,
     pub metrics: &'a metrics::Core,
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
-    /// The calls that arrived in this read.
-    pub arrivals: &'a mut Vec<Arrival>,
+    pub arrivals: &'a mut Vec<PendingUnaryCall>,
     /// Calls from earlier reads that await another core.
-    pub calls: &'a mut Vec<Arrival>,
+    pub calls: &'a mut Vec<PendingUnaryCall>,
     pub push_stream: &'a mut Option<NonZeroU32>,
     pub authenticator: &'a Authenticator,
     pub deferred: &'a DeferredCalls,
-    pub postponed: &'a mut Postponed,
+    pub postponed: &'a mut PostponedActions,
     pub reflection: bool,
     pub limits: &'a RateLimits,
     pub task_calls: &'a TaskCalls,
     pub audit: &'a AuditTrail,
 }
 
-/// Methods from this id on are handled by tasks.
+/// The lowest ID of the gRPC methods that tasks handle instead of the shard.
 pub const FIRST_TASK_METHOD: u8 = 64;
 
 const CREDENTIAL_HEADERS: [&str; 4] = ["authorization", "accesstoken", "username", "password"];
 
-impl Service for Incoming<'_> {
+impl Service for IncomingHandler<'_> {
     fn route(&mut self, path: &[u8]) -> Option<Method> {
-        route::method(path)
-            .or_else(|| standard::method(path, self.reflection))
+        route::method_for_path(path)
+            .or_else(|| standard::method_for_path(path, self.reflection))
             .or_else(|| self.task_calls.method(path))
     }
 
@@ -131,7 +129,7 @@ impl Service for Incoming<'_> {
         if method.id >= FIRST_TASK_METHOD {
             return self.task_calls.on_half_close(self.conn, stream);
         }
-        if let Some(response) = standard::half_closed(method) {
+        if let Some(response) = standard::half_close_response(method) {
             self.postponed.responses.push((stream, response));
         }
     }
@@ -148,13 +146,13 @@ impl Service for Incoming<'_> {
     }
 }
 
-impl Incoming<'_> {
+impl IncomingHandler<'_> {
     fn on_unary(&mut self, stream: u32, bytes: &[u8]) {
         let (started, gate) =
             (self.shard.is_started(), AuthGate::Authenticator(self.authenticator, self.now));
         let mode = self.shard.function_mode();
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
-        self.arrivals.push(Arrival { stream, kind, at_ns: self.now_ns });
+        self.arrivals.push(PendingUnaryCall { stream, kind, at_ns: self.now_ns });
         if let unary::Unary::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
             if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
@@ -199,7 +197,9 @@ impl Incoming<'_> {
                 }
                 Some(barrier) => {
                     let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                    self.effects.list.extend(self.deferred.linearize(&barrier, call, None));
+                    self.effects
+                        .list
+                        .extend(self.deferred.defer_linearizable_read(&barrier, call, None));
                 }
             },
             unary::Unary::Subscription(claims, message) => {
@@ -209,7 +209,7 @@ impl Incoming<'_> {
             unary::Unary::Response(body) => {
                 self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms: 0 });
             }
-            unary::Unary::Ai => self.ai_request(stream, bytes),
+            unary::Unary::Ai => self.on_ai_request(stream, bytes),
             unary::Unary::Malformed(text) => {
                 let failure = standard::StandardResponse::Fail(Status::Internal, text);
                 self.postponed.responses.push((stream, failure));
@@ -218,12 +218,13 @@ impl Incoming<'_> {
     }
 
     #[cold]
-    fn ai_request(&mut self, stream: u32, bytes: &[u8]) {
+    fn on_ai_request(&mut self, stream: u32, bytes: &[u8]) {
         let Ok(payload) = PayloadView::decode(bytes) else { return };
         let Some(response_kind) = ai_response_kind(payload.kind) else { return };
         let conn = self.conn;
         if !self.shard.is_registered(conn) {
-            // An empty call makes the shard return its usual error for a call before the setup.
+            // Before connection setup, send an empty call so that the shard returns its usual
+            // error.
             let (app, tag, author, request) = (None, None, None, Ok(None));
             return self.dispatch(Message::Call { conn, stream, app, tag, author, request });
         }
@@ -271,7 +272,7 @@ impl Incoming<'_> {
     fn record_delivery(&mut self) {
         let Some(delivery) = self.shard.take_delivery() else { return };
         match delivery.latency_us(self.now_ns / 1_000) {
-            Some(us) => self.metrics.latency(Series::Push(delivery.module), us * 1_000),
+            Some(us) => self.metrics.record_latency(Series::Push(delivery.module), us * 1_000),
             None => self.metrics.inc(Counter::LimitChangeTimes),
         }
     }

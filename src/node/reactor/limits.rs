@@ -7,7 +7,7 @@ use nacre_shards::limits::{PUSH_WINDOW, PUSHES_PER_TURN_MAX};
 /// stream as not ready above 32 KiB.
 pub const CONGESTED_BYTES: usize = 32 * 1024;
 
-/// Below this many unread bytes pushes resume.
+/// Pushes to a congested client resume when its unread bytes fall below this.
 pub const PUSH_RESUME_BYTES: usize = 8 * 1024;
 
 /// Above this many bytes queued for all clients of a core, pushes are slowed down to
@@ -21,7 +21,7 @@ pub const RESPONSE_BYTES_MAX: usize = nacre_transport::http2::limits::PENDING_BY
 /// with RSA, so this bounds the delay of other clients during a connection storm.
 pub const HANDSHAKES_PER_TURN_MAX: usize = 8;
 
-/// Task-handled calls per connection: one for each allowed stream.
+/// Maximum calls per connection that tasks handle: one for each allowed stream.
 pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
     nacre_transport::http2::limits::STREAMS_MAX as usize;
 
@@ -39,8 +39,8 @@ pub const PLAINTEXT_BYTES_KEPT: usize = 16 * 1024;
 /// Maximum pushes per event loop iteration while [`OUTSTANDING_BYTES_MAX`] is exceeded.
 pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 
-/// Maximum pushes per turn while more I/O completions are pending than a turn handles. Each push
-/// causes two completions (sent, acknowledged), so this rate lets the backlog shrink.
+/// Maximum pushes per event-loop iteration while I/O completions are backlogged. Each push causes
+/// two completions (sent, acknowledged), so this rate lets the backlog shrink.
 pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 
 /// Maximum pushes sent before input is read again (about 8 ms), so that the last of a thousand
@@ -48,15 +48,15 @@ pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 /// small batches with reads in between, so that they do not delay other clients' requests.
 pub const PUSH_BURST_MAX: usize = PUSHES_PER_TURN_MAX;
 
-/// Pushes per turn when more than [`PUSH_BURST_MAX`] are pending. With their acknowledgements they
-/// take a tenth of a millisecond, which is the delay that requests of other clients see.
+/// Pushes per event-loop iteration when more than [`PUSH_BURST_MAX`] are pending. With their
+/// acknowledgements they delay other clients' requests by about 0.1 ms.
 pub const PUSHES_IN_LARGE_FAN_OUT: usize = 8;
 
-/// Pushes written before they are submitted to the kernel: of 1,000 pushes at 1.4 µs each, the
-/// first would otherwise wait for the last.
+/// Pushes written before they are submitted to the kernel. Without this limit, the first of 1,000
+/// pushes at 1.4 µs each would wait for the last.
 pub const PUSHES_PER_SUBMIT: usize = 64;
 
-/// Maximum messages from other cores handled per turn, so that sockets are not starved.
+/// Maximum messages from other cores per event-loop iteration, so that sockets are not starved.
 pub const CORE_MESSAGES_PER_TURN_MAX: usize = 4_096;
 
 pub const METRICS_INTERVAL_MS: u64 = 100;
@@ -82,7 +82,7 @@ pub const SUBSCRIBED_SERVICES_MAX: usize = 16_384;
 /// service watches. Further ones are rejected with 503.
 pub const CALLS_IN_FLIGHT_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
 
-/// Maximum task calls handled per turn, so that sockets are not starved.
+/// Maximum shard calls from tasks per event-loop iteration, so that sockets are not starved.
 pub const CALLS_PER_TURN_MAX: usize = 1_024;
 
 /// Maximum queued datagram acknowledgements. Further ones are dropped, which causes a resend.

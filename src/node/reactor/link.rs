@@ -1,6 +1,6 @@
 //! The reactor's record of one client connection.
 
-use super::incoming::Arrival;
+use super::incoming::PendingUnaryCall;
 use nacre_runtime::engine::Socket;
 use nacre_shards::key::{ConnKey, Home};
 use nacre_transport::grpc;
@@ -8,7 +8,7 @@ use nacre_transport::tls::Session;
 use std::num::NonZeroU32;
 
 /// Per-connection state of the reactor. An idle connection costs this and its HPACK tables.
-pub struct Link {
+pub struct GrpcConnection {
     pub socket: Socket,
     pub grpc: grpc::Connection,
     /// The bidirectional stream for pushes; `None` until the setup has arrived.
@@ -17,23 +17,22 @@ pub struct Link {
     pub congested: bool,
     /// True if a non-zero backlog was reported to `grpc`, and must be updated after the next send.
     pub has_backlog: bool,
-    /// Being closed: further input is ignored.
+    /// True while the connection is being closed; further input is ignored.
     pub closing: bool,
     /// The client has ended its stream or its TLS session, so it initiated the close.
     pub closed_by_client: bool,
     /// The port accepts TLS, and no byte has arrived yet to detect the protocol.
     pub is_detecting: bool,
-    /// The connection is in the TLS handshake queue.
     pub is_queued: bool,
     /// The due time of the connection's current entry in the `DeadlineQueue`.
     pub check_due: Option<u64>,
     /// Calls that await another core. Unallocated when idle.
-    pub calls: Vec<Arrival>,
+    pub calls: Vec<PendingUnaryCall>,
     /// The TLS session; `None` for plaintext.
     pub tls: Option<Box<Session>>,
 }
 
-impl Link {
+impl GrpcConnection {
     pub fn new(socket: Socket, tick_ms: u64) -> Self {
         Self {
             socket,
@@ -53,17 +52,17 @@ impl Link {
 }
 
 /// Keeps an idle client within its budget of 1 KiB across all layers.
-const _: () = assert!(std::mem::size_of::<Link>() <= 384);
+const _: () = assert!(std::mem::size_of::<GrpcConnection>() <= 384);
 
 /// The connections of one core by their slot in the engine's table.
 #[derive(Default)]
-pub struct Links {
-    slots: Vec<Option<Box<Link>>>,
+pub struct GrpcConnections {
+    slots: Vec<Option<Box<GrpcConnection>>>,
     open: usize,
 }
 
-impl Links {
-    pub fn insert(&mut self, link: Link) {
+impl GrpcConnections {
+    pub fn insert(&mut self, link: GrpcConnection) {
         let slot = link.socket.slot as usize;
         if slot >= self.slots.len() {
             self.slots.resize_with(slot + 1, || None);
@@ -73,14 +72,14 @@ impl Links {
     }
 
     /// The connection of this slot, if its generation still matches.
-    pub fn get(&mut self, slot: u32, generation: u32) -> Option<&mut Link> {
+    pub fn get(&mut self, slot: u32, generation: u32) -> Option<&mut GrpcConnection> {
         self.slots
             .get_mut(slot as usize)?
             .as_deref_mut()
             .filter(|link| link.socket.generation == generation)
     }
 
-    pub fn remove(&mut self, socket: Socket) -> Option<Box<Link>> {
+    pub fn remove(&mut self, socket: Socket) -> Option<Box<GrpcConnection>> {
         let entry = self.slots.get_mut(socket.slot as usize)?;
         if entry.as_ref()?.socket.generation != socket.generation {
             return None;
@@ -94,7 +93,7 @@ impl Links {
     }
 
     /// Every open connection, in slot order.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Link> {
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut GrpcConnection> {
         self.slots.iter_mut().filter_map(Option::as_deref_mut)
     }
 }

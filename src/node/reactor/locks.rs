@@ -29,13 +29,13 @@ use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, Lo
 use nacre_shards::message::result::CallResult;
 use nacre_shards::message::waiter::Waiter;
 use nacre_storage::raft::runtime::once;
-use sessions::Sessions;
+use sessions::LockSessions;
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How long a waiter of the typed API stays queued after its node has stopped refreshing it.
+/// How long a typed API client stays in a lock's queue after its node has stopped refreshing it.
 const QUEUE_MS: u32 = 6_000;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -49,7 +49,7 @@ pub struct LockService {
     replica: Rc<ReplicaHandle>,
     epoch: Epoch,
     metrics: metrics::Core,
-    sessions: RefCell<Sessions>,
+    sessions: RefCell<LockSessions>,
     /// Pending notifications to this node's clients that a lock is reserved for them.
     offers: RefCell<Vec<Offer>>,
     is_maintained: Cell<bool>,
@@ -72,7 +72,7 @@ impl LockService {
     /// Handles a call, which gets exactly one reply.
     pub fn handle(self: &Rc<Self>, waiter: Waiter, call: LockCall) {
         let (ended, release) = match call {
-            LockCall::Request(request) => return self.request(waiter, request),
+            LockCall::Request(request) => return self.handle_request(waiter, request),
             LockCall::Search(text) => {
                 let reply = self.read(|locks| {
                     let keys = locks.table().iter().map(|(key, _)| key);
@@ -83,7 +83,7 @@ impl LockService {
             LockCall::Describe { keys, waiters_max } => {
                 let reply = self.read(|locks| {
                     LockReply::Locks(
-                        keys.iter().map(|it| describe(locks, it, waiters_max)).collect(),
+                        keys.iter().map(|it| describe_lock(locks, it, waiters_max)).collect(),
                     )
                 });
                 return self.reply(waiter, reply.unwrap_or_else(LockReply::Failed));
@@ -102,7 +102,7 @@ impl LockService {
         self.reply(waiter, LockReply::Pending);
     }
 
-    fn request(self: &Rc<Self>, waiter: Waiter, request: LockRequest) {
+    fn handle_request(self: &Rc<Self>, waiter: Waiter, request: LockRequest) {
         let action = request.action;
         let cluster = match self.admit(&request) {
             Ok(cluster) => cluster,
@@ -119,7 +119,7 @@ impl LockService {
         };
         let predecessor = self.previous_claim(&request, session);
         let service = self.clone();
-        let command = operation(&request, predecessor.as_ref(), session, cluster);
+        let command = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
         if !matches!(action, LockAction::Renew { .. }) {
             return self.submit(command, move |result| {
                 service.reply(waiter, service.record_result(action, result));
@@ -128,7 +128,7 @@ impl LockService {
         // Proposed before the task runs, so that a later request cannot overtake it.
         let first = self.propose(command);
         let task = async move {
-            let renewal = operation(&request, predecessor.as_ref(), session, cluster);
+            let renewal = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
             let result = service.renew(renewal, first).await;
             service.reply(waiter, service.record_result(action, result));
         };
@@ -174,8 +174,8 @@ impl LockService {
             .then_some(holder)
     }
 
-    /// Starts a blocking acquisition. If it has to wait, the result is sent as a notice, because a
-    /// pending reply would occupy a slot in the queue between two cores.
+    /// Starts a blocking acquisition. If it has to wait, the result is sent as a notification,
+    /// because a pending reply would occupy a slot in the inter-core queue.
     fn start_waiting(
         self: &Rc<Self>,
         waiter: Waiter,
@@ -186,7 +186,7 @@ impl LockService {
         let deadline = executor::now() + Duration::from_millis(wait_ms.into());
         let (session, granted) = self.sessions.borrow_mut().add_call(waiter);
         // Proposed before the task runs, so that a cancellation cannot overtake it.
-        let first = self.propose(operation(&request, None, session, cluster));
+        let first = self.propose(to_lock_operation(&request, None, session, cluster));
         let service = self.clone();
         let task = async move {
             let mut result = first.await;
@@ -223,7 +223,7 @@ impl LockService {
         session: Session,
         cluster: u64,
     ) -> Result<LockOutcome, LockError> {
-        let mut refresh = operation(request, None, session, cluster);
+        let mut refresh = to_lock_operation(request, None, session, cluster);
         if let LockOperation::Acquire(acquire) = &mut refresh {
             acquire.is_retry = true;
         }
@@ -233,7 +233,6 @@ impl LockService {
         }
     }
 
-    /// Counts the result of a request and returns its reply.
     fn record_result(
         &self,
         action: LockAction,
@@ -305,7 +304,7 @@ impl LockService {
     ) -> impl Future<Output = Result<LockOutcome, LockError>> + use<> {
         let (sender, receiver) = once();
         self.submit(operation, move |result| {
-            // The task may have ended.
+            // Ignore the error: the waiting task may have ended.
             let _ = sender.put(result);
         });
         async { receiver.await.unwrap_or(Err(LockError::Uncommitted(CommitError::Stopping))) }
@@ -321,8 +320,8 @@ impl LockService {
     }
 }
 
-/// The command for a request. With a `predecessor` it applies to that grant only.
-fn operation<'a>(
+/// Builds the lock operation for a request. With a `predecessor`, it applies to that grant only.
+fn to_lock_operation<'a>(
     request: &'a LockRequest,
     predecessor: Option<&'a Claim>,
     session: Session,
@@ -355,7 +354,7 @@ fn operation<'a>(
     }
 }
 
-fn describe(locks: &Locks, key: &LockKey, waiters_max: usize) -> (Lock, usize) {
+fn describe_lock(locks: &Locks, key: &LockKey, waiters_max: usize) -> (Lock, usize) {
     let Some(Lock { holder, waiters }) = locks.table().get(key) else { return Default::default() };
     let first = waiters.iter().take(waiters_max).cloned().collect();
     (Lock { holder: holder.clone(), waiters: first }, waiters.len())

@@ -51,7 +51,6 @@ impl Node {
         false
     }
 
-    /// Counts a closed connection.
     pub fn release(&self) {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }

@@ -15,7 +15,8 @@ pub struct Parker {
 }
 
 impl Parker {
-    /// Must be called on the core's executor, whose I/O events then also wake the engine.
+    /// Creates the parker. Must be called on the core's executor, so that its I/O wakes the engine
+    /// too.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
         engine.watch_tasks(executor::descriptor()?)?;
         Ok(Self { core_waker, epoch })

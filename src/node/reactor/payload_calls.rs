@@ -28,7 +28,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Contents up to this size are hashed inline, which takes half a millisecond.
 const INLINE_HASH_BYTES_MAX: usize = 256 << 10;
 
-/// Starts a task for a request. It must limit its tasks, which also bounds this module's queues.
+/// Starts a task for a request. The handler must limit its tasks, which also bounds this module's
+/// queues.
 pub type Handler = Box<dyn Fn(PayloadCall<'_>)>;
 
 /// A request of a connection that has completed its setup. It is not authenticated yet.
@@ -40,25 +41,24 @@ pub struct PayloadCall<'a> {
     pub stream: u32,
 }
 
-/// The output that a task passes to the reactor.
-pub(super) enum Output {
+pub(super) enum PayloadOutput {
     Response(Body),
     Call { publisher: Option<Subject>, author: Option<Box<str>>, request: Box<Request<'static>> },
 }
 
 /// The calls of one core; cheap to clone.
 #[derive(Clone)]
-pub struct PayloadCalls(Rc<Inner>);
+pub struct PayloadCalls(Rc<PayloadCallsInner>);
 
-struct Inner {
+struct PayloadCallsInner {
     core_waker: Arc<CoreWaker>,
     handler: OnceCell<Handler>,
-    output: RefCell<VecDeque<(ConnKey, u32, Output)>>,
+    output: RefCell<VecDeque<(ConnKey, u32, PayloadOutput)>>,
     pending: RefCell<HashMap<u32, OnceSender<Body>>>,
     last_stream: Cell<u32>,
 }
 
-/// Whether a response is for the server itself. HTTP/2 clients use odd stream numbers.
+/// Whether a stream ID belongs to an internal call. HTTP/2 clients use only odd IDs.
 #[inline]
 pub(super) fn is_internal(stream: u32) -> bool {
     stream.is_multiple_of(2)
@@ -67,7 +67,7 @@ pub(super) fn is_internal(stream: u32) -> bool {
 impl PayloadCalls {
     pub(super) fn new(core_waker: Arc<CoreWaker>) -> Self {
         let (handler, output, pending, last_stream) = Default::default();
-        Self(Rc::new(Inner { core_waker, handler, output, pending, last_stream }))
+        Self(Rc::new(PayloadCallsInner { core_waker, handler, output, pending, last_stream }))
     }
 
     /// Sets the handler. Later calls have no effect.
@@ -83,8 +83,8 @@ impl PayloadCalls {
         Connection { calls: self.clone(), conn }
     }
 
-    /// Returns the message, unless it publishes a large config. That call reaches the shard when a
-    /// task has hashed the content. The memory budget bounds these tasks.
+    /// Defers a large config publish until a task has hashed its content, and returns any other
+    /// message unchanged. The memory budget bounds these tasks.
     #[inline]
     pub(super) fn defer_large_publish<'a>(&self, message: Message<'a>) -> Option<Message<'a>> {
         match message {
@@ -99,7 +99,8 @@ impl PayloadCalls {
                 let hash = async move {
                     hash_content(&mut publish).await;
                     let request = Box::new(Request::ConfigPublish(publish));
-                    connection.send(stream, Output::Call { publisher: None, author, request });
+                    connection
+                        .send(stream, PayloadOutput::Call { publisher: None, author, request });
                 };
                 spawn(hash).detach();
                 None
@@ -108,7 +109,7 @@ impl PayloadCalls {
         }
     }
 
-    pub(super) fn take(&self) -> Option<(ConnKey, u32, Output)> {
+    pub(super) fn take(&self) -> Option<(ConnKey, u32, PayloadOutput)> {
         self.0.output.borrow_mut().pop_front()
     }
 
@@ -116,12 +117,11 @@ impl PayloadCalls {
         self.0.output.borrow().is_empty()
     }
 
-    /// Delivers the response to an internal call.
     #[cold]
     pub(super) fn deliver(&self, stream: u32, body: Body) {
         let sender = self.0.pending.borrow_mut().remove(&stream);
         if let Some(sender) = sender {
-            // The task may have timed out.
+            // Ignore the error: the waiting task may have timed out.
             _ = sender.put(body);
         }
     }
@@ -141,14 +141,14 @@ impl fmt::Debug for Connection {
 }
 
 impl Connection {
-    fn send(&self, stream: u32, output: Output) {
+    fn send(&self, stream: u32, output: PayloadOutput) {
         self.calls.0.output.borrow_mut().push_back((self.conn, stream, output));
         self.calls.0.core_waker.wake_if_asleep();
     }
 
     /// Responds to the request on `stream`. An `errorCode` of 503 is delayed, as elsewhere.
     pub fn respond(&self, stream: u32, body: Body) {
-        self.send(stream, Output::Response(body));
+        self.send(stream, PayloadOutput::Response(body));
     }
 
     /// Passes a request to the shard as if this connection had sent it, without checking
@@ -161,7 +161,7 @@ impl Connection {
         shared.pending.borrow_mut().insert(stream, sender);
         self.send(
             stream,
-            Output::Call { publisher: user, author: None, request: Box::new(request) },
+            PayloadOutput::Call { publisher: user, author: None, request: Box::new(request) },
         );
         let response = with_timeout(CALL_TIMEOUT, response).await;
         shared.pending.borrow_mut().remove(&stream);

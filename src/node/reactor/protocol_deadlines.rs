@@ -1,7 +1,7 @@
 //! Schedules checks of protocol deadlines: a missing preface, an unfinished header block, a call's
 //! deadline, an idle connection.
 
-use super::link::Links;
+use super::link::GrpcConnections;
 use nacre_runtime::engine::Socket;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -21,7 +21,7 @@ pub struct DeadlineQueue {
 
 impl DeadlineQueue {
     /// Schedules a check of a connection at `due_ms`, unless an earlier one is scheduled.
-    pub fn schedule(&mut self, links: &mut Links, socket: Socket, due_ms: u64) {
+    pub fn schedule(&mut self, links: &mut GrpcConnections, socket: Socket, due_ms: u64) {
         let Some(link) = links.get(socket.slot, socket.generation) else { return };
         if link.check_due.is_some_and(|scheduled| scheduled <= due_ms) {
             return;
@@ -34,7 +34,7 @@ impl DeadlineQueue {
     }
 
     /// Returns the next connection whose check is due, and clears its `check_due`.
-    pub fn take_due(&mut self, links: &mut Links, now_ms: u64) -> Option<Socket> {
+    pub fn take_due(&mut self, links: &mut GrpcConnections, now_ms: u64) -> Option<Socket> {
         while self.next_due()? <= now_ms {
             let Reverse((due_ms, slot, generation)) = self.heap.pop()?;
             let link = links.get(slot, generation);
@@ -53,7 +53,7 @@ impl DeadlineQueue {
     }
 
     /// Counts one more stale entry: its connection is closed or has an earlier check.
-    pub fn mark_stale(&mut self, links: &mut Links) {
+    pub fn mark_stale(&mut self, links: &mut GrpcConnections) {
         self.stale += 1;
         if self.stale < STALE_MIN || self.stale < self.heap.len() / 2 {
             return;
@@ -68,21 +68,21 @@ impl DeadlineQueue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::link::Link;
+    use super::super::link::GrpcConnection;
     use super::*;
 
     const TWO_HOURS_MS: u64 = 7_200_000;
 
-    fn open(links: &mut Links, slot: u32, generation: u32) -> Socket {
+    fn open_connection(links: &mut GrpcConnections, slot: u32, generation: u32) -> Socket {
         let socket = Socket { slot, generation };
-        links.insert(Link::new(socket, 0));
+        links.insert(GrpcConnection::new(socket, 0));
         socket
     }
 
     #[test]
     fn checks_are_due_in_time_order() {
-        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
-        let sockets = [1, 2, 3].map(|slot| open(&mut links, slot, 9));
+        let (mut checks, mut links) = (DeadlineQueue::default(), GrpcConnections::default());
+        let sockets = [1, 2, 3].map(|slot| open_connection(&mut links, slot, 9));
         for (socket, due_ms) in sockets.into_iter().zip([10, 20, 30]).rev() {
             checks.schedule(&mut links, socket, due_ms);
         }
@@ -95,8 +95,8 @@ mod tests {
 
     #[test]
     fn earlier_deadline_replaces_later_deadline() {
-        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
-        let socket = open(&mut links, 1, 1);
+        let (mut checks, mut links) = (DeadlineQueue::default(), GrpcConnections::default());
+        let socket = open_connection(&mut links, 1, 1);
         checks.schedule(&mut links, socket, 100);
         checks.schedule(&mut links, socket, 40);
         checks.schedule(&mut links, socket, 60);
@@ -108,11 +108,11 @@ mod tests {
 
     #[test]
     fn connection_churn_keeps_heap_bounded() {
-        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
-        let stays = open(&mut links, 0, 1);
+        let (mut checks, mut links) = (DeadlineQueue::default(), GrpcConnections::default());
+        let stays = open_connection(&mut links, 0, 1);
         checks.schedule(&mut links, stays, TWO_HOURS_MS);
         for generation in 1..100_000 {
-            let socket = open(&mut links, 1, generation);
+            let socket = open_connection(&mut links, 1, generation);
             checks.schedule(&mut links, socket, TWO_HOURS_MS + u64::from(generation));
             links.remove(socket);
             checks.mark_stale(&mut links);
@@ -126,8 +126,8 @@ mod tests {
     /// that would otherwise be checked after two idle hours.
     #[test]
     fn call_deadlines_keep_heap_bounded() {
-        let (mut checks, mut links) = (DeadlineQueue::default(), Links::default());
-        let sockets: Vec<_> = (0..100).map(|slot| open(&mut links, slot, 1)).collect();
+        let (mut checks, mut links) = (DeadlineQueue::default(), GrpcConnections::default());
+        let sockets: Vec<_> = (0..100).map(|slot| open_connection(&mut links, slot, 1)).collect();
         for now_ms in (0..20 * TWO_HOURS_MS).step_by(5_000) {
             for socket in &sockets {
                 checks.schedule(&mut links, *socket, now_ms + 3_000);

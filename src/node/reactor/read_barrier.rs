@@ -26,7 +26,7 @@ pub enum ReadError {
     /// No quorum confirmed the leader, or this node did not catch up in time.
     Unconfirmed,
     QueueFull,
-    /// A quorum has contradicted this node's state.
+    /// This node's state digest differs from that of a quorum.
     Diverged,
 }
 
@@ -51,9 +51,9 @@ impl From<ReadError> for CallError {
 
 /// The barrier of one core; cheap to clone.
 #[derive(Clone)]
-pub struct ReadBarrier(Rc<Inner>);
+pub struct ReadBarrier(Rc<BarrierInner>);
 
-struct Inner {
+struct BarrierInner {
     shard_client: ShardClient,
     metrics: metrics::Core,
     readiness: Readiness,
@@ -77,7 +77,7 @@ impl ReadBarrier {
         is_linearizable: bool,
     ) -> Self {
         let (queue, is_running) = Default::default();
-        Self(Rc::new(Inner {
+        Self(Rc::new(BarrierInner {
             shard_client,
             metrics,
             readiness,
@@ -87,7 +87,7 @@ impl ReadBarrier {
         }))
     }
 
-    /// Whether reads must call [`wait`](Self::wait). One atomic load.
+    /// Whether reads must call [`wait`](Self::wait). Costs one atomic load.
     #[inline]
     pub fn is_active(&self) -> bool {
         self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
@@ -136,7 +136,7 @@ impl ReadBarrier {
     }
 }
 
-impl Inner {
+impl BarrierInner {
     async fn run_rounds(self: Rc<Self>) {
         while !self.queue.borrow().is_empty() {
             let mut reads = self.queue.take();
@@ -168,7 +168,7 @@ mod tests {
     use nacre_storage::raft::runtime::spawn;
     use std::sync::Arc;
 
-    async fn next_round(shard_client: &ShardClient) -> u32 {
+    async fn next_round_ticket(shard_client: &ShardClient) -> u32 {
         loop {
             if let Some((ticket, _)) = shard_client.take_call() {
                 return ticket;
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_arrive_during_a_round_share_the_next_one_up_to_the_limit() {
+    fn reads_queued_during_a_read_index_round_share_the_next_round() {
         run_here(async {
             let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
             let metrics = Metrics::new(1, &[]);
@@ -189,12 +189,12 @@ mod tests {
                 spawn(async move { barrier.wait().await })
             };
             let first = read();
-            let round = next_round(&shard_client).await;
+            let round = next_round_ticket(&shard_client).await;
             let later: Vec<_> = (0..READS_WAITING_MAX).map(|_| read()).collect();
             assert_eq!(read().await.unwrap(), Err(ReadError::QueueFull));
             shard_client.complete(round, CallResult::StateReply(Box::new(StateReply::Current)));
             assert_eq!(first.await.unwrap(), Ok(()));
-            let round = next_round(&shard_client).await;
+            let round = next_round_ticket(&shard_client).await;
             shard_client.complete(round, CallResult::Rejected(ReadError::Unconfirmed.into()));
             for read in later {
                 assert_eq!(read.await.unwrap(), Err(ReadError::Unconfirmed));

@@ -2,15 +2,15 @@
 //! shard.
 //!
 //! The group and the reactor are tasks of one executor. The group's results wait in an outbox until
-//! the reactor's next turn, in order: the changes of a batch before its replies.
+//! the next event-loop iteration. The changes of a batch precede its replies.
 
 use super::history;
 use super::limits::HISTORY_READS_MAX;
 use super::read_barrier::ReadError;
 use super::transitions;
-use crate::audit::{self, Submission};
+use crate::audit::{self, CommandSubmission};
 use crate::hooks::webhook::Queue;
-use crate::hooks::webhook::event::{self, Write};
+use crate::hooks::webhook::event::{self, WriteResult};
 use bytes::Bytes;
 use futures_lite::future::BoxedLocal;
 use nacre_proto::code::Code;
@@ -203,7 +203,6 @@ pub struct ReplicaHandle {
 }
 
 impl ReplicaHandle {
-    /// `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>, tables: Arc<Tables>) -> Rc<Self> {
         let outbox = Rc::new(Outbox { messages: RefCell::default(), core_waker });
         let (proposals, state_reads) = (Rc::default(), Rc::default());
@@ -226,7 +225,6 @@ impl ReplicaHandle {
         })
     }
 
-    /// Sends this node's config changes to the webhook.
     pub fn set_webhook(&self, webhook: Arc<Queue>) {
         let _ = self.webhook.set(webhook);
     }
@@ -290,7 +288,7 @@ impl ReplicaHandle {
     /// # Errors
     /// The command was not committed, or its outcome is unknown.
     pub async fn put(&self, command: Bytes) -> Result<Decision, SubmitError> {
-        let submission = Submission::new(audit::current(), &command);
+        let submission = CommandSubmission::new(audit::current(), &command);
         let outcome = self.execute(command).await;
         match (submission, &outcome) {
             (Some(submission), Ok(decision)) => submission.finish(Ok(decision)),
@@ -335,7 +333,8 @@ impl ReplicaHandle {
         let webhook = self.webhook.get().filter(|_| !event::is_concealed(&command, &self.tables));
         let (webhook, tables, proposed) = (webhook.cloned(), self.tables.clone(), command.clone());
         // Other commands are recorded by their home core, which knows the request.
-        let submission = (purpose == Purpose::Maintenance).then(|| Submission::new(None, &command));
+        let submission =
+            (purpose == Purpose::Maintenance).then(|| CommandSubmission::new(None, &command));
         let respond = move |outcome: Result<Decision, CommitError>| {
             proposals.set(proposals.get() - 1);
             if let Some(submission) = submission.flatten() {
@@ -393,8 +392,8 @@ impl ReplicaHandle {
         };
         let version = match Command::decode(&command) {
             Ok(command) if command.keeps_history() => command.required_version(),
-            // A command without history is valid in every version, but a sole member raises the
-            // version now, so that history is omitted immediately.
+            // A command without history is valid in every cluster version. A sole member still
+            // raises the version now, so that omitting history takes effect immediately.
             Ok(command) => {
                 let (roster, target) = (group.roster(), version::NO_HISTORY);
                 let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
@@ -497,7 +496,6 @@ impl ReplicaHandle {
         self.outbox.put(message);
     }
 
-    /// The next message for the shard.
     pub fn take(&self) -> Option<Message<'static>> {
         self.outbox.messages.borrow_mut().pop_front()
     }
@@ -506,7 +504,6 @@ impl ReplicaHandle {
         self.proposals.get() + self.state_reads.get()
     }
 
-    /// True if no message waits for the reactor.
     pub fn is_idle(&self) -> bool {
         self.outbox.messages.borrow().is_empty()
     }
@@ -530,7 +527,7 @@ fn notify_webhook(
         Err(unknown @ CommitError::Unknown) => Err(unknown.message()),
         Err(_) => return,
     };
-    webhook.record(&Write { command, purpose, outcome });
+    webhook.record(&WriteResult { command, purpose, outcome });
 }
 
 /// Converts the error for shards and clients.

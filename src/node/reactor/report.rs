@@ -19,7 +19,6 @@ pub struct MetricsReporter {
     pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent anything since the last update.
     pub is_stale: bool,
-    /// The value of [`activity`] at the last update.
     activity: u64,
     trimmer: MemoryTrimmer,
 }
@@ -31,11 +30,10 @@ impl MetricsReporter {
 
     /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
     pub fn wake_at_ms(&self, sends: &Sends) -> u64 {
-        let is_stale = self.is_stale || self.activity != activity(sends);
+        let is_stale = self.is_stale || self.activity != socket_activity(sends);
         if is_stale { self.next_ms } else { self.next_ms + IDLE_METRICS_DELAY_MS }
     }
 
-    /// Writes all metrics of the core.
     pub fn write(
         &mut self,
         now_ms: u64,
@@ -44,7 +42,7 @@ impl MetricsReporter {
         sends: &Sends,
     ) {
         self.next_ms = now_ms + METRICS_INTERVAL_MS;
-        (self.is_stale, self.activity) = (false, activity(sends));
+        (self.is_stale, self.activity) = (false, socket_activity(sends));
         self.trimmer.update(now_ms, sends);
         let metrics = &core_state.metrics;
         metrics.add_busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
@@ -62,7 +60,7 @@ impl MetricsReporter {
             store: status.as_ref().map(|status| &status.counters),
             database: database.as_deref(),
         };
-        copy_sources(metrics, sources);
+        copy_component_counters(metrics, sources);
         metrics.gauge(Gauge::SendBacklogBytes, sends.outstanding_bytes() as u64);
         metrics.gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
         let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
@@ -88,7 +86,7 @@ impl MetricsReporter {
             metrics.gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
         }
         if let Some(status) = &status {
-            raft_gauges(metrics, status);
+            update_raft_gauges(metrics, status);
         }
     }
 }
@@ -99,7 +97,6 @@ impl MetricsReporter {
 struct MemoryTrimmer {
     /// Connection churn (accepted plus closed) at the last check.
     last_churn: u64,
-    /// Connection churn when memory was last returned.
     trimmed_churn: u64,
     /// When to return memory a second time; 0 is never.
     retrim_at_ms: u64,
@@ -122,12 +119,12 @@ impl MemoryTrimmer {
 }
 
 /// A number that grows with all socket activity.
-fn activity(sends: &Sends) -> u64 {
+fn socket_activity(sends: &Sends) -> u64 {
     let counters = sends.counters();
     counters.receives + counters.sends + counters.accepted + counters.closed
 }
 
-fn copy_sources(metrics: &metrics::Core, sources: Sources<'_>) {
+fn copy_component_counters(metrics: &metrics::Core, sources: Sources<'_>) {
     for &counter in Counter::ALL {
         if let Some(total) = counter.read(sources) {
             metrics.set(counter, total);
@@ -149,7 +146,7 @@ fn copy_sources(metrics: &metrics::Core, sources: Sources<'_>) {
         .gauge(Gauge::ConnectionsUnset, (sources.shard.connections as u64).saturating_sub(set_up));
 }
 
-fn raft_gauges(metrics: &metrics::Core, status: &Status) {
+fn update_raft_gauges(metrics: &metrics::Core, status: &Status) {
     let behind = |ahead: Option<u64>, index: Option<u64>| {
         ahead.map_or(0, |ahead| ahead.saturating_sub(index.unwrap_or(0)))
     };
@@ -159,6 +156,6 @@ fn raft_gauges(metrics: &metrics::Core, status: &Status) {
 }
 
 /// Names of the reasons for closing HTTP/2 connections, in the order of their counters.
-pub fn http2_reasons() -> Vec<&'static str> {
+pub fn http2_close_reasons() -> Vec<&'static str> {
     Reason::ALL.iter().map(|reason| reason.name()).collect()
 }

@@ -2,8 +2,8 @@
 
 use super::core_state::CoreState;
 use super::limits::RESPONSE_BYTES_MAX;
-use super::link::{Link, conn_key};
-use super::payload_calls::Output;
+use super::link::{GrpcConnection, conn_key};
+use super::payload_calls::PayloadOutput;
 use super::secured;
 use super::task_calls::CallOutput;
 use crate::grpc_api::standard::{self, StandardResponse};
@@ -23,13 +23,13 @@ impl CoreState {
             let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
             let mut outcome = Outcome::Gone;
-            let backlog = secured::send_with(sends, socket, &mut link.tls, |out| {
+            let backlog = secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
                 outcome = match &response {
                     StandardResponse::Reply(bytes) => {
-                        grpc.reply(stream, message_from(bytes), codec, out)
+                        grpc.reply(stream, message_from_bytes(bytes), codec, out)
                     }
                     StandardResponse::Push(bytes) => {
-                        grpc.push(stream, message_from(bytes), codec, out)
+                        grpc.push(stream, message_from_bytes(bytes), codec, out)
                     }
                     StandardResponse::Finish => grpc.finish(stream, codec, out),
                     StandardResponse::Fail(status, text) => {
@@ -43,9 +43,13 @@ impl CoreState {
 }
 
 /// Sends NOT_SERVING to a connection's health watchers, just before its streams end.
-pub(super) fn push_not_serving(link: &mut Link, codec: &mut grpc::Codec, out: &mut Vec<u8>) {
-    for stream in link.grpc.streams_of(standard::WATCH) {
-        link.grpc.push(stream, message_from(&standard::health(false)), codec, out);
+pub(super) fn push_not_serving(
+    link: &mut GrpcConnection,
+    codec: &mut grpc::Codec,
+    out: &mut Vec<u8>,
+) {
+    for stream in link.grpc.streams_of_method(standard::WATCH) {
+        link.grpc.push(stream, message_from_bytes(&standard::encode_health(false)), codec, out);
     }
 }
 
@@ -56,11 +60,11 @@ impl CoreState {
         while let Some((conn, stream, output)) = self.task_calls.payloads().take() {
             count += 1;
             match output {
-                Output::Response(body) => {
+                PayloadOutput::Response(body) => {
                     let delay_ms = if body.error_code == 503 { REJECTION_DELAY_MS } else { 0 };
                     self.effects.push(Effect::Reply { conn, stream, body, delay_ms });
                 }
-                Output::Call { publisher, author, request } => {
+                PayloadOutput::Call { publisher, author, request } => {
                     if let Some(user) = &publisher {
                         self.dispatch(sends, ShardMessage::Publisher { conn, user });
                     }
@@ -89,7 +93,7 @@ impl CoreState {
             let Some(link) = link else { continue };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
             let mut outcome = Outcome::Gone;
-            let backlog = secured::send_with(sends, link.socket, &mut link.tls, |out| {
+            let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
                 outcome = match &output {
                     CallOutput::Reply(message) => grpc.reply(stream, message.parts(), codec, out),
                     CallOutput::Push(message) => grpc.push(stream, message.parts(), codec, out),
@@ -118,6 +122,6 @@ impl CoreState {
     }
 }
 
-fn message_from(bytes: &[u8]) -> Message<'_> {
+fn message_from_bytes(bytes: &[u8]) -> Message<'_> {
     Message { head: &[], shared: None, tail: bytes }
 }

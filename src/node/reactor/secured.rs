@@ -15,22 +15,21 @@ const TLS_HANDSHAKE_BYTE: u8 = 22;
 
 /// Queues of TLS handshakes that have input to process.
 #[derive(Debug, Default)]
-pub struct Handshakes {
+pub struct HandshakeQueues {
     /// Handshakes without any server response yet.
     new: VecDeque<Socket>,
     in_progress: VecDeque<Socket>,
     prefers_in_progress: bool,
-    /// Reused buffer for decrypted bytes.
     plaintext: Vec<u8>,
 }
 
-impl Handshakes {
+impl HandshakeQueues {
     pub fn has_pending(&self) -> bool {
         !self.new.is_empty() || !self.in_progress.is_empty()
     }
 
-    /// Whether a whole batch of connections waits. Further ones would only take memory, and use up
-    /// their handshake timeout in the queue.
+    /// Whether a full batch of handshakes is queued. Further connections would only take memory,
+    /// and use up their handshake timeout in the queue.
     pub fn is_backlogged(&self) -> bool {
         self.new.len() + self.in_progress.len() >= ACCEPTS_IN_FLIGHT
     }
@@ -53,7 +52,7 @@ impl Handshakes {
 }
 
 /// Queues what `write` appends, encrypted if the connection uses TLS.
-pub(super) fn send_with(
+pub(super) fn send_encrypted_with(
     sends: &mut Sends,
     socket: Socket,
     tls: &mut Option<Box<Session>>,
@@ -139,7 +138,7 @@ impl CoreState {
     fn send_preface(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
-        send_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
+        send_encrypted_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
     }
 
     /// Continues a bounded number of handshakes per event loop iteration.
@@ -207,7 +206,7 @@ mod tests {
     #[test]
     fn new_handshakes_do_not_starve_those_in_progress() {
         let socket = |slot| Socket { slot, generation: 1 };
-        let mut handshakes = Handshakes::default();
+        let mut handshakes = HandshakeQueues::default();
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), false));
         let mut started = Vec::new();
         for _ in 0..10 {
@@ -226,7 +225,7 @@ mod tests {
     #[test]
     fn handshakes_in_progress_do_not_starve_new_ones() {
         let socket = |slot| Socket { slot, generation: 1 };
-        let mut handshakes = Handshakes::default();
+        let mut handshakes = HandshakeQueues::default();
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), true));
         handshakes.add(socket(1_000), false);
         assert!(handshakes.is_backlogged());

@@ -1,7 +1,7 @@
 //! Lets the tasks of a core call its shard and await the replies.
 //!
 //! The tasks and the reactor run on the same thread, so there are no locks and nothing is shared
-//! with other cores. The reactor takes a call in its next turn; if it sleeps, it is woken.
+//! with other cores. A call wakes the reactor, which handles it in its next iteration.
 
 use super::audit::AuditTrail;
 use super::limits::{CALLS_IN_FLIGHT_MAX, DATAGRAMS_RECEIVED_MAX};
@@ -32,12 +32,12 @@ pub struct ShardClient(Rc<ClientState>, Option<Rc<Request>>);
 #[derive(Debug)]
 struct ClientState {
     core_waker: Arc<CoreWaker>,
-    inner: RefCell<Inner>,
+    inner: RefCell<PendingCalls>,
     audit: AuditTrail,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct PendingCalls {
     calls: VecDeque<(u32, Call)>,
     acks: VecDeque<(SocketAddr, u64)>,
     pending: Slab<PendingCall>,
@@ -140,7 +140,6 @@ impl ShardClient {
         self.0.inner.borrow_mut().acks.pop_front()
     }
 
-    /// True if nothing is queued for the reactor.
     pub fn is_idle(&self) -> bool {
         let inner = self.0.inner.borrow();
         inner.calls.is_empty() && inner.acks.is_empty()
@@ -156,7 +155,6 @@ impl ShardClient {
         self.0.inner.borrow().pending.iter().any(|(_, call)| call.reply.is_some())
     }
 
-    /// Delivers the reply to a call. Called by the reactor.
     pub fn complete(&self, ticket: u32, reply: CallResult) {
         let mut inner = self.0.inner.borrow_mut();
         let call = inner.pending.get_mut(index_of(ticket)).filter(|call| call.ticket == ticket);
@@ -320,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgements_are_bounded() {
+    fn datagram_ack_queue_is_bounded() {
         let shard_client = shard_client();
         for number in 0..=DATAGRAMS_RECEIVED_MAX as u64 {
             shard_client.queue_ack("127.0.0.1:1".parse().unwrap(), number);

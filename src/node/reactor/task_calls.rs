@@ -10,7 +10,7 @@ mod inbox;
 use super::limits::TASK_CALLS_PER_CONNECTION_MAX;
 use super::payload_calls::PayloadCalls;
 use bytes::Bytes;
-use gate::Gate;
+use gate::SendGate;
 pub use inbox::Inbox;
 use inbox::{InboxBytes, InboxFullError, InboxQueue};
 use nacre_runtime::channels::CoreWaker;
@@ -31,7 +31,6 @@ use std::task::{Poll, Waker};
 
 /// Handles the calls of a set of gRPC methods.
 pub trait Handler {
-    /// The method of a path, if it is one of this handler's.
     fn method(&self, path: &[u8]) -> Option<Method>;
 
     /// Handles a unary call without spawning a task, which costs as much as a shard call. Returns
@@ -92,14 +91,15 @@ impl From<Bytes> for EncodedMessage {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum CallOutput {
-    /// The response of a unary call.
     Reply(EncodedMessage),
-    /// A message on a stream that stays open.
     Push(EncodedMessage),
-    /// The end of a stream that succeeded.
     Finish,
     /// The end of a call that failed, with an encoded `google.rpc.Status` or nothing.
-    Fail { status: Status, text: String, details: Vec<u8> },
+    Fail {
+        status: Status,
+        text: String,
+        details: Vec<u8>,
+    },
 }
 
 /// Above this much pending output, a connection's tasks wait for the client to read. The gap to the
@@ -111,47 +111,44 @@ const SMALL_BYTES_MAX: usize = PUSH_WINDOW.large_bytes;
 
 /// The calls of one core; cheap to clone.
 #[derive(Clone)]
-pub struct TaskCalls(Rc<Inner>);
+pub struct TaskCalls(Rc<TaskCallsInner>);
 
-type ByConnection<T> = HashMap<ConnKey, T, ahash::RandomState>;
+type ConnectionMap<T> = HashMap<ConnKey, T, ahash::RandomState>;
 
-struct Inner {
+struct TaskCallsInner {
     core_waker: Arc<CoreWaker>,
     /// The handlers, each with its first method ID, in ascending order.
     handlers: RefCell<Vec<(u8, Rc<dyn Handler>)>>,
-    /// Bytes in all inboxes of the core.
     inbox_bytes: InboxBytes,
     output: RefCell<VecDeque<(ConnKey, u32, CallOutput)>>,
-    /// Limits how many small messages tasks may build.
-    small_gate: Gate,
-    /// Counts all messages, and admits the large ones and those of unknown size.
-    large_gate: Gate,
-    /// Connections that have reached [`PENDING_BYTES_MAX`].
+    /// Limits the bytes of small messages that tasks may build per event-loop iteration.
+    small_gate: SendGate,
+    /// Counts the bytes of all messages, and limits large ones and those of unknown size.
+    large_gate: SendGate,
     blocked: RefCell<HashSet<ConnKey, ahash::RandomState>>,
     /// Per connection, the metadata of calls whose first message has not arrived. Separate from
     /// `running`, because it is almost always empty.
-    metadata: RefCell<ByConnection<VecDeque<(u32, Metadata)>>>,
-    running: RefCell<ByConnection<Vec<RunningCall>>>,
+    metadata: RefCell<ConnectionMap<VecDeque<(u32, Metadata)>>>,
+    running: RefCell<ConnectionMap<Vec<RunningCall>>>,
     payloads: PayloadCalls,
 }
 
 struct RunningCall {
     stream: u32,
-    flow: Rc<Flow>,
+    flow: Rc<StreamBackpressure>,
     inbox: Rc<InboxQueue>,
     /// The call's task. Cancelled on drop.
     _task: Task<()>,
 }
 
-/// Backpressure state of a stream.
 #[derive(Debug, Default)]
-struct Flow {
+struct StreamBackpressure {
     is_full: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
-impl Flow {
-    fn set_free(&self) {
+impl StreamBackpressure {
+    fn mark_writable(&self) {
         self.is_full.set(false);
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -166,7 +163,6 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Responds to a unary call, or fails a call.
     pub fn end(self, output: CallOutput) {
         self.send(output);
     }
@@ -175,9 +171,9 @@ impl Reply {
         let shared = &self.calls.0;
         if let CallOutput::Reply(message) | CallOutput::Push(message) = &output {
             let bytes = message.parts().len();
-            shared.large_gate.charge(bytes);
+            shared.large_gate.add_bytes(bytes);
             if bytes <= SMALL_BYTES_MAX {
-                shared.small_gate.charge(bytes);
+                shared.small_gate.add_bytes(bytes);
             } else if !message.fits_in_memory() {
                 let text = heap::RESPONSE_REJECTED.to_owned();
                 output =
@@ -192,11 +188,10 @@ impl Reply {
 /// A handle through which a handler task communicates with its client.
 pub struct Client {
     reply: Reply,
-    flow: Rc<Flow>,
+    flow: Rc<StreamBackpressure>,
 }
 
 impl Client {
-    /// Responds to a unary call, or fails a call.
     pub fn end(self, output: CallOutput) {
         self.reply.end(output);
     }
@@ -253,16 +248,15 @@ impl fmt::Debug for TaskCalls {
 }
 
 impl TaskCalls {
-    /// Creates a registry without handlers. `core_waker` wakes the core's reactor.
     pub fn new(core_waker: Arc<CoreWaker>) -> Self {
-        Self(Rc::new(Inner {
+        Self(Rc::new(TaskCallsInner {
             payloads: PayloadCalls::new(Arc::clone(&core_waker)),
             core_waker,
             handlers: RefCell::default(),
             inbox_bytes: InboxBytes::default(),
             output: RefCell::default(),
-            small_gate: Gate::default(),
-            large_gate: Gate::default(),
+            small_gate: SendGate::default(),
+            large_gate: SendGate::default(),
             blocked: RefCell::default(),
             metadata: RefCell::default(),
             running: RefCell::default(),
@@ -342,7 +336,7 @@ impl TaskCalls {
             }
             return;
         }
-        let flow = Rc::new(Flow::default());
+        let flow = Rc::new(StreamBackpressure::default());
         let client = Client { reply, flow: Rc::clone(&flow) };
         let metadata = self.take_metadata(conn, stream).unwrap_or_default();
         let queue = Rc::<InboxQueue>::default();
@@ -373,7 +367,6 @@ impl TaskCalls {
         self.0.output.borrow_mut().push_back((conn, stream, output));
     }
 
-    /// Removes a call that was cancelled or has ended.
     pub(super) fn drop_call(&self, conn: ConnKey, stream: u32) {
         drop(self.take_metadata(conn, stream));
         let mut all = self.0.running.borrow_mut();
@@ -409,7 +402,7 @@ impl TaskCalls {
         next
     }
 
-    /// True if no task has a message, or waits to build one.
+    /// True if no task has queued a message or is waiting to build one.
     pub fn is_idle(&self) -> bool {
         self.0.output.borrow().is_empty()
             && self.0.payloads.is_idle()
@@ -444,6 +437,6 @@ impl TaskCalls {
         let Some(calls) = all.get(&conn) else { return };
         let is_selected =
             |running: &&RunningCall| stream.is_none_or(|stream| running.stream == stream);
-        calls.iter().filter(is_selected).for_each(|running| running.flow.set_free());
+        calls.iter().filter(is_selected).for_each(|running| running.flow.mark_writable());
     }
 }

@@ -3,9 +3,9 @@
 //! A command does not show all its effects: a publish can end a rollout, and a completion writes
 //! the stored items. So the proposing node reads the transitions from the applied state.
 
-use crate::audit::{Request, Submission};
+use crate::audit::{CommandSubmission, Request};
 use crate::hooks::webhook::Queue;
-use crate::hooks::webhook::event::Write;
+use crate::hooks::webhook::event::WriteResult;
 use nacre_shards::config::change::{ChangeEvent, EventKind, Reason};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::CommandReply;
@@ -19,24 +19,26 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
         return;
     }
     let Ok(command) = Command::decode(command) else { return };
-    let transitions = changes.transitions(revision).filter(|(_, event)| is_cause(command, event));
+    let transitions =
+        changes.transitions(revision).filter(|(_, event)| is_caused_by_command(command, event));
     let reply = CommandReply::Done { revision };
     for (stored, event) in transitions {
         let request = Request::record_transition(&stored.change, event);
         if event.kind == EventKind::Completed {
             let command = &contents::completion(stored, event.at_ms);
-            if let Some(submission) = Submission::new(Some(request), command) {
+            if let Some(submission) = CommandSubmission::new(Some(request), command) {
                 submission.finish(Ok(&reply));
             }
-            let write = Write { command, purpose: Purpose::Http, outcome: Ok(&reply) };
+            let write = WriteResult { command, purpose: Purpose::Http, outcome: Ok(&reply) };
             webhook.inspect(|webhook| webhook.record(&write));
         }
         webhook.inspect(|it| it.record_transition(&changes.review(&stored.change), event));
     }
 }
 
-/// A command without effect returns the revision of an earlier one, so the revision is not enough.
-fn is_cause(command: Command<'_>, event: &ChangeEvent) -> bool {
+/// Whether `command` caused the transition. Comparing revisions is not enough, because a no-op
+/// command returns the revision of an earlier one.
+fn is_caused_by_command(command: Command<'_>, event: &ChangeEvent) -> bool {
     match command {
         Command::Change(change) => change.request().at_ms == event.at_ms,
         Command::Identity(_) | Command::RevokeToken { .. } => {

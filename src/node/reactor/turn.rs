@@ -39,11 +39,9 @@ pub struct Reactor {
     pub capacity: Vec<usize>,
     /// How many more pushes may be sent before input is read again; starts at [`PUSH_BURST_MAX`].
     pub push_budget: usize,
-    /// When the node began to stop.
     pub stopping_since_ms: Option<u64>,
     /// The configs that all cores read. Ready once the log was replayed.
     pub tables: Arc<Tables>,
-    /// Access to the Raft group, on its core.
     pub replica: Option<Rc<ReplicaHandle>>,
     /// The lock service; only on the Raft core.
     pub locks: Option<Rc<LockService>>,
@@ -55,7 +53,6 @@ pub struct Reactor {
 pub type StartupSender = SyncSender<Result<(), FatalError>>;
 
 impl Reactor {
-    /// Wakes this core from outside, for example when the node must stop.
     pub fn core_waker(&self) -> Arc<CoreWaker> {
         Arc::clone(self.port.core_waker())
     }
@@ -84,7 +81,7 @@ impl Reactor {
             let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
             let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
             let stopping = self.stopping_since_ms.is_some();
-            // Releasing a shutdown hold wakes no core, so poll.
+            // Poll, because the core is not woken when a task releases its hold on shutdown.
             let wake_at_ms =
                 if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
             let (port, stop, shard_client) =
@@ -122,7 +119,7 @@ impl Reactor {
         let all_input_seen = !progress.has_more
             && messages < CORE_MESSAGES_PER_TURN_MAX
             && calls < CALLS_PER_TURN_MAX;
-        // Either backlog also keeps the core from sleeping.
+        // Slow down accepts during a backlog of input or handshakes. Both also keep the core awake.
         self.engine.set_accept_rate(match progress.has_more {
             _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
             true => AcceptRate::Paced,
@@ -317,7 +314,7 @@ impl Reactor {
         if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_held() {
             return false;
         }
-        // The remaining turns send the last bytes to the closed connections.
+        // Further iterations flush the last bytes to the closed connections.
         self.core_state.links.len() == 0 || waited_ms >= self.drain_ms + 1_000
     }
 }

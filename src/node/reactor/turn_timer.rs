@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_cpu_time_of_the_last_turn_counts() {
+    fn timer_reports_only_the_cpu_time_of_the_last_iteration() {
         const SECOND_NS: u64 = 1_000_000_000;
         let work = || {
             let end_us = thread_cpu_us() + 3_000;

@@ -1,7 +1,7 @@
 //! All counters and gauges with their exported names and labels.
 //!
-//! A row with `= value` is read from [`Sources`] about ten times a second. Other rows are written
-//! where the event occurs.
+//! A metric defined with `= value` is copied from [`Sources`] about ten times a second. The others
+//! are updated where the event occurs.
 
 use nacre_auth::authenticator::AuthCounters;
 use nacre_auth::ext_authz::ExtAuthzCounters;
@@ -11,7 +11,7 @@ use nacre_sql::Database;
 use nacre_storage::raft::CounterSnapshot;
 use nacre_transport::{grpc, http2};
 
-/// The components of one core that keep their own totals. Rows of an absent one are not written.
+/// The components of one core that keep their own totals. Metrics of absent components are skipped.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
     pub engine: &'a engine::Counters,
@@ -25,7 +25,7 @@ pub(crate) struct Sources<'a> {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Entry {
+pub struct MetricDescriptor {
     /// The metric name, without `_total`. Counters named `_seconds` are stored in microseconds.
     pub family: &'static str,
     pub labels: &'static [(&'static str, &'static str)],
@@ -48,17 +48,18 @@ macro_rules! entries {
             /// All variants, in discriminant order. Variants of one family are adjacent.
             pub const ALL: &[$kind] = &[$($( $kind::$id, )*)*];
             pub const COUNT: usize = Self::ALL.len();
-            const ENTRIES: [Entry; Self::COUNT] = [$($( Entry {
+            const ENTRIES: [MetricDescriptor; Self::COUNT] = [$($( MetricDescriptor {
                 family: $family,
                 labels: &[$(($key, $value)),*],
                 help: $help,
             }, )*)*];
 
-            pub const fn entry(self) -> Entry {
+            pub const fn entry(self) -> MetricDescriptor {
                 Self::ENTRIES[self as usize]
             }
 
-            /// The current value, if the row has a source and that is present.
+            /// The metric's current value, if it is copied from a component and that component is
+            /// present.
             pub(crate) fn read(self, $sources: Sources<'_>) -> Option<u64> {
                 $(let $alias = &$part;)*
                 match self {
@@ -71,7 +72,7 @@ macro_rules! entries {
 }
 
 entries! {
-    /// Values that only grow.
+    /// Monotonic counters.
     Counter, reading Sources { engine, grpc, http2, shard, passwords, policy, store, database } => {
         home = shard.home, configs = home.configs, owner = shard.owner, checks = shard.checks
     }
@@ -412,7 +413,7 @@ entries! {
 }
 
 entries! {
-    /// Values that rise and fall. Each core sets its own share, and a scrape adds them up.
+    /// Gauges. Each core sets its own share, and a scrape adds them up.
     Gauge, reading Sources { shard, store, database, .. } => {
         home = shard.home, owner = shard.owner, checks = shard.checks
     }
@@ -547,7 +548,7 @@ mod tests {
     use super::*;
     use std::collections::HashSet;
 
-    fn assert_unique_and_grouped(entries: &[Entry], counters: bool) {
+    fn assert_unique_and_grouped(entries: &[MetricDescriptor], counters: bool) {
         let mut series = HashSet::new();
         let mut families = HashSet::new();
         let mut last = "";

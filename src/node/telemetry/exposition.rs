@@ -3,7 +3,7 @@
 mod cluster;
 mod reference;
 
-use crate::telemetry::counter::{CONNECTIONS, Counter, Entry, Gauge};
+use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge, MetricDescriptor};
 use crate::telemetry::members::{Member, MemberStatus};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::process::ProcessStats;
@@ -127,7 +127,7 @@ impl Collector for Scrape {
 impl Scrape {
     fn write_counters(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         for family in Counter::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
-            let mut metric = describe(out, family[0].entry(), MetricType::Counter)?;
+            let mut metric = encode_descriptor(out, family[0].entry(), MetricType::Counter)?;
             for counter in family {
                 let (entry, total) = (counter.entry(), self.metrics.counter(*counter));
                 match entry.family.ends_with("_seconds") {
@@ -141,7 +141,7 @@ impl Scrape {
 
     fn write_gauges(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         for family in Gauge::ALL.chunk_by(|one, next| one.entry().family == next.entry().family) {
-            let mut metric = describe(out, family[0].entry(), MetricType::Gauge)?;
+            let mut metric = encode_descriptor(out, family[0].entry(), MetricType::Gauge)?;
             for gauge in family {
                 write_gauge(&mut metric, gauge.entry().labels, self.metrics.gauge(*gauge))?;
             }
@@ -182,15 +182,15 @@ impl Scrape {
         let help = "Latency from a request's last byte to its response, by type";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for kind in Kind::ALL {
-            let counts = self.metrics.buckets(kind);
+            let counts = self.metrics.latency_buckets(kind);
             let count = counts.iter().sum::<u64>();
             if count == 0 {
                 continue;
             }
-            let sum_us: u64 = (0..OUTCOMES).map(|at| self.metrics.outcome(kind, at).1).sum();
+            let sum_us: u64 = (0..OUTCOMES).map(|at| self.metrics.outcome_totals(kind, at).1).sum();
             let bounds = BUCKET_BOUNDS_US.iter().map(|us| seconds(*us)).chain([f64::INFINITY]);
             let buckets: Vec<_> = bounds.zip(counts).collect();
-            let labels: Labels = &[("type", request::tag(kind).class)];
+            let labels: Labels = &[("type", request::kind_labels(kind).class)];
             write_histogram(&mut metric, labels, seconds(sum_us), count, &buckets)?;
         }
         Ok(())
@@ -202,7 +202,7 @@ impl Scrape {
         let help = "HTTP requests, by path, method and status";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
         let mut written = Ok(());
-        self.metrics.paths(|path, method, status, count, sum_us| {
+        self.metrics.for_each_path(|path, method, status, count, sum_us| {
             let (status, outcome) = request::status_tag(status);
             let labels: Labels = &[
                 ("exception", "None"),
@@ -232,9 +232,10 @@ impl Scrape {
     }
 
     fn limit_usage(&self) -> [(&'static str, u64, u64); 12] {
-        let (metrics, bounds) = (&self.metrics, self.metrics.bounds());
+        let (metrics, bounds) = (&self.metrics, self.metrics.configured_limits());
         let (all, fullest) = (|gauge| metrics.gauge(gauge), |gauge| metrics.highest_gauge(gauge));
-        // The disk reserve is unavailable for data, so it counts as the used part of free space.
+        // Writes stop at the disk reserve, so report the reserve as the usage and the free space as
+        // the limit.
         let free = all(Gauge::StoreFreeBytes);
         [
             ("connections", CONNECTIONS.map(all).iter().sum(), bounds.connections),
@@ -401,9 +402,9 @@ fn seconds(us: u64) -> f64 {
     us as f64 / 1e6
 }
 
-fn describe<'a>(
+fn encode_descriptor<'a>(
     out: &'a mut DescriptorEncoder,
-    entry: Entry,
+    entry: MetricDescriptor,
     kind: MetricType,
 ) -> Result<MetricEncoder<'a>, fmt::Error> {
     out.encode_descriptor(entry.family, entry.help, None, kind)

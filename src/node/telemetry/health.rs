@@ -15,14 +15,14 @@ const SHED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of the node. Rarely written, read only by health endpoints.
 #[derive(Debug, Clone, Default)]
-pub struct Readiness(Arc<Flags>);
+pub struct Readiness(Arc<ReadinessFlags>);
 
 #[derive(Debug, Default)]
-struct Flags {
+struct ReadinessFlags {
     state: AtomicU8,
     /// One bit for each [`Impairment`].
     impairments: AtomicU8,
-    /// A node whose instance lists are correct, while this node's may not be.
+    /// A node with complete instance lists, to which clients are sent while this one is impaired.
     replacement: ArcSwapOption<ServerAddr>,
 }
 
@@ -43,7 +43,7 @@ pub enum Impairment {
     Behind = 1,
     /// A quorum reports a different state hash.
     Diverged = 2,
-    /// Another cluster has replaced this node's peers.
+    /// This node's peers now belong to another cluster.
     Foreign = 4,
     /// The leader's log contradicts entries that this node has applied.
     Forked = 8,
@@ -77,8 +77,8 @@ impl Readiness {
         self.0.impairments.load(Ordering::Acquire) & !(Impairment::IncompleteView as u8) != 0
     }
 
-    /// The gate of every API through which clients read services or instances. Fails if this node
-    /// is impaired and has a replacement. Without one, possibly wrong lists are better than none.
+    /// Guards every API through which clients read services or instances. Fails if this node is
+    /// impaired and another can serve them; otherwise possibly stale lists are better than none.
     pub fn check_lists(&self) -> Result<(), CallError> {
         let is_impaired = self.0.impairments.load(Ordering::Acquire) != 0;
         match is_impaired && self.0.replacement.load().is_some() {
@@ -122,7 +122,6 @@ impl Readiness {
 pub enum Probe {
     /// Succeeds whenever the process responds.
     Liveness,
-    /// Successful while the node accepts clients.
     Readiness,
 }
 
@@ -168,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn responses_match_probe_format_and_state() {
+    fn health_response_depends_on_probe_format_and_state() {
         let ok = r#"{"code":0,"message":"success","data":"ok"}"#;
         let no = r#"{"code":30000,"message":"naming not in readiness","data":null}"#;
         for (format, state, status, body) in [
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_rejected_only_with_an_impairment_and_a_replacement() {
+    fn list_reads_fail_only_if_impaired_and_another_node_can_serve() {
         use Impairment::{Behind, Diverged, Foreign, Forked, IncompleteView};
         for impairment in [Behind, Diverged, Foreign, Forked, IncompleteView] {
             let readiness = Readiness::new();

@@ -24,12 +24,12 @@ pub(super) const fn bucket(latency_ns: u64) -> usize {
     ((shift as usize) << PRECISION_BITS) + (units >> shift) as usize
 }
 
-fn lowest_ns(bucket: usize) -> u64 {
+fn bucket_lower_bound_ns(bucket: usize) -> u64 {
     let shift = (bucket >> PRECISION_BITS).saturating_sub(1);
     ((bucket - (shift << PRECISION_BITS)) as u64) << shift << UNIT_BITS
 }
 
-/// A request of an HTTP client, in any version of the API.
+/// The kinds of HTTP client requests that have a latency histogram, across all API versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HttpRequest {
     Register,
@@ -64,7 +64,7 @@ impl Series {
 
     /// All series, with their tags in an export.
     pub(super) fn all() -> impl Iterator<Item = (Self, String)> {
-        let grpc = |kind| (Self::Grpc(kind), format!("grpc.{}", request::tag(kind).class));
+        let grpc = |kind| (Self::Grpc(kind), format!("grpc.{}", request::kind_labels(kind).class));
         let http = |(request, name)| (Self::Http(request), format!("http.{name}"));
         let pushes = Self::PUSHES.into_iter().zip(["push.naming", "push.config"].map(String::from));
         Kind::ALL.into_iter().map(grpc).chain(HTTP_NAMES.map(http)).chain(pushes)
@@ -83,10 +83,9 @@ impl Series {
 
 /// A reading of a histogram's buckets; empty if it has no values.
 #[derive(Debug, Default)]
-pub(super) struct Counts(Vec<u64>);
+pub(super) struct BucketCounts(Vec<u64>);
 
-impl Counts {
-    /// Adds the buckets of one core.
+impl BucketCounts {
     pub fn add(&mut self, counts: impl Iterator<Item = u64>) {
         self.0.resize(BUCKETS, 0);
         self.0.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
@@ -99,7 +98,7 @@ impl Counts {
         for (bucket, count) in self.0.iter().enumerate() {
             let count = count.saturating_sub(earlier.0.get(bucket).copied().unwrap_or(0));
             if count > 0 {
-                histogram.saturating_record_n(lowest_ns(bucket), count);
+                histogram.saturating_record_n(bucket_lower_bound_ns(bucket), count);
             }
         }
         (!histogram.is_empty()).then_some(histogram)
@@ -116,13 +115,14 @@ mod tests {
         let metrics = Metrics::new(2, &[]);
         let series = Series::Grpc(Kind::Instance);
         let mut expected = Histogram::<u64>::new_with_bounds(32, LATENCY_NS_MAX, 2).unwrap();
-        let edges = (0..BUCKETS).map(lowest_ns).flat_map(|ns| [ns, ns.saturating_sub(1)]);
+        let edges =
+            (0..BUCKETS).map(bucket_lower_bound_ns).flat_map(|ns| [ns, ns.saturating_sub(1)]);
         for (at, ns) in edges.chain([u64::MAX]).enumerate() {
-            metrics.core(at % 2).latency(series, ns);
+            metrics.core(at % 2).record_latency(series, ns);
             expected.record(ns.min(LATENCY_NS_MAX)).unwrap();
         }
         let counts = metrics.histogram(&[series]);
-        assert_eq!(counts.since(&Counts::default()), Some(expected));
+        assert_eq!(counts.since(&BucketCounts::default()), Some(expected));
         assert_eq!(counts.since(&counts), None);
     }
 

@@ -3,7 +3,7 @@
 //!
 //! Both functions read the histograms of all cores, so they should not run on a core.
 
-use crate::telemetry::histogram::{Counts, Series};
+use crate::telemetry::histogram::{BucketCounts, Series};
 use crate::telemetry::metrics::Metrics;
 use arc_swap::ArcSwap;
 use hdrhistogram::serialization::V2DeflateSerializer;
@@ -19,17 +19,16 @@ const NS_PER_MS: f64 = 1e6;
 
 /// The histograms at the last reset, which exports subtract.
 #[derive(Debug, Default)]
-pub(super) struct Baseline(ArcSwap<HistogramSnapshot>);
+pub(super) struct HistogramBaseline(ArcSwap<HistogramSnapshot>);
 
 #[derive(Debug, Default)]
 struct HistogramSnapshot {
     /// The time of the reading, in ms since the process started.
     at_ms: u64,
     /// The bucket counts, in the order of [`Series::all`]; empty before the first reset.
-    counts: Vec<Counts>,
+    counts: Vec<BucketCounts>,
 }
 
-/// Starts a new interval.
 pub fn reset(metrics: &Metrics, epoch: Epoch) {
     metrics.reset_longest_turns();
     let counts = Series::all().map(|(series, _)| metrics.histogram(&[series])).collect();
@@ -58,7 +57,7 @@ pub fn export(metrics: &Metrics, epoch: Epoch) -> io::Result<Vec<u8>> {
         .with_start_time(UNIX_EPOCH + start)
         .with_max_value_divisor(NS_PER_MS)
         .begin_log_with(&mut bytes, &mut serializer)?;
-    let empty = Counts::default();
+    let empty = BucketCounts::default();
     for (at, (series, tag)) in Series::all().enumerate() {
         let earlier = baseline.counts.get(at).unwrap_or(&empty);
         if let Some(histogram) = metrics.histogram(&[series]).since(earlier) {

@@ -1,7 +1,7 @@
 //! An in-memory history of a few metrics over the last hour, for the console's charts.
 
 use crate::telemetry::counter::{Counter, Gauge};
-use crate::telemetry::histogram::{Counts, Series};
+use crate::telemetry::histogram::{BucketCounts, Series};
 use crate::telemetry::metrics::Metrics;
 use arc_swap::ArcSwap;
 use nacre_runtime::clock::Epoch;
@@ -62,7 +62,7 @@ impl History {
 struct Sampler {
     at_ms: u64,
     requests: u64,
-    pushes: Counts,
+    pushes: BucketCounts,
 }
 
 impl Sampler {
@@ -94,7 +94,7 @@ fn replication_lag(metrics: &Metrics) -> Option<u64> {
 }
 
 /// Takes a sample every ten seconds. Runs once per node, from its start.
-pub async fn sample(metrics: Arc<Metrics>, epoch: Epoch) {
+pub async fn sample_periodically(metrics: Arc<Metrics>, epoch: Epoch) {
     let mut sampler = Sampler { at_ms: epoch.elapsed_ms(), ..Sampler::default() };
     loop {
         sleep(Duration::from_millis(INTERVAL_MS)).await;
@@ -109,12 +109,15 @@ mod tests {
     use nacre_proto::request::Kind;
 
     #[test]
-    fn a_sample_covers_its_own_interval() {
+    fn sample_covers_only_the_last_interval() {
         let (metrics, mut sampler) = (Metrics::new(2, &[]), Sampler::default());
         for at in 0..100 {
             let core = metrics.core(at % 2);
             core.request(Kind::Instance, 0, 1);
-            core.latency(Series::PUSHES[at % 2], if at < 90 { 1_000_000 } else { 50_000_000 });
+            core.record_latency(
+                Series::PUSHES[at % 2],
+                if at < 90 { 1_000_000 } else { 50_000_000 },
+            );
         }
         metrics.core(0).set(Counter::HttpRequests, 5);
         metrics.core(1).gauge(Gauge::ConnectionsNaming, 3);

@@ -72,7 +72,6 @@ pub fn init_with<W: io::Write + 'static>(
 
 type FilterUpdate = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
 
-/// Changes the filter while the process runs.
 static FILTER: OnceLock<Box<FilterUpdate>> = OnceLock::new();
 
 fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
@@ -125,14 +124,14 @@ const TARGETS: &[(&str, &str)] = &[
 /// # Errors
 /// The target or the level is unknown.
 pub fn set_level(name: &str, level: &str) -> Result<(), LogError> {
-    let directive = directive(name, level)?.parse()?;
+    let directive = filter_directive(name, level)?.parse()?;
     match FILTER.get() {
         Some(change) => change(directive),
         None => Err(LogError::Uninitialized),
     }
 }
 
-fn directive(name: &str, level: &str) -> Result<String, LogError> {
+fn filter_directive(name: &str, level: &str) -> Result<String, LogError> {
     const LEVELS: [&str; 7] = ["OFF", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "ALL"];
     let is_match = |candidate: &&&str| candidate.eq_ignore_ascii_case(level);
     let level = LEVELS.iter().find(is_match).ok_or(LogError::Level)?;
@@ -167,7 +166,7 @@ mod tests {
             ("namingpush", "DEBUG", Err(())),
             ("naming-push", "loud", Err(())),
         ] {
-            let directive = directive(name, level);
+            let directive = filter_directive(name, level);
             assert_eq!(directive.as_deref().map_err(|_| ()), expected, "{name} {level}");
             assert!(directive.is_err() || directive.unwrap().parse::<Directive>().is_ok());
         }

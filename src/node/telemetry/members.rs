@@ -13,11 +13,11 @@ pub struct Member {
     pub node: u64,
     pub status: MemberStatus,
     pub is_leader: bool,
-    /// False for a learner.
     pub is_voter: bool,
     /// The number of log entries that the member lacks; known only on the leader.
     pub lag: Option<u64>,
-    /// Slots whose ephemeral instances differed from this node's at the last digest comparison.
+    /// Number of slots whose ephemeral instances differed from this node's at the last digest
+    /// comparison.
     pub differing_slots: Option<usize>,
     /// The member's connected clients, if it is reachable.
     pub clients: Option<u64>,
@@ -34,7 +34,8 @@ pub enum MemberStatus {
 pub struct ClusterHealth {
     pub has_quorum: bool,
     pub has_complete_lists: bool,
-    /// Whether a quorum may be running behind a partition, unaware of this node's heartbeats.
+    /// Whether a quorum may be running behind a partition, and so miss the heartbeats received
+    /// here.
     pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.
@@ -46,10 +47,10 @@ pub struct ClusterHealth {
 
 /// All members, including this node; empty on a standalone node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Members(Arc<Inner>);
+pub struct Members(Arc<MembersInner>);
 
 #[derive(Debug, Default)]
-struct Inner {
+struct MembersInner {
     members: ArcSwap<Vec<Member>>,
     alerts: ArcSwap<BTreeMap<&'static str, String>>,
     /// `None` if the node runs alone.

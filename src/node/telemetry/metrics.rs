@@ -7,8 +7,8 @@
 
 use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge};
 use crate::telemetry::health::Readiness;
-use crate::telemetry::histogram::{self, Counts, Series};
-use crate::telemetry::histogram_log::Baseline;
+use crate::telemetry::histogram::{self, BucketCounts, Series};
+use crate::telemetry::histogram_log::HistogramBaseline;
 use crate::telemetry::history::History;
 use crate::telemetry::members::Members;
 use crate::telemetry::request::{self, BUCKETS, KIND_COUNT, METHODS, OUTCOMES, STATUSES};
@@ -27,9 +27,9 @@ const TURN_BUDGET_US: u64 = 5_000;
 
 /// An atomic counter that only one thread writes.
 #[derive(Debug, Default)]
-struct Cell(AtomicU64);
+struct CounterCell(AtomicU64);
 
-impl Cell {
+impl CounterCell {
     fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -50,58 +50,58 @@ impl Cell {
 }
 
 #[derive(Debug, Default)]
-struct PerKind {
-    count: [Cell; OUTCOMES],
-    sum_us: [Cell; OUTCOMES],
-    buckets: [Cell; BUCKETS],
-    max_us: Cell,
-    previous_max_us: Cell,
+struct RequestKindMetrics {
+    count: [CounterCell; OUTCOMES],
+    sum_us: [CounterCell; OUTCOMES],
+    buckets: [CounterCell; BUCKETS],
+    max_us: CounterCell,
+    previous_max_us: CounterCell,
 }
 
 /// The metrics of one HTTP path, by method and status: 1.5 KiB, allocated on the first request.
 #[derive(Debug, Default)]
-struct PerPath {
-    count: [[Cell; STATUSES]; METHODS],
-    sum_us: [[Cell; STATUSES]; METHODS],
+struct HttpPathMetrics {
+    count: [[CounterCell; STATUSES]; METHODS],
+    sum_us: [[CounterCell; STATUSES]; METHODS],
 }
 
 /// The metrics of one core, about 10 KiB. Only that core may call the writing methods.
 #[derive(Debug)]
 #[repr(align(128))]
 pub struct CoreMetrics {
-    counters: [Cell; Counter::COUNT],
-    gauges: [Cell; Gauge::COUNT],
-    kinds: [PerKind; KIND_COUNT],
+    counters: [CounterCell; Counter::COUNT],
+    gauges: [CounterCell; Gauge::COUNT],
+    kinds: [RequestKindMetrics; KIND_COUNT],
     /// Latency histograms by [`Series::index`]: 25 KiB each, allocated on first use.
-    histograms: [OnceLock<Box<[Cell]>>; Series::COUNT],
+    histograms: [OnceLock<Box<[CounterCell]>>; Series::COUNT],
     /// HTTP metrics, indexed like [`MetricsConfig::paths`]. The last entry is for unknown paths.
-    paths: Box<[OnceLock<Box<PerPath>>]>,
+    paths: Box<[OnceLock<Box<HttpPathMetrics>>]>,
     /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
-    http2_closed: Box<[Cell]>,
-    busy_us: Cell,
+    http2_closed: Box<[CounterCell]>,
+    busy_us: CounterCell,
     /// The longest event loop iteration in the current time window and in the previous one.
-    longest_turn_us: [Cell; 2],
-    push_cost_us: Cell,
-    push_cost_count: Cell,
-    push_cost_max_us: Cell,
-    window_start_ms: Cell,
+    longest_turn_us: [CounterCell; 2],
+    push_cost_us: CounterCell,
+    push_cost_count: CounterCell,
+    push_cost_max_us: CounterCell,
+    window_start_ms: CounterCell,
 }
 
 impl CoreMetrics {
     fn new(config: &MetricsConfig) -> CoreMetrics {
         CoreMetrics {
-            counters: std::array::from_fn(|_| Cell::default()),
-            gauges: std::array::from_fn(|_| Cell::default()),
-            kinds: std::array::from_fn(|_| PerKind::default()),
+            counters: std::array::from_fn(|_| CounterCell::default()),
+            gauges: std::array::from_fn(|_| CounterCell::default()),
+            kinds: std::array::from_fn(|_| RequestKindMetrics::default()),
             histograms: std::array::from_fn(|_| OnceLock::new()),
             paths: (0..=config.paths.len()).map(|_| OnceLock::new()).collect(),
-            http2_closed: config.http2_reasons.iter().map(|_| Cell::default()).collect(),
-            busy_us: Cell::default(),
+            http2_closed: config.http2_reasons.iter().map(|_| CounterCell::default()).collect(),
+            busy_us: CounterCell::default(),
             longest_turn_us: Default::default(),
-            push_cost_us: Cell::default(),
-            push_cost_count: Cell::default(),
-            push_cost_max_us: Cell::default(),
-            window_start_ms: Cell::default(),
+            push_cost_us: CounterCell::default(),
+            push_cost_count: CounterCell::default(),
+            push_cost_max_us: CounterCell::default(),
+            window_start_ms: CounterCell::default(),
         }
     }
 
@@ -125,7 +125,7 @@ impl CoreMetrics {
 
     /// Counts a completed request. `error_code` is that of the response, 0 for success.
     pub fn request(&self, kind: Kind, error_code: i32, latency_us: u64) {
-        let row = &self.kinds[request::tag(kind).index];
+        let row = &self.kinds[request::kind_labels(kind).index];
         let column = request::outcome_index(error_code);
         row.count[column].add(1);
         row.sum_us[column].add(latency_us);
@@ -134,8 +134,8 @@ impl CoreMetrics {
     }
 
     #[inline]
-    pub fn latency(&self, series: Series, latency_ns: u64) {
-        let allocate = || (0..histogram::BUCKETS).map(|_| Cell::default()).collect();
+    pub fn record_latency(&self, series: Series, latency_ns: u64) {
+        let allocate = || (0..histogram::BUCKETS).map(|_| CounterCell::default()).collect();
         self.histograms[series.index()].get_or_init(allocate)[histogram::bucket(latency_ns)].add(1);
     }
 
@@ -194,7 +194,7 @@ pub struct MetricsConfig {
     pub http2_reasons: Vec<&'static str>,
     /// The paths of the HTTP port. [`CoreMetrics::record_http`] takes an index into this list.
     pub paths: Vec<&'static str>,
-    pub bounds: Bounds,
+    pub bounds: ConfiguredLimits,
     /// The name of the socket engine, and why it is not io_uring.
     pub engine: [String; 2],
     pub members: Members,
@@ -213,12 +213,12 @@ impl MetricsConfig {
 
 /// Configured limits, to show how much of them is used. 0 means no limit.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Bounds {
+pub struct ConfiguredLimits {
     /// gRPC connections of the node.
     pub connections: u64,
     /// HTTP connections of each core.
     pub http_connections: u64,
-    /// Free bytes below which writes are rejected.
+    /// Free disk space below which writes are rejected, in bytes.
     pub reserve_bytes: u64,
 }
 
@@ -226,7 +226,7 @@ pub struct Bounds {
 pub struct Metrics {
     cores: Box<[CoreMetrics]>,
     config: MetricsConfig,
-    pub(super) baseline: Baseline,
+    pub(super) baseline: HistogramBaseline,
     pub history: History,
 }
 
@@ -261,7 +261,7 @@ impl Metrics {
         Arc::new(Metrics {
             cores,
             config,
-            baseline: Baseline::default(),
+            baseline: HistogramBaseline::default(),
             history: History::default(),
         })
     }
@@ -279,7 +279,7 @@ impl Metrics {
         self.cores.iter().map(value).sum()
     }
 
-    fn highest(&self, value: impl Fn(&CoreMetrics) -> u64) -> u64 {
+    fn max_over_cores(&self, value: impl Fn(&CoreMetrics) -> u64) -> u64 {
         self.cores.iter().map(value).max().unwrap_or(0)
     }
 
@@ -297,10 +297,10 @@ impl Metrics {
 
     /// The highest value of any core. For limits that apply to each core.
     pub fn highest_gauge(&self, gauge: Gauge) -> u64 {
-        self.highest(|core| core.gauges[gauge as usize].get())
+        self.max_over_cores(|core| core.gauges[gauge as usize].get())
     }
 
-    pub fn bounds(&self) -> &Bounds {
+    pub fn configured_limits(&self) -> &ConfiguredLimits {
         &self.config.bounds
     }
 
@@ -310,7 +310,7 @@ impl Metrics {
 
     /// Calls `row` for each path, method and status that has occurred, with the path (`None` if
     /// unknown), the number of requests, and the sum of their times.
-    pub fn paths(&self, mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64)) {
+    pub fn for_each_path(&self, mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64)) {
         let names = self.config.paths.iter().copied().map(Some).chain([None]);
         for (at, name) in names.enumerate() {
             let seen = |core: &CoreMetrics| core.paths[at].get().is_some();
@@ -319,11 +319,14 @@ impl Metrics {
             }
             for method in 0..METHODS {
                 for status in 0..STATUSES {
-                    let sum = |cells: fn(&PerPath) -> &[[Cell; STATUSES]; METHODS]| {
-                        self.sum(|core| {
-                            core.paths[at].get().map_or(0, |path| cells(path)[method][status].get())
-                        })
-                    };
+                    let sum =
+                        |cells: fn(&HttpPathMetrics) -> &[[CounterCell; STATUSES]; METHODS]| {
+                            self.sum(|core| {
+                                core.paths[at]
+                                    .get()
+                                    .map_or(0, |path| cells(path)[method][status].get())
+                            })
+                        };
                     let count = sum(|path| &path.count);
                     if count > 0 {
                         row(name, method, status, count, sum(|path| &path.sum_us));
@@ -333,49 +336,48 @@ impl Metrics {
         }
     }
 
-    /// The count and total latency of `kind`'s requests in the error code column `column`.
-    pub fn outcome(&self, kind: Kind, column: usize) -> (u64, u64) {
-        let row = request::tag(kind).index;
+    /// The count and total latency of the requests of `kind` with the error code at index `column`.
+    pub fn outcome_totals(&self, kind: Kind, column: usize) -> (u64, u64) {
+        let row = request::kind_labels(kind).index;
         let count = self.sum(|core| core.kinds[row].count[column].get());
         (count, self.sum(|core| core.kinds[row].sum_us[column].get()))
     }
 
-    pub fn buckets(&self, kind: Kind) -> [u64; BUCKETS] {
-        let row = request::tag(kind).index;
+    pub fn latency_buckets(&self, kind: Kind) -> [u64; BUCKETS] {
+        let row = request::kind_labels(kind).index;
         std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
     }
 
     /// The sum of some latency histograms over all cores, since the start.
-    pub(super) fn histogram(&self, series: &[Series]) -> Counts {
-        let mut sum = Counts::default();
+    pub(super) fn histogram(&self, series: &[Series]) -> BucketCounts {
+        let mut sum = BucketCounts::default();
         for series in series {
             for cells in self.cores.iter().filter_map(|core| core.histograms[series.index()].get())
             {
-                sum.add(cells.iter().map(Cell::get));
+                sum.add(cells.iter().map(CounterCell::get));
             }
         }
         sum
     }
 
-    /// Completed gRPC requests of all types.
     pub(super) fn requests(&self) -> u64 {
-        self.sum(|core| core.kinds.iter().flat_map(|kind| &kind.count).map(Cell::get).sum())
+        self.sum(|core| core.kinds.iter().flat_map(|kind| &kind.count).map(CounterCell::get).sum())
     }
 
     /// The maximum latency of a type in the last one to two minutes.
     pub fn max_us(&self, kind: Kind) -> u64 {
-        let row = request::tag(kind).index;
+        let row = request::kind_labels(kind).index;
         let core_max = |core: &CoreMetrics| {
             core.kinds[row].max_us.get().max(core.kinds[row].previous_max_us.get())
         };
-        self.highest(core_max)
+        self.max_over_cores(core_max)
     }
 
     /// Returns the count, sum and maximum of the push acknowledgement latencies.
     pub fn push_costs(&self) -> (u64, u64, u64) {
         let count = self.sum(|core| core.push_cost_count.get());
         let sum = self.sum(|core| core.push_cost_us.get());
-        (count, sum, self.highest(|core| core.push_cost_max_us.get()))
+        (count, sum, self.max_over_cores(|core| core.push_cost_max_us.get()))
     }
 
     pub fn busy_us_by_core(&self) -> impl Iterator<Item = u64> {
@@ -436,10 +438,13 @@ mod tests {
         first.request(Kind::Instance, 0, 3);
         second.request(Kind::Instance, 0, 1_500);
         first.request(Kind::Instance, 503, 20_000_000);
-        assert_eq!(metrics.outcome(Kind::Instance, request::outcome_index(0)), (2, 1_503));
-        assert_eq!(metrics.outcome(Kind::Instance, request::outcome_index(503)), (1, 20_000_000));
-        assert_eq!(metrics.outcome(Kind::HealthCheck, 0), (0, 0));
-        let buckets = metrics.buckets(Kind::Instance);
+        assert_eq!(metrics.outcome_totals(Kind::Instance, request::outcome_index(0)), (2, 1_503));
+        assert_eq!(
+            metrics.outcome_totals(Kind::Instance, request::outcome_index(503)),
+            (1, 20_000_000)
+        );
+        assert_eq!(metrics.outcome_totals(Kind::HealthCheck, 0), (0, 0));
+        let buckets = metrics.latency_buckets(Kind::Instance);
         assert_eq!((buckets[2], buckets[10], buckets[BUCKETS - 1]), (1, 1, 1));
         assert_eq!(buckets.iter().sum::<u64>(), 3);
     }
@@ -467,7 +472,7 @@ mod tests {
         metrics.core(1).record_http(1, "POST", 418, 3);
         metrics.core(0).record_http(99, "BREW", 404, 1);
         let mut rows = Vec::new();
-        metrics.paths(|path, method, status, count, sum_us| {
+        metrics.for_each_path(|path, method, status, count, sum_us| {
             let status = request::status_tag(status);
             rows.push((path, request::METHOD_TAGS[method], status, count, sum_us));
         });

@@ -38,7 +38,6 @@ pub struct ProcessStats {
 /// The kernel's `USER_HZ`, which is fixed.
 const TICKS_PER_SEC: f64 = 100.0;
 
-/// The page size on the supported platforms.
 const PAGE_BYTES: u64 = 4_096;
 
 impl ProcessStats {
@@ -60,11 +59,12 @@ impl ProcessStats {
 
 /// Share of the machine's memory in use, 0 to 1; 0 if it cannot be read.
 pub fn memory_usage_ratio() -> f64 {
-    used_share(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
+    used_memory_ratio(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
 }
 
-fn used_share(meminfo: &str) -> f64 {
-    let (all, free) = (line_after(meminfo, "MemTotal:"), line_after(meminfo, "MemAvailable:"));
+fn used_memory_ratio(meminfo: &str) -> f64 {
+    let (all, free) =
+        (rest_of_line_after(meminfo, "MemTotal:"), rest_of_line_after(meminfo, "MemAvailable:"));
     match (all.map(first_number), free.map(first_number)) {
         (Some(all), Some(free)) if all > 0.0 => (all - free) / all,
         _ => 0.0,
@@ -90,8 +90,9 @@ fn parse(
     let process_started = field(22) as f64 / TICKS_PER_SEC;
     let started = program_started.max(process_started);
     let age_seconds = since_boot - process_started;
-    let boot_time = line_after(system, "btime ").and_then(|text| text.parse().ok()).unwrap_or(0.0);
-    let busy: Vec<f64> = line_after(system, "cpu ")
+    let boot_time =
+        rest_of_line_after(system, "btime ").and_then(|text| text.parse().ok()).unwrap_or(0.0);
+    let busy: Vec<f64> = rest_of_line_after(system, "cpu ")
         .map(|text| text.split_whitespace().filter_map(|number| number.parse().ok()).collect())
         .unwrap_or_default();
     // user nice system idle iowait irq softirq steal; guest time is within user.
@@ -104,7 +105,7 @@ fn parse(
         virtual_bytes: field(23),
         threads: field(20),
         open_files: 0,
-        open_files_max: line_after(limits, "Max open files")
+        open_files_max: rest_of_line_after(limits, "Max open files")
             .map_or(0, |text| first_number(text) as u64),
         start_seconds: boot_time + started,
         uptime_seconds: (since_boot - started).max(0.0),
@@ -115,7 +116,7 @@ fn parse(
     }
 }
 
-fn line_after<'a>(text: &'a str, start: &str) -> Option<&'a str> {
+fn rest_of_line_after<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(start)).map(str::trim)
 }
 
@@ -163,7 +164,7 @@ mod tests {
     fn unreadable_proc_files_yield_zeros() {
         assert_eq!(parse("", "", "", "", "", 0.0), ProcessStats::default());
         assert_eq!(
-            (used_share(""), used_share("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),
+            (used_memory_ratio(""), used_memory_ratio("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),
             (0.0, 0.25)
         );
         parse("1 (x", "Max open files", "cpu x\nbtime", "x", "", 0.0);

@@ -4,7 +4,7 @@ use nacre_proto::request::{Kind, Module};
 
 /// The labels of a request type in `grpc_server_requests`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KindTag {
+pub struct RequestKindLabels {
     pub index: usize,
     pub class: &'static str,
     pub module: &'static str,
@@ -12,7 +12,7 @@ pub struct KindTag {
 
 pub const KIND_COUNT: usize = Kind::ALL.len();
 
-pub const fn tag(kind: Kind) -> KindTag {
+pub const fn kind_labels(kind: Kind) -> RequestKindLabels {
     let class = match kind {
         Kind::ClusterOnly => "cluster",
         Kind::NoHandler => "unsupported",
@@ -27,7 +27,7 @@ pub const fn tag(kind: Kind) -> KindTag {
             Module::Config => "config",
         },
     };
-    KindTag { index: kind.index(), class, module }
+    RequestKindLabels { index: kind.index(), class, module }
 }
 
 /// Error codes that are counted separately. All other codes are counted as "other".
@@ -82,7 +82,6 @@ pub fn status_index(status: u16) -> usize {
     STATUS_TAGS.iter().position(|(known, ..)| *known == status).unwrap_or(STATUS_TAGS.len())
 }
 
-/// The `status` and `outcome` labels of a column.
 pub fn status_tag(column: usize) -> (&'static str, &'static str) {
     STATUS_TAGS.get(column).map_or(("other", "UNKNOWN"), |(_, text, outcome)| (text, outcome))
 }
@@ -126,7 +125,7 @@ mod tests {
             (Kind::NoHandler, "unsupported", "unknown"),
             (Kind::Unknown, "unknown", "unknown"),
         ] {
-            assert_eq!((tag(kind).class, tag(kind).module), (class, module));
+            assert_eq!((kind_labels(kind).class, kind_labels(kind).module), (class, module));
         }
     }
 

@@ -29,7 +29,6 @@ pub trait MetricSource: std::fmt::Debug + Send + Sync {
     }
 }
 
-/// A gauge without labels that any thread may set.
 #[derive(Debug)]
 pub struct SharedGauge {
     pub name: &'static str,

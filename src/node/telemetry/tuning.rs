@@ -24,7 +24,6 @@ const BASE_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, Clone, Copy)]
 pub struct TargetLoad {
-    /// Clients connected at the same time.
     pub clients: u64,
     /// Cores of the node; `None`: all that this process may use.
     pub cores: Option<u64>,
@@ -39,7 +38,7 @@ pub enum SettingStatus {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct SettingRow {
     pub setting: &'static str,
     pub current: String,
     pub recommended: String,
@@ -49,8 +48,8 @@ pub struct Row {
     pub command: String,
 }
 
-pub fn evaluate(host: &HostInfo, load: &TargetLoad) -> Vec<Row> {
-    rows::all(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
+pub fn evaluate(host: &HostInfo, load: &TargetLoad) -> Vec<SettingRow> {
+    rows::all_rows(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
 }
 
 /// The comparison as text. Also returns true if nothing needs to be changed.
@@ -111,7 +110,7 @@ fn mebibytes(bytes: u64) -> String {
 mod tests {
     use super::*;
 
-    fn load(clients: u64) -> TargetLoad {
+    fn target_load(clients: u64) -> TargetLoad {
         TargetLoad { clients, cores: Some(2) }
     }
 
@@ -120,11 +119,11 @@ mod tests {
         let mut host = HostInfo::default();
         host.set("net.core.somaxconn", "128");
         host.memory_available = 1 << 40;
-        let (text, is_tuned) = render_report(&host, &load(1_000_000));
+        let (text, is_tuned) = render_report(&host, &target_load(1_000_000));
         assert!(!is_tuned);
         assert!(text.contains("sysctl -w net.core.somaxconn=4096"), "{text}");
         assert!(text.contains("9015 MiB") || text.contains("sum"), "{text}");
-        for row in evaluate(&host, &load(1_000_000)) {
+        for row in evaluate(&host, &target_load(1_000_000)) {
             assert!(text.contains(row.setting), "{}", row.setting);
         }
     }

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_key_is_hex_in_base64() {
+    fn generated_key_is_base64_encoded_hex() {
         let text = STANDARD.decode(new_key()).unwrap();
         assert_eq!(text.len(), 2 * KEY_BYTES);
         assert!(text.iter().all(u8::is_ascii_hexdigit));

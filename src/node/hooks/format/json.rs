@@ -10,16 +10,16 @@ use std::fmt;
 pub fn check(content: &str) -> Result<(), Problem> {
     let read = serde_json::from_str::<IgnoredAny>(content);
     read.map(drop).map_err(|error| {
-        let (line, end) = locate(content, &error);
-        problem(&error, line, line.floor_char_boundary(end.saturating_sub(1)))
+        let (line, end) = locate_error(content, &error);
+        to_problem(&error, line, line.floor_char_boundary(end.saturating_sub(1)))
     })
 }
 
 /// Finds duplicate keys in valid JSON. Parsers silently keep either the first or the last value.
 pub fn check_keys(content: &str) -> Result<(), Problem> {
     let mut reader = serde_json::Deserializer::from_str(content);
-    UniqueKeys.deserialize(&mut reader).map_err(|error| {
-        let (line, end) = locate(content, &error);
+    UniqueKeysVisitor.deserialize(&mut reader).map_err(|error| {
+        let (line, end) = locate_error(content, &error);
         // The parser has stopped just after the key.
         let key = line[..end].trim_end().strip_suffix('"').unwrap_or(&line[..end]);
         let is_escaped = |at: usize| {
@@ -27,17 +27,17 @@ pub fn check_keys(content: &str) -> Result<(), Problem> {
             slashes % 2 == 1
         };
         let start = key.rmatch_indices('"').map(|(at, _)| at).find(|at| !is_escaped(*at));
-        problem(&error, line, start.unwrap_or(end))
+        to_problem(&error, line, start.unwrap_or(end))
     })
 }
 
 /// The line of an error, and the offset in it at which parsing stopped.
-fn locate<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, usize) {
+fn locate_error<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, usize) {
     let line = content.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     (line, line.floor_char_boundary(error.column()))
 }
 
-fn problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
+fn to_problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
     let reason = error.to_string();
     let reason = reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason).to_owned();
     let column = 1 + line[..at].chars().count();
@@ -45,9 +45,9 @@ fn problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
 }
 
 /// Parses and discards a value, rejecting duplicate keys.
-struct UniqueKeys;
+struct UniqueKeysVisitor;
 
-impl<'de> DeserializeSeed<'de> for UniqueKeys {
+impl<'de> DeserializeSeed<'de> for UniqueKeysVisitor {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, value: D) -> Result<(), D::Error> {
@@ -55,7 +55,7 @@ impl<'de> DeserializeSeed<'de> for UniqueKeys {
     }
 }
 
-impl<'de> Visitor<'de> for UniqueKeys {
+impl<'de> Visitor<'de> for UniqueKeysVisitor {
     type Value = ();
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -69,13 +69,13 @@ impl<'de> Visitor<'de> for UniqueKeys {
                 return Err(A::Error::custom(format_args!("duplicate key \"{key}\"")));
             }
             seen.insert(key);
-            map.next_value_seed(UniqueKeys)?;
+            map.next_value_seed(UniqueKeysVisitor)?;
         }
         Ok(())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while list.next_element_seed(UniqueKeys)?.is_some() {}
+        while list.next_element_seed(UniqueKeysVisitor)?.is_some() {}
         Ok(())
     }
 

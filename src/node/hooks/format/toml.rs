@@ -1,5 +1,3 @@
-//! Checks TOML syntax.
-
 use super::{PROBLEMS_MAX, Problem};
 use toml::de::DeTable;
 
@@ -24,7 +22,11 @@ fn cost(content: &str) -> usize {
 /// Returns the problems in the parser's order; for long content, only the first.
 pub fn problems(content: &str) -> Vec<Problem> {
     if cost(content) > COST_MAX {
-        return vec![Problem::at(content, 0, "the content is too large for a TOML format check")];
+        return vec![Problem::at_offset(
+            content,
+            0,
+            "the content is too large for a TOML format check",
+        )];
     }
     let errors = match content.len() <= ALL_PROBLEMS_BYTES_MAX {
         true => DeTable::parse_recoverable(content).1,
@@ -32,7 +34,7 @@ pub fn problems(content: &str) -> Vec<Problem> {
     };
     let to_problem = |error: &toml::de::Error| {
         let at = error.span().map_or(0, |span| span.start);
-        Problem::at(content, at, error.message().replace('\n', ", "))
+        Problem::at_offset(content, at, error.message().replace('\n', ", "))
     };
     errors.iter().take(PROBLEMS_MAX).map(to_problem).collect()
 }

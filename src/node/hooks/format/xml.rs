@@ -13,7 +13,7 @@ pub fn check(content: &str) -> Result<(), Problem> {
     let byte = |position: u64| usize::try_from(position).unwrap_or_default();
     loop {
         let at = byte(reader.buffer_position());
-        let fail = |at: usize, reason: String| Err(Problem::at(content, at, reason));
+        let fail = |at: usize, reason: String| Err(Problem::at_offset(content, at, reason));
         match reader.read_event() {
             Err(error) => return fail(byte(reader.error_position()), error.to_string()),
             Ok(Event::Eof) => {
@@ -56,5 +56,5 @@ fn check_attributes(content: &str, at: usize, element: &BytesStart<'_>) -> Resul
         AttrError::ExpectedQuote(offset, _) => (offset, "missing closing quote"),
         AttrError::Duplicated(offset, _) => (offset, "duplicate attribute"),
     };
-    Err(Problem::at(content, at + 1 + offset, reason))
+    Err(Problem::at_offset(content, at + 1 + offset, reason))
 }

@@ -32,9 +32,10 @@ const CORE_PREFIX: &str = "tag:yaml.org,2002:";
 pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
     let checked = Tokens::new(content).and_then(|tokens| {
         let (anchors, prefixes) = Default::default();
-        Parser { tokens, anchors, prefixes, depth: 0, nodes: 0, repeated: 0, deadline }.stream()
+        Parser { tokens, anchors, prefixes, depth: 0, nodes: 0, repeated: 0, deadline }
+            .parse_stream()
     });
-    checked.map_err(|error| Problem::at(content, error.offset, error.reason))
+    checked.map_err(|error| Problem::at_offset(content, error.offset, error.reason))
 }
 
 /// The syntactic context of a node, which decides the tokens that may start it.
@@ -70,25 +71,25 @@ impl Mapping {
 }
 
 impl<'a> Parser<'a> {
-    fn stream(&mut self) -> Result<()> {
+    fn parse_stream(&mut self) -> Result<()> {
         use Kind::{Directive, DocumentEnd, DocumentStart, StreamEnd};
         if !self.tokens.next_is(&[Directive, DocumentStart, StreamEnd])? {
-            self.document()?;
+            self.parse_document()?;
         }
         loop {
             while self.tokens.skip(DocumentEnd)? {}
-            self.directives()?;
+            self.parse_directives()?;
             if self.tokens.next_is(&[StreamEnd])? {
                 return Ok(());
             }
             self.tokens.expect(DocumentStart, "expected --- or the end; check the indentation")?;
             if !self.tokens.next_is(&[Directive, DocumentStart, DocumentEnd, StreamEnd])? {
-                self.document()?;
+                self.parse_document()?;
             }
         }
     }
 
-    fn directives(&mut self) -> Result<()> {
+    fn parse_directives(&mut self) -> Result<()> {
         let mut has_version = false;
         while self.tokens.next_is(&[Kind::Directive])? {
             let token = self.tokens.next()?;
@@ -119,9 +120,9 @@ impl<'a> Parser<'a> {
     }
 
     /// Unlike SnakeYAML, rejects a lone scalar, because nearly any text parses as one.
-    fn document(&mut self) -> Result<()> {
+    fn parse_document(&mut self) -> Result<()> {
         let offset = self.tokens.offset()?;
-        let node = self.value(Context::Block)?;
+        let node = self.parse_value(Context::Block)?;
         self.anchors = HashMap::new();
         match node.kind {
             NodeKind::Scalar => Err(Error::new(offset, "expected a mapping or a list")),
@@ -129,9 +130,9 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn value(&mut self, context: Context) -> Result<Node> {
+    fn parse_value(&mut self, context: Context) -> Result<Node> {
         let offset = self.tokens.offset()?;
-        let node = self.node(context)?;
+        let node = self.parse_node(context)?;
         match node.kind {
             NodeKind::MergeKey => Err(Error::new(offset, "<< is only allowed as a key; quote it")),
             _ => Ok(node),
@@ -139,11 +140,11 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses a value, or returns null if the next token is one of `ends`.
-    fn optional_value(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
-        if self.tokens.next_is(ends)? { Ok(Node::NULL) } else { self.value(context) }
+    fn parse_optional_value(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
+        if self.tokens.next_is(ends)? { Ok(Node::NULL) } else { self.parse_value(context) }
     }
 
-    fn node(&mut self, context: Context) -> Result<Node> {
+    fn parse_node(&mut self, context: Context) -> Result<Node> {
         let offset = self.tokens.offset()?;
         self.nodes += 1;
         if self.nodes.is_multiple_of(DEADLINE_CHECK_NODES) && self.deadline.has_passed() {
@@ -151,7 +152,7 @@ impl<'a> Parser<'a> {
             return Err(Error::new(offset, reason));
         }
         if self.tokens.next_is(&[Kind::Alias])? {
-            return self.alias();
+            return self.parse_alias();
         }
         if self.depth > DEPTH_MAX {
             return Err(Error::new(offset, format!("nested more than {DEPTH_MAX} levels deep")));
@@ -165,7 +166,7 @@ impl<'a> Parser<'a> {
         self.anchors.extend(anchor.map(|name| (name, None)));
         let type_name = tag.as_ref().map(|tag| self.type_name(tag.source));
         self.depth += 1;
-        let collection = self.collection(context)?;
+        let collection = self.parse_collection(context)?;
         self.depth -= 1;
         let node = match collection {
             Some(node) => node.with_type(type_name),
@@ -185,7 +186,7 @@ impl<'a> Parser<'a> {
         Ok(node)
     }
 
-    fn alias(&mut self) -> Result<Node> {
+    fn parse_alias(&mut self) -> Result<Node> {
         let token = self.tokens.next()?;
         let reason = match self.anchors.get(&token.source[1..]) {
             None => "undefined alias; quote a value that starts with *".to_owned(),
@@ -220,33 +221,33 @@ impl<'a> Parser<'a> {
         types::STANDARD_TAGS.into_iter().find(is_named).unwrap_or_default()
     }
 
-    fn collection(&mut self, context: Context) -> Result<Option<Node>> {
+    fn parse_collection(&mut self, context: Context) -> Result<Option<Node>> {
         Ok(Some(if context == Context::Mapping && self.tokens.next_is(&[Kind::Item])? {
-            self.block_list(&[Kind::Item, Kind::Key, Kind::Value, Kind::BlockEnd])?
+            self.parse_block_list(&[Kind::Item, Kind::Key, Kind::Value, Kind::BlockEnd])?
         } else if context != Context::Flow && self.tokens.skip(Kind::BlockList)? {
-            let list = self.block_list(&[Kind::Item, Kind::BlockEnd])?;
+            let list = self.parse_block_list(&[Kind::Item, Kind::BlockEnd])?;
             self.tokens.expect(Kind::BlockEnd, "expected a list item; check the indentation")?;
             list
         } else if context != Context::Flow && self.tokens.skip(Kind::BlockMapping)? {
-            self.block_mapping()?
+            self.parse_block_mapping()?
         } else if self.tokens.skip(Kind::ListStart)? {
-            self.flow_list()?
+            self.parse_flow_list()?
         } else if self.tokens.skip(Kind::MappingStart)? {
-            self.flow_mapping()?
+            self.parse_flow_mapping()?
         } else {
             return Ok(None);
         }))
     }
 
-    fn block_list(&mut self, ends: &[Kind]) -> Result<Node> {
+    fn parse_block_list(&mut self, ends: &[Kind]) -> Result<Node> {
         let mut list = Node::collection(NodeKind::EMPTY_LIST);
         while self.tokens.skip(Kind::Item)? {
-            list.add_item(self.optional_value(Context::Block, ends)?);
+            list.add_item(self.parse_optional_value(Context::Block, ends)?);
         }
         Ok(list)
     }
 
-    fn block_mapping(&mut self) -> Result<Node> {
+    fn parse_block_mapping(&mut self) -> Result<Node> {
         let mut mapping = Mapping::new();
         while self.tokens.skip(Kind::Key)? {
             self.entry(&mut mapping, Context::Mapping, &[Kind::Key, Kind::Value, Kind::BlockEnd])?;
@@ -255,7 +256,7 @@ impl<'a> Parser<'a> {
         Ok(mapping.node)
     }
 
-    fn flow_list(&mut self) -> Result<Node> {
+    fn parse_flow_list(&mut self) -> Result<Node> {
         let mut list = Node::collection(NodeKind::EMPTY_LIST);
         while !self.tokens.next_is(&[Kind::ListEnd])? {
             if self.tokens.skip(Kind::Key)? {
@@ -265,7 +266,7 @@ impl<'a> Parser<'a> {
                 self.depth -= 1;
                 list.add_item(pair.node);
             } else {
-                list.add_item(self.value(Context::Flow)?);
+                list.add_item(self.parse_value(Context::Flow)?);
             }
             if !self.tokens.skip(Kind::Comma)? {
                 break;
@@ -275,14 +276,14 @@ impl<'a> Parser<'a> {
         Ok(list)
     }
 
-    fn flow_mapping(&mut self) -> Result<Node> {
+    fn parse_flow_mapping(&mut self) -> Result<Node> {
         let mut mapping = Mapping::new();
         while !self.tokens.next_is(&[Kind::MappingEnd])? {
             if self.tokens.skip(Kind::Key)? {
                 let ends = [Kind::Value, Kind::Comma, Kind::MappingEnd];
                 self.entry(&mut mapping, Context::Flow, &ends)?;
             } else {
-                let (position, key) = (self.tokens.position()?, self.node(Context::Flow)?);
+                let (position, key) = (self.tokens.position()?, self.parse_node(Context::Flow)?);
                 mapping.add(position, key, Node::NULL)?;
             }
             if !self.tokens.skip(Kind::Comma)? {
@@ -296,11 +297,11 @@ impl<'a> Parser<'a> {
     /// Parses a key and its value. Each is null if one of the `ends` tokens comes in its place.
     fn entry(&mut self, mapping: &mut Mapping, context: Context, ends: &[Kind]) -> Result<()> {
         let position = self.tokens.position()?;
-        let key = if self.tokens.next_is(ends)? { Node::NULL } else { self.node(context)? };
+        let key = if self.tokens.next_is(ends)? { Node::NULL } else { self.parse_node(context)? };
         // In a block, SnakeYAML accepts a scalar without the colon after an explicit key.
         let has_value = self.tokens.skip(Kind::Value)?
             || (context == Context::Mapping && self.tokens.next_is(&[Kind::Scalar])?);
-        let value = if has_value { self.optional_value(context, ends)? } else { Node::NULL };
+        let value = if has_value { self.parse_optional_value(context, ends)? } else { Node::NULL };
         mapping.add(position, key, value)
     }
 }

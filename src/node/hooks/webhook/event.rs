@@ -27,7 +27,7 @@ pub struct Event {
 }
 
 #[derive(Debug)]
-pub struct Write<'a> {
+pub struct WriteResult<'a> {
     pub command: &'a [u8],
     pub purpose: Purpose,
     /// The store's decision, or the reason why the outcome is unknown.
@@ -54,7 +54,7 @@ pub fn is_concealed(command: &[u8], tables: &Tables) -> bool {
     })
 }
 
-pub fn from_write(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
+pub fn from_write(write: &WriteResult<'_>, settings: &Settings) -> Vec<Event> {
     let commands = Command::decode(write.command).map(Command::flatten).unwrap_or_default();
     let later = (0..commands.len() as u64).rev();
     commands.into_iter().zip(later).filter_map(|it| from_command(it, write, settings)).collect()
@@ -63,7 +63,7 @@ pub fn from_write(write: &Write<'_>, settings: &Settings) -> Vec<Event> {
 /// Builds the event for one command. `later` is the number of writes that follow it in its batch.
 fn from_command(
     (command, later): (Command<'_>, u64),
-    write: &Write<'_>,
+    write: &WriteResult<'_>,
     settings: &Settings,
 ) -> Option<Event> {
     let is_removal = matches!(command, Command::Remove(_));

@@ -113,7 +113,7 @@ impl Client {
     }
 }
 
-pub(super) fn headers(
+pub(super) fn request_headers(
     event: &Event,
     content_type: &str,
     at_s: u64,

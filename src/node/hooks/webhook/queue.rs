@@ -1,7 +1,7 @@
 //! The non-blocking queue of events from the core that applies writes to the webhook thread.
 
 use super::Settings;
-use super::event::{self, Event, Write};
+use super::event::{self, Event, WriteResult};
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use crossbeam::queue::ArrayQueue;
 use nacre_runtime::file::write_atomic;
@@ -33,7 +33,6 @@ pub struct Queue {
     pub settings: Settings,
     events: ArrayQueue<Box<Event>>,
     bytes: AtomicUsize,
-    /// The sender thread, for unparking.
     thread: OnceLock<Thread>,
     stopping: AtomicBool,
     pub sent: SharedCounter,
@@ -63,17 +62,17 @@ impl Queue {
         })
     }
 
-    pub fn record(&self, write: &Write<'_>) {
+    pub fn record(&self, write: &WriteResult<'_>) {
         for event in event::from_write(write, &self.settings) {
-            self.put(event);
+            self.push_event(event);
         }
     }
 
     pub fn record_transition(&self, review: &Review<'_>, transition: &ChangeEvent) {
-        self.put(event::from_transition(review, transition, &self.settings));
+        self.push_event(event::from_transition(review, transition, &self.settings));
     }
 
-    fn put(&self, event: Event) {
+    fn push_event(&self, event: Event) {
         self.bytes.fetch_add(event.body.len(), Ordering::Relaxed);
         let bytes_max = BYTES_MAX.min((heap::limit() / HEAP_LIMIT_DIVISOR) as usize);
         let mut oldest = self.events.force_push(Box::new(event));
@@ -85,7 +84,7 @@ impl Queue {
             if self.bytes.load(Ordering::Relaxed) <= bytes_max {
                 break;
             }
-            // The sender may hold the only event that is left.
+            // The queue may be empty if the sender thread holds the only remaining event.
             oldest = self.events.pop();
             if oldest.is_none() {
                 break;
@@ -171,7 +170,7 @@ mod tests {
     use super::*;
     use crate::hooks::webhook::{Address, Format};
 
-    fn queue() -> Arc<Queue> {
+    fn new_queue() -> Arc<Queue> {
         let address = Address::parse("http://127.0.0.1:9/", || unreachable!()).unwrap();
         let format = Format::Nacos;
         Queue::new(Settings { address, content_units_max: 10, format, secret: None })
@@ -183,8 +182,8 @@ mod tests {
 
     #[test]
     fn oldest_events_are_dropped_at_count_limit() {
-        let queue = queue();
-        (0..EVENTS_MAX + 3).for_each(|id| queue.put(event(id, 1)));
+        let queue = new_queue();
+        (0..EVENTS_MAX + 3).for_each(|id| queue.push_event(event(id, 1)));
         assert_eq!(queue.dropped.count(), 3);
         assert_eq!(queue.take().unwrap().id, "3");
         assert_eq!(queue.bytes.load(Ordering::Relaxed), EVENTS_MAX - 1);
@@ -192,8 +191,8 @@ mod tests {
 
     #[test]
     fn oldest_events_are_dropped_at_byte_limit() {
-        let queue = queue();
-        (0..5).for_each(|id| queue.put(event(id, BYTES_MAX / 4)));
+        let queue = new_queue();
+        (0..5).for_each(|id| queue.push_event(event(id, BYTES_MAX / 4)));
         assert_eq!((queue.dropped.count(), queue.take().unwrap().id), (1, "1".to_owned()));
     }
 

@@ -64,7 +64,7 @@ fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> b
     let (mut tries, mut failures) = (0_u64, 0);
     while !queue.is_stopping() {
         let at_s = epoch.unix_ms() / 1_000;
-        let headers = post::headers(event, content_type, at_s, secret.as_ref());
+        let headers = post::request_headers(event, content_type, at_s, secret.as_ref());
         let reason = match client.post(event, &headers) {
             Outcome::Delivered => {
                 if tries > 0 {

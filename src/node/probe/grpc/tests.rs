@@ -7,8 +7,8 @@ use std::net::{Shutdown, TcpListener};
 
 const STREAM: u32 = 1;
 
-fn frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    let mut out = frame::head(payload.len(), kind, flags, stream).to_vec();
+fn encode_frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let mut out = frame::encode_header(payload.len(), kind, flags, stream).to_vec();
     out.extend_from_slice(payload);
     out
 }
@@ -21,32 +21,32 @@ fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     block
 }
 
-fn headers(fields: &[(&str, &str)], more: u8) -> Vec<u8> {
-    frame(Kind::Headers, frame::END_HEADERS | more, STREAM, &header_block(fields))
+fn headers_frame(fields: &[(&str, &str)], more: u8) -> Vec<u8> {
+    encode_frame(Kind::Headers, frame::END_HEADERS | more, STREAM, &header_block(fields))
 }
 
-fn message(status: ServingStatus) -> Vec<u8> {
+fn data_frame(status: ServingStatus) -> Vec<u8> {
     let message = HealthCheckResponse::new(status).encode_to_vec();
     [&Prefix::write(message.len())[..], &message].concat()
 }
 
-fn response(status: ServingStatus) -> Vec<u8> {
+fn health_response(status: ServingStatus) -> Vec<u8> {
     [
-        frame(Kind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
-        frame(Kind::WindowUpdate, 0, 0, &[0, 1, 0, 0]),
-        headers(&[(":status", "200"), ("content-type", "application/grpc")], 0),
-        frame(Kind::Data, 0, STREAM, &message(status)),
-        headers(&[("grpc-status", "0")], frame::END_STREAM),
+        encode_frame(Kind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
+        encode_frame(Kind::WindowUpdate, 0, 0, &[0, 1, 0, 0]),
+        headers_frame(&[(":status", "200"), ("content-type", "application/grpc")], 0),
+        encode_frame(Kind::Data, 0, STREAM, &data_frame(status)),
+        headers_frame(&[("grpc-status", "0")], frame::END_STREAM),
     ]
     .concat()
 }
 
 fn error_response(http: &str, grpc: &str) -> Vec<u8> {
-    headers(&[(":status", http), ("grpc-status", grpc)], frame::END_STREAM)
+    headers_frame(&[(":status", http), ("grpc-status", grpc)], frame::END_STREAM)
 }
 
 /// Checks a peer that reads the request, sends `bytes` and closes its side.
-fn outcome_for(bytes: &[u8]) -> ProbeOutcome {
+fn outcome_for_response(bytes: &[u8]) -> ProbeOutcome {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::scope(|scope| {
@@ -68,30 +68,30 @@ fn outcome_for(bytes: &[u8]) -> ProbeOutcome {
 
 #[test]
 fn responses_map_to_outcomes() {
-    let only = |status| headers(&[(":status", status)], frame::END_STREAM);
+    let only = |status| headers_frame(&[(":status", status)], frame::END_STREAM);
     for (bytes, outcome) in [
-        (response(ServingStatus::Serving), ProbeOutcome::Passed),
-        (response(ServingStatus::NotServing), ProbeOutcome::BadStatus),
-        (response(ServingStatus::Unknown), ProbeOutcome::BadStatus),
+        (health_response(ServingStatus::Serving), ProbeOutcome::Passed),
+        (health_response(ServingStatus::NotServing), ProbeOutcome::BadStatus),
+        (health_response(ServingStatus::Unknown), ProbeOutcome::BadStatus),
         (error_response("200", "12"), ProbeOutcome::Unimplemented),
         (only("404"), ProbeOutcome::Unimplemented),
         (error_response("200", "5"), ProbeOutcome::BadStatus),
         (error_response("200", "14"), ProbeOutcome::BadStatus),
         (error_response("200", "0"), ProbeOutcome::Failed),
         (only("503"), ProbeOutcome::Failed),
-        (frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), ProbeOutcome::Failed),
+        (encode_frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), ProbeOutcome::Failed),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), ProbeOutcome::Failed),
         (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), ProbeOutcome::Failed),
     ] {
-        assert_eq!(outcome_for(&bytes), outcome, "{bytes:?}");
+        assert_eq!(outcome_for_response(&bytes), outcome, "{bytes:?}");
     }
 }
 
 #[test]
 fn a_truncated_response_fails() {
-    let complete = response(ServingStatus::Serving);
+    let complete = health_response(ServingStatus::Serving);
     for end in 0..complete.len() {
-        assert_eq!(outcome_for(&complete[..end]), ProbeOutcome::Failed, "{end} bytes");
+        assert_eq!(outcome_for_response(&complete[..end]), ProbeOutcome::Failed, "{end} bytes");
     }
 }
 
@@ -102,31 +102,31 @@ fn split_padded_and_hpack_indexed_headers_are_decoded() {
     let padded = [&[3][..], &[0, 0, 0, 0, 16], start, &[0; 3]].concat();
     let flags = frame::PADDED | frame::PRIORITY_FLAG | frame::END_STREAM;
     let bytes = [
-        frame(Kind::Headers, flags, STREAM, &padded),
-        frame(Kind::Continuation, frame::END_HEADERS, STREAM, end),
+        encode_frame(Kind::Headers, flags, STREAM, &padded),
+        encode_frame(Kind::Continuation, frame::END_HEADERS, STREAM, end),
     ];
-    assert_eq!(outcome_for(&bytes.concat()), ProbeOutcome::Unimplemented);
+    assert_eq!(outcome_for_response(&bytes.concat()), ProbeOutcome::Unimplemented);
     // The trailers refer to an HPACK entry that the headers added.
     let mut trailers = Vec::new();
     integer::write(&mut trailers, 62, 7, 0x80);
     let bytes = [
-        headers(&[(":status", "200"), ("grpc-status", "12")], 0),
-        frame(Kind::Headers, frame::END_HEADERS | frame::END_STREAM, STREAM, &trailers),
+        headers_frame(&[(":status", "200"), ("grpc-status", "12")], 0),
+        encode_frame(Kind::Headers, frame::END_HEADERS | frame::END_STREAM, STREAM, &trailers),
     ];
-    assert_eq!(outcome_for(&bytes.concat()), ProbeOutcome::Unimplemented);
+    assert_eq!(outcome_for_response(&bytes.concat()), ProbeOutcome::Unimplemented);
 }
 
 #[test]
 fn endless_or_malformed_response_fails() {
-    let ping = frame(Kind::Ping, 0, 0, b"12345678");
+    let ping = encode_frame(Kind::Ping, 0, 0, b"12345678");
     let endless = ping.repeat(2 * GRPC_RESPONSE_BYTES_MAX / ping.len() + 1);
     for bytes in [
         endless,
-        frame(Kind::Continuation, 0, STREAM, &[]),
-        frame(Kind::Data, frame::PADDED, STREAM, &[9, 1]),
-        frame(Kind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
-        frame(Kind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
+        encode_frame(Kind::Continuation, 0, STREAM, &[]),
+        encode_frame(Kind::Data, frame::PADDED, STREAM, &[9, 1]),
+        encode_frame(Kind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
+        encode_frame(Kind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
     ] {
-        assert_eq!(outcome_for(&bytes), ProbeOutcome::Failed);
+        assert_eq!(outcome_for_response(&bytes), ProbeOutcome::Failed);
     }
 }

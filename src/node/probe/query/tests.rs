@@ -70,7 +70,7 @@ fn run_session(
     parts: &[Vec<u8>],
     chunk_size: usize,
 ) -> (Option<ProbeOutcome>, Vec<u8>) {
-    let mut session = Session::new("127.0.0.1".parse().unwrap(), query);
+    let mut session = MySqlSession::new("127.0.0.1".parse().unwrap(), query);
     let mut out = Vec::new();
     for part in parts {
         for bytes in part.chunks(chunk_size) {

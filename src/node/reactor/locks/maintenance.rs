@@ -1,7 +1,7 @@
 //! The periodic work of the lock service, while any lock has a holder or a waiter.
 
 use super::LockService;
-use super::timers::Timers;
+use super::timers::LeaseTimers;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::executor::{now, sleep};
 use nacre_shards::durable::locks::Locks;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const TICK: Duration = Duration::from_millis(50);
 
-/// A lock that is reserved for a Nacos waiter.
+/// A notification to a waiting Nacos client that a lock is reserved for it.
 pub(super) struct Offer {
     pub session: Session,
     pub key: LockKey,
@@ -27,7 +27,7 @@ pub(super) struct Offer {
 impl LockService {
     /// Runs until there are no locks.
     pub(super) async fn maintain(self: Rc<Self>) {
-        let (mut timers, mut term, mut last_tick) = (Timers::default(), None, now());
+        let (mut timers, mut term, mut last_tick) = (LeaseTimers::default(), None, now());
         loop {
             sleep(TICK).await;
             let previous = std::mem::replace(&mut last_tick, now());
@@ -36,7 +36,7 @@ impl LockService {
             }
             let leader_term = self.leader_term();
             if std::mem::replace(&mut term, leader_term) != leader_term {
-                timers = Timers::default();
+                timers = LeaseTimers::default();
             }
             let expired = self.read(|locks| {
                 // Repeat offers with exponential backoff, because the Java client drops a

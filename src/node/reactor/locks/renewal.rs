@@ -24,7 +24,7 @@ impl LockService {
     ) -> Result<LockOutcome, LockError> {
         let LockOperation::Renew { lease_ms, session, .. } = renewal else { return first.await };
         let is_typed = session == Session::NONE;
-        // A typed client retries on another node, and needs the rest of its lease for that.
+        // A typed API client retries on another node, and needs the rest of its lease to do so.
         let deadline = match is_typed {
             true => now() + RETRY_TIMEOUT.min(Duration::from_millis(lease_ms.into()) / 3),
             false => now() + RETRY_TIMEOUT,

@@ -23,8 +23,8 @@ impl LockService {
         Ok(self.replica.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
     }
 
-    /// The seconds for which leases of the previous cluster may still run. `None` if it granted
-    /// none, or the end of the wait is committed.
+    /// The seconds for which leases of the previous cluster may still be valid. `None` if it
+    /// granted none, or locks have been unblocked.
     pub(super) fn blocked_seconds(&self) -> Result<Option<u64>, LockError> {
         let header = self.read(|locks| locks.header())?;
         let left_ms = u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());

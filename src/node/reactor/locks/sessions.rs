@@ -9,16 +9,16 @@ use std::hash::{BuildHasher, RandomState};
 
 /// The lock sessions of this node, bounded by its connections and pending calls. Connection
 /// sessions have even IDs, call sessions odd IDs.
-pub struct Sessions {
+pub struct LockSessions {
     process: u64,
     calls_started: u64,
-    /// The waiter that receives each connection's notices.
+    /// The reply address to which each connection's lock notifications are sent.
     connections: AHashMap<Session, Waiter>,
     calls: AHashMap<Waiter, Session>,
     grants: AHashMap<Session, OnceSender<LockOutcome>>,
 }
 
-impl Default for Sessions {
+impl Default for LockSessions {
     fn default() -> Self {
         Self {
             process: RandomState::new().hash_one(0) | 1,
@@ -30,7 +30,7 @@ impl Default for Sessions {
     }
 }
 
-impl Sessions {
+impl LockSessions {
     pub fn add_connection(&mut self, id: u64, waiter: Waiter) -> Session {
         let session = Session { process: self.process, id: id << 1 };
         self.connections.insert(session, waiter);
@@ -47,7 +47,8 @@ impl Sessions {
         self.connections.get(&session).copied()
     }
 
-    /// Returns the call's session, and its grant. The receiver fails when the call is removed.
+    /// Registers a call, and returns its session and a receiver for the grant. The receiver fails
+    /// when the call is removed.
     pub fn add_call(&mut self, waiter: Waiter) -> (Session, OnceReceiver<LockOutcome>) {
         self.calls_started += 1;
         let session = Session { process: self.process, id: self.calls_started << 1 | 1 };
@@ -71,7 +72,7 @@ impl Sessions {
 
     pub fn grant(&mut self, session: Session, outcome: LockOutcome) {
         if let Some(sender) = self.grants.remove(&session) {
-            // The call may be about to end.
+            // Ignore the error: the call may have stopped waiting.
             let _ = sender.put(outcome);
         }
     }

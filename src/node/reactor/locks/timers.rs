@@ -19,8 +19,8 @@ const EXPIRIES_PER_TICK_MAX: usize = 512;
 
 /// The timers of one leader term. A new leader starts with none, which restarts every timeout.
 #[derive(Debug, Default)]
-pub struct Timers {
-    /// Monotonic time without stalls.
+pub struct LeaseTimers {
+    /// The elapsed monotonic time, excluding stalls.
     now: Duration,
     /// Lease timers have been started for all claims with a lower version.
     next_version: u64,
@@ -28,7 +28,7 @@ pub struct Timers {
     deadlines: BinaryHeap<Reverse<(Duration, u64)>>,
 }
 
-impl Timers {
+impl LeaseTimers {
     /// Advances the time, and returns the versions of the claims that have expired.
     pub fn tick(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
         self.now += elapsed.min(TICK_MAX);
@@ -65,7 +65,7 @@ mod tests {
     use std::sync::Arc;
 
     /// Acquires or renews a lease of 2 s.
-    fn acquire(state: &mut ReplicatedState) {
+    fn acquire_lease(state: &mut ReplicatedState) {
         let operation = LockOperation::Acquire(Acquire {
             target: LockTarget { lock_type: LockType::Mutex, name: "k", owner: "a" },
             address: "",
@@ -86,7 +86,7 @@ mod tests {
     }
 
     fn ticks_until_expiry(
-        timers: &mut Timers,
+        timers: &mut LeaseTimers,
         state: &ReplicatedState,
         tick_ms: u64,
     ) -> Option<usize> {
@@ -95,22 +95,24 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_runs_in_full_after_a_renewal_and_pauses_during_a_stall() {
-        let (mut state, mut timers) = (ReplicatedState::new(Arc::default()), Timers::default());
-        acquire(&mut state);
+    fn renewal_restarts_the_lease_and_a_stall_pauses_it() {
+        let (mut state, mut timers) =
+            (ReplicatedState::new(Arc::default()), LeaseTimers::default());
+        acquire_lease(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(9), "proposed again");
-        acquire(&mut state);
+        acquire_lease(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
-        acquire(&mut state);
+        acquire_lease(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 60_000), Some(4));
     }
 
     #[test]
     fn renewals_do_not_accumulate_timers() {
-        let (mut state, mut timers) = (ReplicatedState::new(Arc::default()), Timers::default());
+        let (mut state, mut timers) =
+            (ReplicatedState::new(Arc::default()), LeaseTimers::default());
         for _ in 0..100 {
-            acquire(&mut state);
+            acquire_lease(&mut state);
             timers.tick(Duration::from_millis(1), state.locks().table());
             assert!(timers.deadlines.len() <= 2);
         }

@@ -15,12 +15,12 @@ use std::rc::Rc;
 
 /// An echo handler. Sets `done` when its last connection closes.
 #[derive(Default)]
-struct Echo {
+struct EchoHandler {
     connections: usize,
     done: bool,
 }
 
-impl Handler for Echo {
+impl Handler for EchoHandler {
     fn accepted(&mut self, _: &mut Sends, _: Socket, _: SocketAddr) {
         self.connections += 1;
     }
@@ -55,7 +55,7 @@ fn echo_core_sleeps_between_requests_and_replies_to_all() {
         let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
         sender.send(address).unwrap();
         let mut clock = Clock::new(Epoch::now());
-        let (mut echo, mut sleeps) = (Echo::default(), 0);
+        let (mut echo, mut sleeps) = (EchoHandler::default(), 0);
         while !echo.done {
             let now_ms = clock.tick().now.tick_ms;
             let turn = engine.turn(now_ms, &mut echo);
@@ -82,7 +82,7 @@ fn idle_core_sleeps_until_its_deadline() {
         let (mut engine, parker) = engine_and_parker(core_waker());
         engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap();
         let mut clock = Clock::new(parker.epoch);
-        let (mut echo, mut turns) = (Echo::default(), 0);
+        let (mut echo, mut turns) = (EchoHandler::default(), 0);
         let deadline = clock.tick().now.tick_ms + 600;
         loop {
             let now_ms = clock.tick().now.tick_ms;
@@ -111,7 +111,7 @@ fn messages_wake_a_sleeping_core() {
     let play = |mut port: Port<(), u64>, to: Core| {
         move || async move {
             let (mut engine, parker) = engine_and_parker(port.core_waker().clone());
-            let (mut echo, mut last, mut sleeps) = (Echo::default(), 0, 0);
+            let (mut echo, mut last, mut sleeps) = (EchoHandler::default(), 0, 0);
             while last < MESSAGES {
                 let mut turn = engine.turn(0, &mut echo);
                 let mut received = None;
@@ -134,13 +134,13 @@ fn messages_wake_a_sleeping_core() {
     };
     let cores = [
         spawn_core(0, play(first, Core(1))).unwrap(),
-        spawn_core(1 % cpus(), play(second, Core(0))).unwrap(),
+        spawn_core(1 % available_cpus(), play(second, Core(0))).unwrap(),
     ];
     let sleeps: u32 = cores.map(|core| core.join().unwrap()).iter().sum();
     assert!(sleeps > 0, "nobody ever slept: the test tests nothing");
 }
 
-fn cpus() -> usize {
+fn available_cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -173,7 +173,7 @@ fn tasks_run_on_busy_and_idle_cores() {
             while on_event.get() < 50 {
                 let now_ms = clock.tick().now.tick_ms;
                 assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
-                let mut turn = engine.turn(now_ms, &mut Echo::default());
+                let mut turn = engine.turn(now_ms, &mut EchoHandler::default());
                 turn.has_more |= is_busy;
                 parker.park(&mut engine, turn, now_ms, None, || true).await;
             }

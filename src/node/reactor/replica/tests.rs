@@ -3,7 +3,7 @@ use nacre_runtime::engine::event_fd;
 use nacre_storage::raft::{Directory, Disk, Settings};
 use std::path::Path;
 
-async fn open(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
+async fn open_replica(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
     let replica = ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
     let disk = Disk::start(Arc::new(Directory::new(dir).unwrap())).unwrap();
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
@@ -16,7 +16,7 @@ async fn open(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
 fn single_member_raises_the_cluster_version_on_demand() {
     let dir = std::env::temp_dir().join(format!("nacre-replica-{}", std::process::id()));
     let result = executor::run(async {
-        let (replica, group) = open(&dir).await;
+        let (replica, group) = open_replica(&dir).await;
         let gated = Command::CheckState.encode();
         group.set_max_version(1);
         let rejected = replica.put(gated.clone()).await;
@@ -29,7 +29,7 @@ fn single_member_raises_the_cluster_version_on_demand() {
         let unknown = replica.put(Bytes::from_static(b"\x01\x7f")).await;
         assert!(matches!(unknown, Ok(Decision::Rejected(_))) && group.unsupported().is_none());
         group.stop().await;
-        let (replica, group) = open(&dir).await;
+        let (replica, group) = open_replica(&dir).await;
         assert_eq!(replica.cluster_version(), 2);
         group.stop().await;
     });

@@ -5,26 +5,26 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::task::Waker;
 
-/// Tasks build no further messages once this many bytes were queued in a turn. One change can wake
-/// thousands of streams, and the reactor serves no socket while it writes their messages.
+/// Maximum bytes that tasks queue per event-loop iteration. One change can wake thousands of
+/// streams, and the reactor serves no socket while it writes their messages.
 pub const BYTES_PER_TURN_MAX: usize = 1 << 20;
 
 /// Maximum number of waiting tasks woken per event loop iteration.
 const WAKES_PER_TURN: usize = 64;
 
 #[derive(Debug, Default)]
-pub struct Gate {
+pub struct SendGate {
     queued_bytes: Cell<usize>,
-    /// Whether the previous turn reached the limit. The tasks that it woke are no longer in
-    /// `waiting`, but must pass before new ones.
+    /// Whether the previous iteration reached the limit. The tasks that it woke have left
+    /// `waiting`, but must be admitted before new ones.
     was_full: Cell<bool>,
     last_ticket: Cell<u64>,
     waiting: RefCell<BTreeMap<u64, Waker>>,
 }
 
-impl Gate {
-    /// Whether a task may build a message now. If not, it is woken in a later turn. `ticket` is its
-    /// position in the queue: `None` at first, and kept by the task between attempts.
+impl SendGate {
+    /// Whether a task may build a message now; if not, it is woken in a later iteration. `ticket`
+    /// is its queue position: initially `None`, and kept by the task between attempts.
     pub fn admit(&self, ticket: &mut Option<u64>, waker: &Waker) -> bool {
         let mut waiting = self.waiting.borrow_mut();
         let is_next = match ticket {
@@ -39,7 +39,7 @@ impl Gate {
         false
     }
 
-    pub fn charge(&self, bytes: usize) {
+    pub fn add_bytes(&self, bytes: usize) {
         self.queued_bytes.set(self.queued_bytes.get() + bytes);
     }
 
@@ -61,14 +61,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn admitted_task_requeues_behind_all_others() {
+    fn admitted_task_is_requeued_behind_waiting_tasks() {
         const TASKS: usize = 2 * WAKES_PER_TURN;
-        let (gate, mut tickets, mut passed) = (Gate::default(), [None; TASKS], Vec::new());
+        let (gate, mut tickets, mut passed) = (SendGate::default(), [None; TASKS], Vec::new());
         let mut order: Vec<usize> = (0..TASKS).collect();
         for _ in 0..2 * TASKS {
             for &task in &order {
                 if gate.admit(&mut tickets[task], Waker::noop()) {
-                    gate.charge(BYTES_PER_TURN_MAX);
+                    gate.add_bytes(BYTES_PER_TURN_MAX);
                     tickets[task] = None;
                     passed.push(task);
                 }

@@ -9,7 +9,6 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-/// Bytes in all inboxes of a core.
 pub type InboxBytes = Rc<Cell<usize>>;
 
 /// An inbox limit is reached; the text names it.
@@ -19,10 +18,10 @@ pub struct InboxFullError(pub String);
 /// The reactor's side of an inbox. Holds `None` once the task has dropped its side, as most
 /// long-lived streams do, so that they keep no buffer.
 #[derive(Debug)]
-pub struct InboxQueue(RefCell<Option<Box<Messages>>>);
+pub struct InboxQueue(RefCell<Option<Box<InboxMessages>>>);
 
 #[derive(Debug, Default)]
-struct Messages {
+struct InboxMessages {
     queue: VecDeque<Vec<u8>>,
     bytes: usize,
     has_ended: bool,
@@ -53,7 +52,7 @@ impl InboxQueue {
         self.modify_and_wake(|messages| messages.has_ended = true);
     }
 
-    fn modify_and_wake<T>(&self, change: impl FnOnce(&mut Messages) -> T) -> Option<T> {
+    fn modify_and_wake<T>(&self, change: impl FnOnce(&mut InboxMessages) -> T) -> Option<T> {
         let mut messages = self.0.borrow_mut();
         let messages_now = messages.as_mut()?;
         let (result, waker) = (change(messages_now), messages_now.waker.take());
@@ -65,7 +64,7 @@ impl InboxQueue {
     }
 }
 
-impl Messages {
+impl InboxMessages {
     fn add(&mut self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
         let bytes = self.bytes + message.len();
         if self.queue.len() >= TASK_MESSAGES_MAX {

@@ -1,5 +1,3 @@
-//! Readiness, quorum and replication metrics.
-
 use super::{Scrape, write_counter, write_gauge};
 use crate::telemetry::health::State;
 use prometheus_client::encoding::DescriptorEncoder;

@@ -131,13 +131,14 @@ impl Scrape {
             out.encode_descriptor("nacos_timer_seconds", help, None, MetricType::Histogram)?;
         let dumped = self.metrics.counter(Counter::StoreFsyncs);
         let dumping_us = self.metrics.counter(Counter::StoreFsyncMicroseconds);
-        let written = [Kind::ConfigPublish, Kind::ConfigRemove].map(|kind| self.total(kind));
+        let written =
+            [Kind::ConfigPublish, Kind::ConfigRemove].map(|kind| self.request_count_and_time(kind));
         for (module, name, (count, sum_us)) in [
-            ("config", "readConfigRt", self.total(Kind::ConfigQuery)),
+            ("config", "readConfigRt", self.request_count_and_time(Kind::ConfigQuery)),
             ("config", "writeConfigRt", (written[0].0 + written[1].0, written[0].1 + written[1].1)),
             ("config", "notifyRt", (0, 0)),
             ("config", "dumpRt", (dumped, dumping_us)),
-            ("lock", "lockHandlerRt", self.total(Kind::Lock)),
+            ("lock", "lockHandlerRt", self.request_count_and_time(Kind::Lock)),
         ] {
             let labels: Labels = &[("module", module), ("name", name)];
             write_timer(&mut metric, labels, sum_us, count)?;
@@ -156,8 +157,8 @@ impl Scrape {
     }
 
     /// The number of requests of a type, and the sum of their times.
-    fn total(&self, kind: Kind) -> (u64, u64) {
-        let outcomes = (0..OUTCOMES).map(|column| self.metrics.outcome(kind, column));
+    fn request_count_and_time(&self, kind: Kind) -> (u64, u64) {
+        let outcomes = (0..OUTCOMES).map(|column| self.metrics.outcome_totals(kind, column));
         outcomes.fold((0, 0), |(count, sum), (more, us)| (count + more, sum + us))
     }
 
@@ -219,16 +220,16 @@ impl Scrape {
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for kind in Kind::ALL {
             for column in 0..OUTCOMES {
-                let (count, sum_us) = self.metrics.outcome(kind, column);
+                let (count, sum_us) = self.metrics.outcome_totals(kind, column);
                 if count == 0 {
                     continue;
                 }
                 let labels: Labels = &[
-                    ("requestClass", request::tag(kind).class),
+                    ("requestClass", request::kind_labels(kind).class),
                     ("success", if column == 0 { "true" } else { "false" }),
                     ("errorCode", request::outcome_tag(column)),
                     ("throwableClass", "None"),
-                    ("module", request::tag(kind).module),
+                    ("module", request::kind_labels(kind).module),
                 ];
                 write_timer(&mut metric, labels, sum_us, count)?;
             }
@@ -239,7 +240,7 @@ impl Scrape {
         for kind in Kind::ALL {
             let max_us = self.metrics.max_us(kind);
             if max_us > 0 {
-                let tag = request::tag(kind);
+                let tag = request::kind_labels(kind);
                 let labels: Labels = &[("requestClass", tag.class), ("module", tag.module)];
                 write_gauge(&mut metric, labels, seconds(max_us))?;
             }

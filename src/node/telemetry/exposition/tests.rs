@@ -1,14 +1,12 @@
-//! Tests of the exposition text.
-
 use super::*;
 use crate::rate_limit::RateLimits;
 use crate::telemetry::members::{ClusterHealth, Members};
-use crate::telemetry::metrics::{Bounds, MetricsConfig};
+use crate::telemetry::metrics::{ConfiguredLimits, MetricsConfig};
 use nacre_proto::request::Kind;
 use nacre_transport::tls::handshakes::HandshakeStats;
 use std::collections::HashSet;
 
-fn members() -> Members {
+fn sample_members() -> Members {
     let members = Members::default();
     let (address, status) = ("10.0.0.1:8848".to_owned(), MemberStatus::Up);
     members.set(vec![Member {
@@ -31,10 +29,10 @@ fn sample_metrics() -> Arc<Metrics> {
         MetricsConfig {
             http2_reasons: vec!["rapid_reset"],
             paths: vec!["/v1/cs/configs"],
-            bounds: Bounds { connections: 8, http_connections: 4, reserve_bytes: 1 },
+            bounds: ConfiguredLimits { connections: 8, http_connections: 4, reserve_bytes: 1 },
             engine: ["epoll".into(), "an old \"kernel\"".into()],
             handshakes: vec![HandshakeStats::new("grpc")],
-            members: members(),
+            members: sample_members(),
             readiness: Default::default(),
             sources: vec![Arc::new(RateLimits::default())],
         },
@@ -148,7 +146,7 @@ fn both_formats_are_well_formed() {
 }
 
 #[test]
-fn the_format_follows_the_accept_header() {
+fn format_is_selected_by_the_accept_header() {
     let prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;q=0.3,*/*;q=0.1";
     assert_eq!(Format::from_accept(Some(prometheus)), Format::OpenMetrics);
     assert_eq!(Format::from_accept(Some("text/html")), Format::Classic);

@@ -38,9 +38,7 @@ pub struct HostInfo {
     /// Physical network interfaces, each with its number of receive queues.
     pub nics: Vec<(String, u64)>,
     pub numa_nodes: u64,
-    /// Number of CPUs that this process may use.
     pub cores: u64,
-    /// MemAvailable, in bytes.
     pub memory_available: u64,
 }
 
@@ -59,14 +57,16 @@ impl HostInfo {
         host.nofile = hard_limit(&limits, "Max open files");
         host.memlock_bytes = hard_limit(&limits, "Max locked memory");
         let status = read("/proc/self/status");
-        let capabilities = field(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
+        let capabilities =
+            field_after_label(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
         host.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
         host.huge_pages = selected_option(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
         host.nics = read_nics();
-        host.numa_nodes = count_numbered("/sys/devices/system/node", "node");
+        host.numa_nodes = count_numbered_entries("/sys/devices/system/node", "node");
         host.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         let available = read("/proc/meminfo");
-        let kib = field(&available, "MemAvailable:").and_then(|text| text.parse::<u64>().ok());
+        let kib = field_after_label(&available, "MemAvailable:")
+            .and_then(|text| text.parse::<u64>().ok());
         host.memory_available = kib.unwrap_or(0) * 1_024;
         host
     }
@@ -75,11 +75,11 @@ impl HostInfo {
         self.sysctls.get(name).map(String::as_str)
     }
 
-    pub fn number(&self, name: &str) -> Option<u64> {
+    pub fn sysctl_number(&self, name: &str) -> Option<u64> {
         self.sysctl(name)?.parse().ok()
     }
 
-    pub fn numbers(&self, name: &str) -> Vec<u64> {
+    pub fn sysctl_numbers(&self, name: &str) -> Vec<u64> {
         let words = self.sysctl(name).unwrap_or_default().split_whitespace();
         words.filter_map(|word| word.parse().ok()).collect()
     }
@@ -94,7 +94,7 @@ fn read(path: &str) -> String {
 }
 
 /// The first word after a label at the start of a line.
-fn field<'a>(text: &'a str, label: &str) -> Option<&'a str> {
+fn field_after_label<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next())
 }
 
@@ -114,7 +114,7 @@ fn selected_option(text: &str) -> String {
     inside.map_or("", |(word, _)| word).to_owned()
 }
 
-fn count_numbered(dir: &str, prefix: &str) -> u64 {
+fn count_numbered_entries(dir: &str, prefix: &str) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_numbered = |name: &str| {
         let digits = name.strip_prefix(prefix);
@@ -129,7 +129,7 @@ fn read_nics() -> Vec<(String, u64)> {
     for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {
         let path = entry.path();
         if path.join("device").exists() {
-            let queues = count_numbered(&path.join("queues").to_string_lossy(), "rx-");
+            let queues = count_numbered_entries(&path.join("queues").to_string_lossy(), "rx-");
             cards.push((entry.file_name().to_string_lossy().into_owned(), queues));
         }
     }
@@ -151,14 +151,14 @@ mod tests {
         assert_eq!(hard_limit(limits, "Max nothing"), 0);
         assert_eq!(selected_option("always [madvise] never\n"), "madvise");
         assert_eq!(selected_option(""), "");
-        assert_eq!(field("MemAvailable:   23 kB\n", "MemAvailable:"), Some("23"));
+        assert_eq!(field_after_label("MemAvailable:   23 kB\n", "MemAvailable:"), Some("23"));
     }
 
     #[test]
     fn reads_current_host() {
         let host = HostInfo::from_host();
         assert!(host.nofile > 0 && host.cores > 0 && host.memory_available > 0, "{host:?}");
-        assert!(host.number("net.core.somaxconn").is_some(), "{host:?}");
-        assert_eq!(host.numbers("net.ipv4.tcp_rmem").len(), 3, "{host:?}");
+        assert!(host.sysctl_number("net.core.somaxconn").is_some(), "{host:?}");
+        assert_eq!(host.sysctl_numbers("net.ipv4.tcp_rmem").len(), 3, "{host:?}");
     }
 }

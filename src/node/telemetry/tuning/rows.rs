@@ -1,6 +1,6 @@
 //! The settings with their recommended values.
 
-use super::{HostInfo, Row, SettingStatus};
+use super::{HostInfo, SettingRow, SettingStatus};
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 
 /// The recommended accept backlog per listener: 100 ms of connections in a reconnect storm.
@@ -19,7 +19,7 @@ const EXTRA_FDS: u64 = 256;
 /// Connections are hashed to listeners, so a core may get this percentage of its fair share.
 const UNEVEN_PERCENT: u64 = 110;
 
-/// The maximum size of a ring's table of sockets (kernel: IORING_MAX_FIXED_FILES).
+/// The maximum size of an io_uring file table (the kernel's IORING_MAX_FIXED_FILES).
 const TABLE_MAX: u64 = 1 << 20;
 
 const NOFILE_MIN: u64 = 65_536;
@@ -31,49 +31,49 @@ const MEMLOCK_BYTES_PER_RING: u64 = 2 << 20;
 const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 
 /// All settings, in the order of `tuning/README.md`.
-pub(super) fn all(host: &HostInfo, clients: u64, cores: u64) -> Vec<Row> {
+pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<SettingRow> {
     vec![
         open_files_row(host, clients, cores),
-        at_least(
+        minimum_row(
             host,
             "fs.file-max",
             clients + clients / 10 + 65_536,
             "every socket counts against the system-wide limit on open files",
         ),
         locked_memory_row(host, clients, cores),
-        io_uring(host),
-        at_least(
+        io_uring_row(host),
+        minimum_row(
             host,
             "net.core.somaxconn",
             BACKLOG,
             "limits the accept queue; when it is full, connection attempts are dropped and \
              retried after a second",
         ),
-        at_least(
+        minimum_row(
             host,
             "net.ipv4.tcp_max_syn_backlog",
             if clients > 100_000 { BACKLOG } else { 1_024 },
             "limits half-open connections during a reconnect storm; above it, SYN cookies are used",
         ),
-        at_least(
+        minimum_row(
             host,
             "net.core.netdev_max_backlog",
             if clients > 100_000 { NETDEV_BACKLOG } else { 1_000 },
             "limits the per-core queue of loopback and RPS packets; when it is full, packets are \
              dropped and retransmitted after 200 ms or more",
         ),
-        tcp_mem(host, clients),
-        small_buffers(host, "net.ipv4.tcp_rmem"),
-        small_buffers(host, "net.ipv4.tcp_wmem"),
-        reserved_ports(host),
-        port_range(host),
+        tcp_mem_row(host, clients),
+        socket_buffers_row(host, "net.ipv4.tcp_rmem"),
+        socket_buffers_row(host, "net.ipv4.tcp_wmem"),
+        reserved_ports_row(host),
+        port_range_row(host),
         congestion_row(host),
-        rp_filter(host),
+        rp_filter_row(host),
         conntrack_row(host, clients),
-        huge_pages(host),
-        nic_queues(host, cores),
-        busy_poll(host),
-        numa_nodes(host),
+        huge_pages_row(host),
+        nic_queues_row(host, cores),
+        busy_poll_row(host),
+        numa_nodes_row(host),
     ]
 }
 
@@ -82,9 +82,9 @@ fn row(
     current: String,
     recommended: impl Into<String>,
     is_good: bool,
-) -> Row {
+) -> SettingRow {
     let status = if is_good { SettingStatus::Good } else { SettingStatus::Change };
-    Row {
+    SettingRow {
         setting,
         current,
         recommended: recommended.into(),
@@ -106,12 +106,12 @@ fn format_sysctl(host: &HostInfo, name: &str) -> String {
     }
 }
 
-fn info_row(setting: &'static str, current: String, recommended: &str) -> Row {
-    Row { status: SettingStatus::Info, ..row(setting, current, recommended, true) }
+fn info_row(setting: &'static str, current: String, recommended: &str) -> SettingRow {
+    SettingRow { status: SettingStatus::Info, ..row(setting, current, recommended, true) }
 }
 
 /// A row for a sysctl that cannot be read, as in a container.
-fn unavailable_row(setting: &'static str) -> Row {
+fn unavailable_row(setting: &'static str) -> SettingRow {
     info_row(
         setting,
         "unavailable".to_owned(),
@@ -119,10 +119,15 @@ fn unavailable_row(setting: &'static str) -> Row {
     )
 }
 
-fn at_least(host: &HostInfo, name: &'static str, recommended: u64, reason: &'static str) -> Row {
-    let Some(current) = host.number(name) else { return unavailable_row(name) };
+fn minimum_row(
+    host: &HostInfo,
+    name: &'static str,
+    recommended: u64,
+    reason: &'static str,
+) -> SettingRow {
+    let Some(current) = host.sysctl_number(name) else { return unavailable_row(name) };
     let command = format!("sysctl -w {name}={recommended}");
-    Row {
+    SettingRow {
         reason,
         command,
         ..row(name, current.to_string(), format!(">= {recommended}"), current >= recommended)
@@ -133,11 +138,11 @@ fn sockets_per_core(clients: u64, cores: u64) -> u64 {
     clients * UNEVEN_PERCENT / 100 / cores + 1
 }
 
-fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
+fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
     let table = sockets_per_core(clients, cores).min(TABLE_MAX) + EXTRA_FDS;
     let needed = table.clamp(NOFILE_MIN, TABLE_MAX);
     let is_good = host.nofile >= needed;
-    Row {
+    SettingRow {
         reason: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
              with a lower limit each core needs several rings and more system calls",
         command: format!("ulimit -n {needed}, or LimitNOFILE={needed} in the unit"),
@@ -145,7 +150,7 @@ fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
     }
 }
 
-fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
+fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
     let table = host.nofile.saturating_sub(EXTRA_FDS).clamp(1, TABLE_MAX);
     let rings = cores * sockets_per_core(clients, cores).div_ceil(table);
     let needed = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
@@ -158,7 +163,7 @@ fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
         );
     }
     let is_good = host.memlock_bytes >= needed;
-    Row {
+    SettingRow {
         reason: "io_uring memory counts against this limit; if it is too low, the server falls back \
              to epoll",
         command: format!("LimitMEMLOCK={needed} in the unit, or grant CAP_IPC_LOCK"),
@@ -166,23 +171,23 @@ fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> Row {
     }
 }
 
-fn io_uring(host: &HostInfo) -> Row {
+fn io_uring_row(host: &HostInfo) -> SettingRow {
     let name = "kernel.io_uring_disabled";
-    let Some(current) = host.number(name) else { return unavailable_row(name) };
-    Row {
+    let Some(current) = host.sysctl_number(name) else { return unavailable_row(name) };
+    SettingRow {
         reason: "without io_uring the server falls back to epoll, which costs more CPU",
         command: format!("sysctl -w {name}=0"),
         ..row(name, current.to_string(), "0", current == 0)
     }
 }
 
-fn tcp_mem(host: &HostInfo, clients: u64) -> Row {
+fn tcp_mem_row(host: &HostInfo, clients: u64) -> SettingRow {
     let name = "net.ipv4.tcp_mem";
     let needed = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
-    let current = host.numbers(name);
+    let current = host.sysctl_numbers(name);
     let [_, pressure, _] = current[..] else { return unavailable_row(name) };
     let (low, high) = (needed * 3 / 4, needed * 3 / 2);
-    Row {
+    SettingRow {
         reason: "pages for all socket buffers; above the second value the kernel shrinks windows, \
              above the third it drops packets",
         command: format!("sysctl -w {name}=\"{low} {needed} {high}\""),
@@ -196,11 +201,11 @@ fn tcp_mem(host: &HostInfo, clients: u64) -> Row {
 }
 
 /// Checks minimum and initial size. The maximum is irrelevant: idle connections have no buffer.
-fn small_buffers(host: &HostInfo, name: &'static str) -> Row {
-    let current = host.numbers(name);
+fn socket_buffers_row(host: &HostInfo, name: &'static str) -> SettingRow {
+    let current = host.sysctl_numbers(name);
     let [min, initial, max] = current[..] else { return unavailable_row(name) };
     let is_good = min <= 4_096 && initial <= 131_072;
-    Row {
+    SettingRow {
         reason: "the second value is a socket's initial buffer size; a larger one increases the \
              memory per active client",
         command: format!("sysctl -w {name}=\"4096 {} {max}\"", initial.min(131_072)),
@@ -208,17 +213,17 @@ fn small_buffers(host: &HostInfo, name: &'static str) -> Row {
     }
 }
 
-fn reserved_ports(host: &HostInfo) -> Row {
+fn reserved_ports_row(host: &HostInfo) -> SettingRow {
     let name = "net.ipv4.ip_local_reserved_ports";
     let current = host.sysctl(name).unwrap_or_default();
     let spans: Vec<(u64, u64)> = current.split(',').filter_map(parse_range).collect();
     let is_reserved = |port: &u64| spans.iter().any(|(low, high)| (low..=high).contains(&port));
-    let range = host.numbers("net.ipv4.ip_local_port_range");
+    let range = host.sysctl_numbers("net.ipv4.ip_local_port_range");
     let is_outside = |port: &u64| range.len() == 2 && !(range[0]..=range[1]).contains(port);
     let is_good = SERVER_PORTS.iter().all(|port| is_reserved(port) || is_outside(port));
     let all = SERVER_PORTS.map(|port| port.to_string()).join(",");
     let merged = if current.is_empty() { all.clone() } else { format!("{current},{all}") };
-    Row {
+    SettingRow {
         reason: "the ephemeral port range contains the server's ports; an outgoing connection may \
              occupy one during a restart",
         command: format!("sysctl -w {name}={merged}"),
@@ -237,12 +242,12 @@ fn parse_range(text: &str) -> Option<(u64, u64)> {
     Some((low.parse().ok()?, high.parse().ok()?))
 }
 
-fn port_range(host: &HostInfo) -> Row {
+fn port_range_row(host: &HostInfo) -> SettingRow {
     let name = "net.ipv4.ip_local_port_range";
     info_row(name, format_sysctl(host, name), "any: only outgoing connections use ephemeral ports")
 }
 
-fn congestion_row(host: &HostInfo) -> Row {
+fn congestion_row(host: &HostInfo) -> SettingRow {
     let name = "net.ipv4.tcp_congestion_control";
     let current = format_sysctl(host, name);
     let offered = host.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
@@ -250,7 +255,7 @@ fn congestion_row(host: &HostInfo) -> Row {
         return info_row(name, current, "cubic, which this kernel does not offer");
     }
     let is_good = current != "bbr";
-    Row {
+    SettingRow {
         reason: "bbr paces each small response with a timer; cubic served 10 % more requests on 1,000 \
              connections of one link",
         command: format!("sysctl -w {name}=cubic"),
@@ -258,9 +263,9 @@ fn congestion_row(host: &HostInfo) -> Row {
     }
 }
 
-fn rp_filter(host: &HostInfo) -> Row {
+fn rp_filter_row(host: &HostInfo) -> SettingRow {
     let name = "net.ipv4.conf.all.rp_filter";
-    let Some(current) = host.number(name) else { return unavailable_row(name) };
+    let Some(current) = host.sysctl_number(name) else { return unavailable_row(name) };
     if current == 1 {
         let advice = "2 with asymmetric routing, otherwise any";
         return info_row(name, current.to_string(), advice);
@@ -268,11 +273,11 @@ fn rp_filter(host: &HostInfo) -> Row {
     row(name, current.to_string(), "0 or 2", true)
 }
 
-fn conntrack_row(host: &HostInfo, clients: u64) -> Row {
+fn conntrack_row(host: &HostInfo, clients: u64) -> SettingRow {
     let name = "net.netfilter.nf_conntrack_max";
     let needed = clients + clients / 5 + 65_536;
     let (Some(max), Some(used)) =
-        (host.number(name), host.number("net.netfilter.nf_conntrack_count"))
+        (host.sysctl_number(name), host.sysctl_number("net.netfilter.nf_conntrack_count"))
     else {
         return info_row(
             name,
@@ -285,7 +290,7 @@ fn conntrack_row(host: &HostInfo, clients: u64) -> Row {
         // The module is loaded, but no rule uses it.
         return info_row(name, current, "no change: no connections are tracked");
     }
-    Row {
+    SettingRow {
         reason: "a full table drops new connections; not tracking these ports costs less than a \
               larger table",
         command: format!("sysctl -w {name}={needed}, or a notrack rule for the server's ports"),
@@ -293,13 +298,13 @@ fn conntrack_row(host: &HostInfo, clients: u64) -> Row {
     }
 }
 
-fn huge_pages(host: &HostInfo) -> Row {
+fn huge_pages_row(host: &HostInfo) -> SettingRow {
     let name = "transparent huge pages";
     let advice = "any: the server does not request huge pages";
     info_row(name, host.huge_pages.clone(), advice)
 }
 
-fn nic_queues(host: &HostInfo, cores: u64) -> Row {
+fn nic_queues_row(host: &HostInfo, cores: u64) -> SettingRow {
     let name = "NIC receive queues";
     let labels: Vec<_> =
         host.nics.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
@@ -310,13 +315,13 @@ fn nic_queues(host: &HostInfo, cores: u64) -> Row {
     };
     let mask = (1u128 << cores.min(127)) - 1;
     let path = format!("/sys/class/net/{card}/queues/rx-0/rps_cpus");
-    Row {
+    SettingRow {
         command: format!("echo {mask:x} > {path}, or ethtool -L {card} combined {cores}"),
         ..info_row(name, labels.join(", "), "one per core, or RPS over the server's cores")
     }
 }
 
-fn busy_poll(host: &HostInfo) -> Row {
+fn busy_poll_row(host: &HostInfo) -> SettingRow {
     let name = "net.core.busy_read";
     info_row(
         name,
@@ -325,7 +330,7 @@ fn busy_poll(host: &HostInfo) -> Row {
     )
 }
 
-fn numa_nodes(host: &HostInfo) -> Row {
+fn numa_nodes_row(host: &HostInfo) -> SettingRow {
     let advice = if host.numa_nodes > 1 { "one node's cores: numactl -N 0 -m 0" } else { "1" };
     info_row("NUMA nodes", host.numa_nodes.to_string(), advice)
 }
@@ -366,14 +371,14 @@ mod tests {
         host
     }
 
-    fn find_row(host: &HostInfo, setting: &str) -> Row {
-        let rows = all(host, 1_000_000, 2);
+    fn find_row(host: &HostInfo, setting: &str) -> SettingRow {
+        let rows = all_rows(host, 1_000_000, 2);
         rows.into_iter().find(|row| row.setting == setting).unwrap()
     }
 
     #[test]
     fn tuned_host_needs_no_changes() {
-        for row in all(&tuned_host(), 1_000_000, 2) {
+        for row in all_rows(&tuned_host(), 1_000_000, 2) {
             assert_ne!(row.status, SettingStatus::Change, "{row:?}");
         }
     }
@@ -411,7 +416,7 @@ mod tests {
         assert_eq!(row.status, SettingStatus::Change, "{row:?}");
         host.ipc_lock = true;
         assert_eq!(find_row(&host, "locked memory (ulimit -l)").status, SettingStatus::Info);
-        let small = all(&host, 10_000, 2);
+        let small = all_rows(&host, 10_000, 2);
         assert_eq!(small[0].recommended, ">= 65536");
     }
 
@@ -431,7 +436,7 @@ mod tests {
         let row = find_row(&host, "NIC receive queues");
         assert!(row.command.starts_with("echo 3 > /sys/class/net/eth0"), "{row:?}");
         assert_eq!(
-            all(&HostInfo::default(), 1, 1)[4].status,
+            all_rows(&HostInfo::default(), 1, 1)[4].status,
             SettingStatus::Info,
             "nothing is known"
         );

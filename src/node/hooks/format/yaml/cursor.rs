@@ -42,7 +42,6 @@ pub fn is_printable(char: char) -> bool {
 #[derive(Debug, Clone, Copy)]
 pub struct Cursor<'a> {
     text: &'a str,
-    /// Byte offset in the text.
     pub offset: usize,
     pub char_index: usize,
     pub line: usize,
@@ -92,7 +91,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Moves past spaces and a comment, to the end of the line if nothing else is on it.
-    pub fn skip_comment(&mut self) {
+    pub fn skip_spaces_and_comment(&mut self) {
         self.skip_while(|char| char == ' ');
         if self.peek() == '#' {
             self.skip_while(|char| !is_break(char));

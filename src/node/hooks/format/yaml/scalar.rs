@@ -76,7 +76,7 @@ pub fn scan_block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
         cursor.advance();
     }
     if cursor.peek() == ' ' {
-        cursor.skip_comment();
+        cursor.skip_spaces_and_comment();
     }
     if !ends_line(cursor.peek()) {
         return Err(cursor.error("expected a line break; quote a value that starts with | or >"));

@@ -141,10 +141,10 @@ impl<'a> Tokens<'a> {
 
     /// Queues the next token, and those that it implies.
     fn scan(&mut self) -> Result<()> {
-        self.cursor.skip_comment();
+        self.cursor.skip_spaces_and_comment();
         while is_break(self.cursor.peek()) {
             self.cursor.advance();
-            self.cursor.skip_comment();
+            self.cursor.skip_spaces_and_comment();
             self.may_start_key |= self.flow_level == 0;
         }
         let start = self.cursor;
@@ -156,7 +156,7 @@ impl<'a> Tokens<'a> {
         self.close_blocks(start.column);
         let kind = self.classify()?;
         self.track_structure(kind)?;
-        let source = self.read(kind)?;
+        let source = self.read_token(kind)?;
         self.queue.push_back(Token { kind, offset: start.offset, source });
         Ok(())
     }
@@ -240,7 +240,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Moves past a token, and returns its source.
-    fn read(&mut self, kind: Kind) -> Result<&'a str> {
+    fn read_token(&mut self, kind: Kind) -> Result<&'a str> {
         let (indent, start) = (self.indent(), self.cursor);
         let cursor = &mut self.cursor;
         match (kind, cursor.peek()) {

@@ -2,7 +2,6 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The standard tags that SnakeYAML constructs.
 pub const STANDARD_TAGS: [&str; 13] = [
     "str",
     "int",
@@ -73,7 +72,7 @@ impl Node {
     pub fn scalar(text: &str, is_plain: bool, tag: Option<&str>) -> Result<Self, &'static str> {
         let name = match tag {
             None if !is_plain => "str",
-            None | Some("!") => resolve(text),
+            None | Some("!") => resolve_scalar_type(text),
             Some(name) => name,
         };
         let value = match name {
@@ -131,7 +130,7 @@ impl Node {
 }
 
 /// The type of a plain scalar. Spring Boot reads dates as strings.
-fn resolve(text: &str) -> &'static str {
+fn resolve_scalar_type(text: &str) -> &'static str {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => "null",
         "<<" => "merge",

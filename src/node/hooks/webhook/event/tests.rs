@@ -9,12 +9,12 @@ use serde_json::Value;
 const NAME: ConfigName<'static> =
     ConfigName { data_id: "a\"b\n.yaml", group: "G", namespace: "public" };
 
-fn settings(format: Format) -> Settings {
+fn settings_with_format(format: Format) -> Settings {
     let address = Address::parse("http://127.0.0.1:9/hook", || unreachable!()).unwrap();
     Settings { address, content_units_max: 5, format, secret: None }
 }
 
-fn publish(content: &str) -> Vec<u8> {
+fn publish_command(content: &str) -> Vec<u8> {
     let details = Details {
         config_type: "yaml",
         source_user: "ann",
@@ -37,8 +37,9 @@ fn publish(content: &str) -> Vec<u8> {
 }
 
 fn event_body(command: &[u8], purpose: Purpose, format: Format, outcome: &Decision) -> Value {
-    let write = Write { command, purpose, outcome: Ok(outcome) };
-    let event = from_write(&write, &settings(format)).pop().expect("a change of a config");
+    let write = WriteResult { command, purpose, outcome: Ok(outcome) };
+    let event =
+        from_write(&write, &settings_with_format(format)).pop().expect("a change of a config");
     assert!(!event.body.contains('\n'), "one line");
     serde_json::from_str(&event.body).unwrap()
 }
@@ -46,7 +47,7 @@ fn event_body(command: &[u8], purpose: Purpose, format: Format, outcome: &Decisi
 #[test]
 fn publish_is_encoded_in_nacos_format() {
     let done = Decision::Done { revision: 7 };
-    let body = event_body(&publish("größer\" als"), Purpose::Http, Format::Nacos, &done);
+    let body = event_body(&publish_command("größer\" als"), Purpose::Http, Format::Nacos, &done);
     for (key, value) in [
         ("action", "publishOrUpdateByHttp"),
         ("modifyTime", "2026-11-21 12:44:16"),
@@ -68,7 +69,7 @@ fn rejected_publish_includes_the_reason() {
         code: Code::ResourceConflict,
         text: "Cas publish fail".into(),
     });
-    let body = event_body(&publish("x"), Purpose::Publish, Format::Nacos, &rejected);
+    let body = event_body(&publish_command("x"), Purpose::Publish, Format::Nacos, &rejected);
     assert_eq!((&body["rs"], &body["errorMsg"]), (&json!(false), &json!("Cas publish fail")));
     assert_eq!(body["action"], "publishOrUpdateByRpc");
 }
@@ -97,12 +98,12 @@ fn removal_is_encoded_as_cloud_event() {
 fn batch_produces_one_event_per_write() {
     let name = ConfigName { data_id: "kept", ..NAME };
     let mut batch = nacre_shards::durable::batch::BatchBuilder::default();
-    batch.write(None, &publish("1"));
+    batch.write(None, &publish_command("1"));
     batch.keep(None, name, false);
-    batch.write(None, &publish("2"));
+    batch.write(None, &publish_command("2"));
     let (command, done) = (batch.finish(NAME.namespace, "", None), Decision::Done { revision: 7 });
-    let write = Write { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
-    let events = from_write(&write, &settings(Format::CloudEvents));
+    let write = WriteResult { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
+    let events = from_write(&write, &settings_with_format(Format::CloudEvents));
     let bodies = events.iter().map(|it| serde_json::from_str::<Value>(&it.body).unwrap());
     let sequences: Vec<_> = bodies.map(|body| body["sequence"].clone()).collect();
     assert_eq!(sequences, ["00000000000000000006", "00000000000000000007"]);
@@ -112,8 +113,8 @@ fn batch_produces_one_event_per_write() {
 fn other_commands_produce_no_events() {
     let command = Command::DeleteNamespace { id: "dev" }.encode();
     let done = Decision::Done { revision: 1 };
-    let write = Write { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
-    assert_eq!(from_write(&write, &settings(Format::Nacos)), []);
+    let write = WriteResult { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
+    assert_eq!(from_write(&write, &settings_with_format(Format::Nacos)), []);
 }
 
 #[test]
